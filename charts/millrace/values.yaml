@@ -17,6 +17,10 @@ imagePullSecrets: []
 # modify resources in others. If empty, it watches all namespaces.
 watchNamespace: ""
 
+# Whether a KafkaCluster's pod template may ask for host access, privileges or another service
+# account. If true, every user who can create a KafkaCluster can take over a node.
+allowPrivilegedPods: false
+
 crds:
   # Whether to install and upgrade the CRDs with the chart. Uninstalling the chart keeps the CRDs
   # and all clusters.

@@ -106,7 +106,7 @@ async fn lead(
         runtime.clone(),
         writer,
         topic_triggers.clone(),
-        settings.broker_image.clone(),
+        settings.clusters.clone(),
     ));
     tasks.spawn(topic::run(runtime, clusters, topic_triggers));
     let lost_lease = tokio::select! {

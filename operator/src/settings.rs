@@ -24,13 +24,24 @@ pub struct CommonSettings {
     pub identity: Option<String>,
 }
 
+/// Settings that apply to every KafkaCluster.
+#[derive(Clone, Debug, clap::Args)]
+pub struct ClusterSettings {
+    /// Broker image for clusters that do not set spec.image
+    #[arg(long, value_name = "IMAGE", default_value = BROKER_IMAGE)]
+    pub broker_image: String,
+    /// Allow pod templates with host access, privileges or another service account. Every user who
+    /// can create a KafkaCluster can then take over a node
+    #[arg(long)]
+    pub allow_privileged_pods: bool,
+}
+
 #[derive(Clone, Debug, clap::Args)]
 pub struct Settings {
     #[command(flatten)]
     pub common: CommonSettings,
-    /// Broker image for clusters that do not set spec.image
-    #[arg(long, value_name = "IMAGE", default_value = BROKER_IMAGE)]
-    pub broker_image: String,
+    #[command(flatten)]
+    pub clusters: ClusterSettings,
     /// Address on which to serve /metrics, /livez and /readyz
     #[arg(long, value_name = "HOST:PORT", default_value = "0.0.0.0:8080")]
     pub admin_listener: SocketAddr,

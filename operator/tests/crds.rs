@@ -5,7 +5,7 @@ use expect_test::{ExpectFile, expect_file};
 use millrace_operator::api::crds::{self, Definition};
 
 /// `kubectl apply` stores a copy in an annotation, which Kubernetes limits to 256 KiB.
-const MAX_CRD_BYTES: usize = 200_000;
+const MAX_CRD_BYTES: usize = 240_000;
 
 /// Checks both copies: one for `kubectl apply -f crds`, and one in the chart, because Helm warns
 /// about symbolic links.

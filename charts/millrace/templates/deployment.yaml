@@ -36,6 +36,9 @@ spec:
             {{- with .Values.watchNamespace }}
             - --namespace={{ . }}
             {{- end }}
+            {{- if .Values.allowPrivilegedPods }}
+            - --allow-privileged-pods
+            {{- end }}
           env:
             - name: POD_NAME
               valueFrom:

@@ -1,7 +1,7 @@
 """Tests changes and failures of a cluster under load.
 
-Covers racks, config changes, an operator upgrade, scaling, a lost volume, a stopped node and
-pausing.
+Covers racks, config changes, an operator upgrade, scaling, a lost volume, a stopped node, a
+node drain and pausing.
 """
 
 import json
@@ -15,6 +15,7 @@ from kubernetes import (
     OPERATOR,
     OPERATOR_IMAGE,
     SYSTEM,
+    CommandError,
     Logs,
     Namespace,
     expect,
@@ -280,6 +281,39 @@ def _():
             lambda: not under_replicated() or f"not yet: {under_replicated()}",
             120,
         )
+
+
+@step("a node is drained without failed writes, and no second broker is evicted meanwhile")
+def _():
+    def budget():
+        return data.get("poddisruptionbudget", "events")
+
+    def evict(pod):
+        path = f"/api/v1/namespaces/{data.name}/pods/{pod}/eviction?dryRun=All"
+        body = {"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}
+        try:
+            return kubectl("create", "--raw", path, "-f", "-", stdin=json.dumps(body))
+        except CommandError as error:
+            return f"not evicted: {error}"
+
+    with under_load("drained"):
+        nodes = {p["spec"]["nodeName"] for p in data.get("pods", selector=BROKERS)}
+        node = max(nodes - {data.get("pod", "events-broker-0")["spec"]["nodeName"]})
+        on_node = [
+            pod["metadata"]["name"]
+            for pod in data.get("pods", selector=BROKERS)
+            if pod["spec"]["nodeName"] == node
+        ]
+        # Local volumes tie brokers to their node, so only one of its brokers can be evicted.
+        selector = f"statefulset.kubernetes.io/pod-name={on_node[0]}"
+        try:
+            kubectl("drain", node, "--pod-selector", selector, "--timeout=100s")
+            wait_until("evictions are blocked", lambda: budget()["spec"]["maxUnavailable"] == 0)
+            assert "disruption budget" in evict("events-broker-0"), "a second eviction is allowed"
+        finally:
+            kubectl("uncordon", node)
+        wait_until("evictions are allowed again", lambda: evict("events-broker-0"), 120)
+        expect("annotation", False, "evictions-blocked" in str(budget()["metadata"]))
 
 
 @step("a paused cluster is not modified until it is resumed")

@@ -1,12 +1,12 @@
 """Tests KafkaTopic resources, and every example in manifests/examples.
 
-Covers creation, updates, adoption, invalid specs, other namespaces, deletion and drift correction.
+Covers creation, updates, adoption, invalid specs, grants, deletion and drift correction.
 """
 
 import os
 import re
 
-from kubernetes import HERE, Logs, Namespace, expect, install, kubectl, step, wait_until
+from kubernetes import HERE, SYSTEM, Logs, Namespace, expect, install, kubectl, step, wait_until
 
 EXAMPLES = os.path.join(HERE, "..", "..", "..", "manifests", "examples")
 BOOTSTRAP = "events-bootstrap.data:9092"
@@ -17,8 +17,8 @@ logs = Logs()
 data, shop = Namespace("data"), Namespace("shop")
 
 
-def cluster(allowed):
-    return f"{{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {{name: events}}, spec: {{allowedNamespaces: {allowed}}}}}"
+def cluster(allowed, more=""):
+    return f"{{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {{name: events}}, spec: {{allowedNamespaces: {allowed}, {more}}}}}"
 
 
 def topic(name, spec="", namespace=""):
@@ -62,7 +62,7 @@ def _():
         "the API server accepts a KafkaTopic",
         lambda: data.apply(topic("orders", "partitions: 3, config: {retention.ms: 3600000}")),
     )
-    await_message(data, "orders", "there is no KafkaCluster data/events")
+    await_message(data, "orders", "KafkaCluster data/events does not exist")
     data.apply(cluster([]))
     data.await_ready("kafkacluster", "events")
     data.await_ready("kafkatopic", "orders")
@@ -100,7 +100,7 @@ def _():
     expect("records acknowledged", 500, data.produce("Old_Events", 500, BOOTSTRAP))
     data.apply(topic("old-events", "topicName: Old_Events"))
     await_message(
-        data, "old-events", "retention.ms: 7200000; write them there, or delete them from the topic"
+        data, "old-events", "retention.ms: 7200000; add them to spec.config"
     )
     data.apply(topic("old-events", "topicName: Old_Events, config: {retention.ms: 7200000}"))
     data.await_ready("kafkatopic", "old-events")
@@ -117,16 +117,16 @@ def _():
 @step("an impossible change is explained in the status and leaves the topic unchanged")
 def _():
     data.apply(topic("orders", "replicas: 7"))
-    await_message(data, "orders", "replicas: 7 needs as many brokers, and the cluster has 3")
+    await_message(data, "orders", "replicas: 7 exceeds the cluster's 3 brokers")
     data.apply(
         topic("old-events", "topicName: Old_Events, partitions: 1, config: {retention.ms: 7200000}")
     )
-    await_message(data, "old-events", "the topic has 2 partitions and cannot have fewer")
+    await_message(data, "old-events", "the topic has 2 partitions, and removing any")
     data.apply(topic("again", "topicName: Old_Events"))
     await_message(
         data,
         "again",
-        "the topic Old_Events belongs to the KafkaTopic data/old-events, which was there first",
+        "topic Old_Events is already managed by the older KafkaTopic data/old-events",
     )
     expect(
         "partitions, replicas",
@@ -152,6 +152,77 @@ def _():
     shop.kubectl("delete", "kafkatopic", "gone", "carts", "--wait=true", "--timeout=60s")
     existing = tool("kafka-topics", "--list").split()
     expect("topics", (True, False), ("carts" in existing, "gone" in existing))
+
+
+def in_shop(name, spec=""):
+    shop.apply(topic(name, spec, ", namespace: data"))
+
+
+def topics():
+    return tool("kafka-topics", "--list").split()
+
+
+@step("another namespace cannot adopt, delete or block an existing topic")
+def _():
+    tool("kafka-topics", "--create", "--topic", "payments")
+    in_shop("payments", "partitions: 4, deletionPolicy: Delete")
+    await_message(shop, "payments", "set adoptExisting: true")
+    data.apply(topic("payments"))
+    data.await_ready("kafkatopic", "payments")
+    shop.kubectl("delete", "kafkatopic", "payments", "--wait=true", "--timeout=60s")
+    expect("partitions", 1, describe("payments")[0])
+
+
+@step("a grant limits a namespace to its prefixes, and can allow adoption")
+def _():
+    tool("kafka-topics", "--create", "--topic", "shop.old")
+    data.apply(cluster([], "grants: [{namespace: shop, prefixes: [shop.]}]"))
+    for name in ("shop.new", "shop.old"):
+        in_shop(name, "partitions: 2, deletionPolicy: Delete")
+    shop.await_ready("kafkatopic", "shop.new")
+    await_message(shop, "shop.old", "set adoptExisting: true")
+    in_shop("bank.new")
+    await_message(shop, "bank.new", "only topic names that start with shop.")
+    data.apply(cluster([], "grants: [{namespace: shop, prefixes: [shop.], adoptExisting: true}]"))
+    shop.await_ready("kafkatopic", "shop.old")
+    expect("partitions", 2, describe("shop.old")[0])
+    assert "bank.new" not in topics(), "a topic outside the prefixes was created"
+
+
+@step("a forged status does not let another namespace delete a topic")
+def _():
+    victim = data.get("kafkatopic", "payments")["status"]["topicId"]
+    # The operator would otherwise correct the status before the deletion.
+    install("--set", "replicas=0", "--wait")
+    wait_until(
+        "the operator has stopped",
+        lambda: not kubectl("get", "pods", "--namespace", SYSTEM, "-o", "name"),
+    )
+    status = f'{{"status": {{"topicId": "{victim}"}}}}'
+    shop.kubectl("patch", "kt", "shop.new", "--subresource=status", "--type=merge", "-p", status)
+    shop.kubectl("delete", "kafkatopic", "shop.new", "--wait=false")
+    install("--set", "replicas=1")
+    shop.kubectl("wait", "--for=delete", "kafkatopic/shop.new", "--timeout=90s")
+    assert "payments" in topics(), "the topic with the forged ID was deleted"
+
+
+@step("host access in a pod template needs the installation's consent")
+def _():
+    volumes = "[{name: root, hostPath: {path: /}}]"
+    shop.apply(
+        "{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: own}, spec: "
+        f"{{replicas: 1, template: {{podOverrides: {{spec: {{volumes: {volumes}}}}}}}}}}}"
+    )
+    wait_until(
+        "the cluster is rejected",
+        lambda: "spec.volumes[root].hostPath" in shop.ready("kafkacluster", "own")["message"],
+    )
+    expect("StatefulSets", [], shop.get("statefulsets"))
+    # The namespace's Pod Security Standard still keeps the pod from being created.
+    install("--set", "allowPrivilegedPods=true")
+    wait_until("the StatefulSet exists", lambda: shop.get("statefulsets"))
+    shop.kubectl("delete", "kafkacluster", "own")
+    install("--set", "allowPrivilegedPods=false", "--wait")
 
 
 @step("manual changes to a topic's configs are reverted")

@@ -1,6 +1,7 @@
 //! The `KafkaCluster` resource.
 
 use super::conditions::Condition;
+use super::grant::Grant;
 use super::rules;
 use super::setting::{Settings, settings_schema};
 use super::template::Template;
@@ -93,18 +94,24 @@ pub struct KafkaClusterSpec {
     /// Rack awareness. If set, the replicas of each partition are spread across racks or zones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub rack: Option<Rack>,
-    /// CPU and memory for each broker. A pool's own `resources` take precedence.
+    /// CPU and memory for each broker. Defaults to requests of 100m CPU and 512Mi of memory, and a
+    /// memory limit of 1Gi. A pool's own `resources` take precedence.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub resources: Option<Resources>,
     /// Broker image. Defaults to the image of the operator's release.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 500), extend("x-kubernetes-validations" = rules::cluster::image()))]
     pub image: Option<String>,
-    /// Other namespaces whose KafkaTopics may refer to this cluster. `*` allows all namespaces. The
-    /// cluster's own namespace is always allowed.
+    /// Other namespaces whose KafkaTopics may create topics with any name. `*` allows all
+    /// namespaces. The cluster's own namespace is always allowed. Use `grants` for finer control.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "namespaces")]
     pub allowed_namespaces: Vec<String>,
+    /// Access for other namespaces, limited to name prefixes. Grants add to each other and to
+    /// `allowedNamespaces`.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[schemars(length(max = 100))]
+    pub grants: Vec<Grant>,
     /// Monitoring options.
     #[serde(default)]
     pub monitoring: Monitoring,
@@ -365,10 +372,11 @@ impl KafkaClusterSpec {
         }]
     }
 
-    /// Returns whether KafkaTopics in another namespace may refer to this cluster.
-    pub fn allows_namespace(&self, namespace: &str) -> bool {
-        let matches = |allowed: &String| allowed == "*" || allowed == namespace;
-        self.allowed_namespaces.iter().any(matches)
+    /// Returns `grants` and the grants that `allowedNamespaces` stands for.
+    pub fn effective_grants(&self) -> Vec<Grant> {
+        let allowed = self.allowed_namespaces.iter();
+        let allowed = allowed.map(|namespace| Grant::for_any_name(namespace));
+        allowed.chain(self.grants.iter().cloned()).collect()
     }
 }
 

@@ -7,6 +7,7 @@
 pub mod cluster;
 pub mod conditions;
 pub mod crds;
+pub mod grant;
 mod rules;
 pub mod setting;
 pub mod template;

@@ -16,7 +16,8 @@ pub struct Template {
     pub pod: Option<PodTemplate>,
     /// Patch applied last to the whole pod template (`metadata` and `spec`, as in a Deployment),
     /// for options that `pod` does not cover. Containers, volumes and similar lists are merged by
-    /// name. The broker container is named `broker`.
+    /// name. The broker container is named `broker`. Host access and privileges are rejected
+    /// unless the operator is installed with `allowPrivilegedPods`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(schema_with = "any_object")]
     pub pod_overrides: Option<serde_json::Map<String, serde_json::Value>>,

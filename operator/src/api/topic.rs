@@ -88,7 +88,7 @@ pub struct ClusterRef {
     #[schemars(length(max = 63), extend("x-kubernetes-validations" = rules::topic::cluster_name()))]
     pub name: String,
     /// Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
-    /// namespace must list this object's namespace in its `allowedNamespaces`.
+    /// namespace must list this object's namespace in its `grants` or `allowedNamespaces`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 63))]
     pub namespace: Option<String>,

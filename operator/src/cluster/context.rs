@@ -6,6 +6,7 @@ use crate::clients::KafkaClients;
 use crate::observed::{ObjectCache, TriggerQueue};
 use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
+use crate::settings::ClusterSettings;
 use crate::validation_cache::ValidationCache;
 use kube::Client;
 use std::sync::Arc;
@@ -18,7 +19,7 @@ pub struct ClusterReconciler {
     pub validation: ValidationCache,
     pub clients: Arc<KafkaClients>,
     pub reporter: StatusReporter,
-    pub broker_image: String,
+    pub settings: ClusterSettings,
     /// Receives the clusters whose topics must be reconciled.
     pub topic_triggers: TriggerQueue,
 }
@@ -27,7 +28,7 @@ impl ClusterReconciler {
     pub fn new(
         runtime: &ControllerRuntime,
         observed: Arc<ObjectCache>,
-        broker_image: String,
+        settings: ClusterSettings,
         topic_triggers: TriggerQueue,
     ) -> ClusterReconciler {
         let client = runtime.scope.client.clone();
@@ -39,7 +40,7 @@ impl ClusterReconciler {
             validation: ValidationCache::default(),
             clients: runtime.clients.clone(),
             reporter: runtime.reporter.clone(),
-            broker_image,
+            settings,
             topic_triggers,
         }
     }

@@ -8,6 +8,7 @@ mod broker_admin;
 mod context;
 mod dynamic_config;
 mod error;
+mod evictions;
 mod features;
 mod identity;
 mod kafka_sync;
@@ -28,6 +29,7 @@ use crate::controller::run_controller;
 use crate::objects::Kind;
 use crate::observed::{self, ObjectCache, TriggerQueue};
 use crate::runtime::ControllerRuntime;
+use crate::settings::ClusterSettings;
 use kube::api::{Api, ListParams};
 use kube::core::{DeserializeGuard, DynamicObject, PartialObjectMeta};
 use kube::runtime::reflector::store::Writer;
@@ -53,13 +55,13 @@ pub async fn run(
     runtime: ControllerRuntime,
     writer: Writer<GuardedCluster>,
     topic_triggers: TriggerQueue,
-    broker_image: String,
+    settings: ClusterSettings,
 ) {
     let observed = Arc::new(ObjectCache::new(available_kinds(&runtime).await));
     let triggers = TriggerQueue::default();
     observed::watch(&runtime, &observed, &triggers);
     let context =
-        context::ClusterReconciler::new(&runtime, observed.clone(), broker_image, topic_triggers);
+        context::ClusterReconciler::new(&runtime, observed.clone(), settings, topic_triggers);
     // Until the initial lists complete, every object would appear to be missing.
     tokio::select! {
         () = observed.wait_until_synced() => {}

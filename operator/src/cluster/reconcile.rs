@@ -9,12 +9,12 @@ use super::identity::{self, ClusterId};
 use super::roll::{self, PodStates, RollAction};
 use super::state_cache::TopicInputs;
 use super::status::{self, StatusInputs};
-use super::{Error, pools, racks, secret, volumes};
+use super::{Error, evictions, pools, racks, restart, secret, volumes};
 use crate::api::{KafkaCluster, validation};
 use crate::clients::ClusterEndpoint;
 use crate::controller::{Reconciler, is_stale_write};
 use crate::object_key::ObjectKey;
-use crate::objects::{ClusterPlan, Kind, Manifest};
+use crate::objects::{ClusterPlan, Kind, Manifest, PlannedPool};
 use crate::observed::ClusterSnapshot;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -65,16 +65,17 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         let status = cluster.status.as_ref();
         let pool_statuses = status.map_or(&[][..], |status| &status.pools);
         let pools = pools::plan(cluster.spec.effective_pools(), pool_statuses, &snapshot);
-        let plan = ClusterPlan {
+        let mut plan = ClusterPlan {
             cluster,
             cluster_id,
-            default_image: &self.broker_image,
+            default_image: &self.settings.broker_image,
             has_pod_monitors: self.observed.is_watched(Kind::PodMonitor),
             pools: pools.planned,
+            eviction_blocker: None,
         };
         let pod_states = self.classify_pods(&plan, &snapshot);
         let generation = cluster.metadata.generation;
-        let check = || validation::cluster(cluster);
+        let check = || self.validate(&plan);
         let validation_error = self.validation.validation_error(&key, generation, check);
         let is_read_only = is_new
             || validation_error.is_some()
@@ -88,6 +89,10 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         let progress = match is_read_only {
             true => Progress::default(),
             false => {
+                let brokers = plan.pools.iter().flat_map(PlannedPool::ids).collect();
+                let fetch_impact = |brokers| restart::fetch_restart_impact(brokers, &snapshot);
+                plan.eviction_blocker =
+                    evictions::blocker(brokers, &pod_states, fetch_impact).await;
                 self.make_changes(&plan, &pod_states, &snapshot, &mut rejections)
                     .await?
             }
@@ -111,8 +116,10 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             .await?;
         let is_synced = is_read_only || self.sync_with_brokers(&plan, &pod_states, &snapshot).await;
         let is_waiting = !pod_states.unavailable.is_empty() || !rejections.is_empty();
+        // No watch reports that replicas have caught up.
+        let is_catching_up = plan.eviction_blocker.is_some() && pod_states.unavailable.is_empty();
         Ok(Action::requeue(
-            match progress.is_in_progress() || !is_synced {
+            match progress.is_in_progress() || !is_synced || is_catching_up {
                 true => PROGRESS_INTERVAL,
                 false if is_waiting => POLL_INTERVAL,
                 false => RESYNC_INTERVAL,
@@ -147,9 +154,24 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
 }
 
 impl ClusterReconciler {
+    /// Checks the cluster against its schema, and its pods against the installation's policy.
+    fn validate(&self, plan: &ClusterPlan<'_>) -> Vec<String> {
+        let errors = validation::cluster(plan.cluster);
+        let mut errors: Vec<String> = errors.iter().map(ToString::to_string).collect();
+        let privileged = plan.privileged_pod_fields();
+        if !self.settings.allow_privileged_pods && !privileged.is_empty() {
+            errors.push(format!(
+                "the pod template asks for host access or privileges in {}; remove these fields, \
+                 or ask an administrator to install the operator with allowPrivilegedPods=true",
+                privileged.join(", ")
+            ));
+        }
+        errors
+    }
+
     fn trigger_topics(&self, cluster: &KafkaCluster, key: &ObjectKey) {
         let inputs = TopicInputs {
-            allowed_namespaces: cluster.spec.allowed_namespaces.clone(),
+            grants: cluster.spec.effective_grants(),
             brokers: cluster.status.as_ref().map_or(0, |status| status.replicas),
             is_reachable: ClusterEndpoint::of(cluster).is_some(),
         };

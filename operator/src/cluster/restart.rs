@@ -81,7 +81,7 @@ impl ClusterReconciler {
 
 /// Gets the restart impact from the first broker that responds. The restart candidates themselves
 /// are tried last.
-async fn fetch_restart_impact(
+pub async fn fetch_restart_impact(
     brokers: Vec<i32>,
     snapshot: &ClusterSnapshot,
 ) -> Result<broker_admin::RestartImpact, broker_admin::Error> {

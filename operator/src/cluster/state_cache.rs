@@ -1,6 +1,7 @@
 //! In-memory state kept about each cluster between reconciles. Losing it is safe, and only causes
 //! some requests to be repeated.
 
+use crate::api::grant::Grant;
 use crate::kafka_settings::Properties;
 use crate::object_key::ObjectKey;
 use crate::observed::{ClusterSnapshot, ObservedPod};
@@ -37,7 +38,7 @@ struct ClusterState {
 /// The properties of a cluster that affect how its topics are reconciled.
 #[derive(Debug, PartialEq, Eq)]
 pub struct TopicInputs {
-    pub allowed_namespaces: Vec<String>,
+    pub grants: Vec<Grant>,
     pub brokers: i32,
     pub is_reachable: bool,
 }

@@ -13,6 +13,7 @@ pub mod names;
 mod network_policy;
 mod pod;
 mod pod_monitor;
+mod privileges;
 mod revision;
 mod service_account;
 mod services;
@@ -29,7 +30,7 @@ use crate::api::KafkaCluster;
 use crate::api::cluster::Pool;
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// All the inputs that determine a cluster's objects.
 #[derive(Clone, Debug)]
@@ -42,6 +43,8 @@ pub struct ClusterPlan<'a> {
     /// Whether the PodMonitor CRD is installed.
     pub has_pod_monitors: bool,
     pub pools: Vec<PlannedPool>,
+    /// Why no broker may be evicted at the moment.
+    pub eviction_blocker: Option<&'static str>,
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -91,6 +94,13 @@ impl ClusterPlan<'_> {
             pool.ids().map(move |id| (id, revision.clone()))
         });
         pools.collect()
+    }
+
+    /// Returns the paths of the pod template fields that ask for host access or privileges.
+    pub fn privileged_pod_fields(&self) -> Vec<String> {
+        let templates = self.pools.iter().map(|pool| pod::template(self, pool));
+        let fields = templates.flat_map(|template| privileges::find(&template, &self.name()));
+        fields.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     /// Returns the settings that brokers apply dynamically, without a restart.

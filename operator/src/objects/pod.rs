@@ -162,6 +162,7 @@ fn format_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
                 "valueFrom": { "configMapKeyRef": { "name": config_map_name, "key": INITIAL_CONTROLLERS_KEY } },
             },
         ],
+        "resources": resources(plan, pool),
         "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
@@ -187,7 +188,7 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
         let annotation = format!("metadata.annotations['{RACK_ANNOTATION}']");
         env.push(env_from_field("RACK", &annotation));
     }
-    let mut container = json!({
+    json!({
         "name": BROKER_CONTAINER,
         "image": plan.image(),
         "command": ["/opt/millrace/bin/millrace"],
@@ -208,6 +209,7 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
             "timeoutSeconds": 2,
             "failureThreshold": 3,
         },
+        "resources": resources(plan, pool),
         "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
         "volumeMounts": [
@@ -215,11 +217,24 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
             { "name": "config", "mountPath": CONFIG_DIR, "readOnly": true },
             { "name": "peers", "mountPath": settings::PEER_SECRET_DIR, "readOnly": true },
         ],
-    });
-    if let Some(resources) = pool.spec.resources.as_ref().or(spec.resources.as_ref()) {
-        container["resources"] = json!(resources);
-    }
-    container
+    })
+}
+
+/// Returns the resources of both containers. A ResourceQuota requires them on the init container
+/// too, and they do not add up, because the containers never run at the same time.
+fn resources(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
+    let resources = pool.spec.resources.as_ref();
+    let resources = resources.or(plan.cluster.spec.resources.as_ref());
+    resources.map_or_else(default_resources, |resources| json!(resources))
+}
+
+/// Returns resources for a small broker. The broker sizes its buffers from the memory limit. There
+/// is no CPU limit, because throttling would delay raft heartbeats.
+fn default_resources() -> Value {
+    json!({
+        "requests": { "cpu": "100m", "memory": "512Mi" },
+        "limits": { "memory": "1Gi" },
+    })
 }
 
 /// Returns the variable that holds the broker ID, which is the pod's ordinal. The ID is stored on

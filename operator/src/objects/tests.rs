@@ -42,6 +42,7 @@ fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
         cluster_id: "MkU3OEVBNTcwNTJENDM2Qg".to_owned(),
         default_image: "millrace/broker:0.1.0",
         has_pod_monitors: true,
+        eviction_blocker: None,
     }
 }
 
@@ -116,4 +117,66 @@ fn only_startup_configuration_changes_the_revision() {
     );
     assert_ne!(base, revision(json!({ "config": { "num.partitions": 3 } })));
     assert_ne!(base, revision(json!({ "image": "other" })));
+}
+
+fn privileged_fields(overrides: Value) -> Vec<String> {
+    let pool = json!({ "name": "a", "replicas": 1, "template": { "podOverrides": overrides } });
+    let cluster = cluster(json!({ "pools": [{ "name": "b", "replicas": 1 }, pool] }));
+    plan(&cluster).privileged_pod_fields()
+}
+
+#[test]
+fn ordinary_sidecar_is_not_privileged() {
+    let overrides = json!({ "spec": {
+        "hostNetwork": false,
+        "securityContext": { "sysctls": [{ "name": "net.ipv4.tcp_rmem", "value": "1 2 3" }] },
+        "volumes": [{ "name": "scratch", "emptyDir": {} }],
+        "containers": [{ "name": "agent", "image": "a", "ports": [{ "containerPort": 80 }] }],
+    }});
+    assert_eq!(privileged_fields(overrides), [""; 0]);
+}
+
+#[test]
+fn host_access_and_privileges_are_found() {
+    let overrides = json!({
+        "metadata": { "annotations": { "container.apparmor.security.beta.kubernetes.io/broker": "unconfined" } },
+        "spec": {
+            "hostNetwork": true,
+            "hostPID": true,
+            "hostIPC": true,
+            "serviceAccountName": null,
+            "serviceAccount": "admin",
+            "securityContext": {
+                "seccompProfile": { "type": "Unconfined" },
+                "seLinuxOptions": { "type": "spc_t" },
+                "sysctls": [{ "name": "kernel.msgmax", "value": "1" }],
+            },
+            "volumes": [{ "name": "root", "hostPath": { "path": "/" } }, { "name": "config", "nfs": {} }],
+            "initContainers": [{ "name": "setup", "securityContext": { "privileged": true, "procMount": "Unmasked" } }],
+            "containers": [{
+                "name": "broker",
+                "securityContext": { "capabilities": { "add": ["CHOWN", "SYS_ADMIN"] } },
+                "ports": [{ "name": "plain", "hostPort": 9092 }],
+                "livenessProbe": { "httpGet": { "host": "169.254.169.254" } },
+            }],
+        },
+    });
+    expect_test::expect![[r#"
+        metadata.annotations[container.apparmor.security.beta.kubernetes.io/broker]
+        spec.containers[broker].livenessProbe.httpGet.host
+        spec.containers[broker].ports[plain].hostPort
+        spec.containers[broker].securityContext.capabilities.add[SYS_ADMIN]
+        spec.hostIPC
+        spec.hostNetwork
+        spec.hostPID
+        spec.initContainers[setup].securityContext.privileged
+        spec.initContainers[setup].securityContext.procMount
+        spec.securityContext.seLinuxOptions.type
+        spec.securityContext.seccompProfile.type
+        spec.securityContext.sysctls[kernel.msgmax].name
+        spec.serviceAccount
+        spec.serviceAccountName
+        spec.volumes[config].nfs
+        spec.volumes[root].hostPath"#]]
+    .assert_eq(&privileged_fields(overrides).join("\n"));
 }

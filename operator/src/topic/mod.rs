@@ -2,6 +2,7 @@
 //!
 //! - `decide.rs` and `placement.rs` decide what to do, without I/O.
 //! - `kafka.rs` sends the requests to the cluster.
+//! - `ownership.rs` tells created topics from those that would have to be adopted.
 //! - `reconcile.rs` reconciles one topic.
 //! - `release.rs` removes all finalizers when the operator is uninstalled.
 //!
@@ -11,6 +12,7 @@
 mod decide;
 mod finalizer;
 mod kafka;
+mod ownership;
 mod placement;
 mod reconcile;
 pub mod release;

@@ -2,8 +2,10 @@
 
 use super::GuardedTopic;
 use super::decide::{self, AvailableBrokers, Decision, TopicAction, TopicState};
+use super::ownership::{self, ADOPTION_NOT_ALLOWED, CreatedTopics};
 use super::status::{self, TopicOutcome};
 use super::{finalizer, kafka};
+use crate::api::grant::{self, Access, Denial};
 use crate::api::topic::TopicDeletionPolicy;
 use crate::api::{KafkaCluster, KafkaTopic, validation};
 use crate::clients::{ClusterEndpoint, KafkaClients};
@@ -43,6 +45,7 @@ pub struct TopicReconciler {
     topics: Store<GuardedTopic>,
     clients: Arc<KafkaClients>,
     validation: ValidationCache,
+    created: CreatedTopics,
 }
 
 impl TopicReconciler {
@@ -58,6 +61,7 @@ impl TopicReconciler {
             topics,
             clients: runtime.clients.clone(),
             validation: ValidationCache::default(),
+            created: CreatedTopics::default(),
         }
     }
 }
@@ -82,12 +86,25 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             let outcome = TopicOutcome::Rejected { reason, message };
             return self.report(topic, None, &outcome).await;
         }
-        let endpoint = match self.resolve_endpoint(topic, &cluster_key, cluster.as_deref()) {
-            Ok(endpoint) => endpoint,
+        let (endpoint, access) = match self.resolve(topic, &cluster_key, cluster.as_deref()) {
+            Ok(resolved) => resolved,
             Err(outcome) => return self.report(topic, None, &outcome).await,
         };
         let name = topic.topic_name();
         let (state, brokers) = kafka::fetch_state(&self.clients, &endpoint, name).await?;
+        if let Some(state) = &state
+            && access != Access::Adopt
+            && !self.created.is_owned(topic, &state.id)
+        {
+            let message = format!(
+                "topic {name} already exists; choose another name, or ask the owner of \
+                 KafkaCluster {cluster_key} to set adoptExisting: true in this namespace's entry \
+                 in spec.grants"
+            );
+            let reason = ADOPTION_NOT_ALLOWED;
+            let outcome = TopicOutcome::Rejected { reason, message };
+            return self.report(topic, None, &outcome).await;
+        }
         let status = cluster.as_ref().and_then(|cluster| cluster.status.as_ref());
         let available = AvailableBrokers {
             brokers: &brokers,
@@ -106,7 +123,10 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                 message: message.clone(),
             },
             action => match kafka::execute(&self.clients, &endpoint, name, action.clone()).await {
-                Ok(()) => {
+                Ok(created) => {
+                    if let Some(id) = created {
+                        self.created.record(topic, id);
+                    }
                     tracing::info!(
                         topic = %ObjectKey::of(topic),
                         cluster = %cluster_key,
@@ -171,18 +191,19 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
 
     fn forget(&self, key: &ObjectKey) {
         self.validation.forget(key);
+        self.created.forget(key);
     }
 }
 
 impl TopicReconciler {
-    /// Returns the endpoint of the topic's cluster, or the reason why the topic cannot be
-    /// reconciled.
-    fn resolve_endpoint(
+    /// Returns the endpoint of the topic's cluster and the access that it grants, or the reason why
+    /// the topic cannot be reconciled.
+    fn resolve(
         &self,
         topic: &KafkaTopic,
         cluster_key: &ObjectKey,
         cluster: Option<&KafkaCluster>,
-    ) -> Result<ClusterEndpoint, TopicOutcome> {
+    ) -> Result<(ClusterEndpoint, Access), TopicOutcome> {
         let waiting = |reason, message| Err(TopicOutcome::Waiting { reason, message });
         let rejected = |reason, message| Err(TopicOutcome::Rejected { reason, message });
         let Some(cluster) = cluster else {
@@ -192,13 +213,24 @@ impl TopicReconciler {
             );
         };
         let namespace = topic.namespace().unwrap_or_default();
-        if !is_allowed(topic, cluster_key, cluster) {
-            let message = format!(
-                "KafkaCluster {cluster_key} does not allow topics from this namespace; add \
-                 {namespace} to its spec.allowedNamespaces"
-            );
-            return rejected("NotAllowed", message);
-        }
+        let access = match access(topic, cluster_key, cluster) {
+            Ok(access) => access,
+            Err(Denial::NoGrant) => {
+                let message = format!(
+                    "KafkaCluster {cluster_key} does not allow topics from this namespace; add \
+                     {namespace} to its spec.allowedNamespaces or spec.grants"
+                );
+                return rejected("NotAllowed", message);
+            }
+            Err(Denial::OutsidePrefixes(prefixes)) => {
+                let message = format!(
+                    "KafkaCluster {cluster_key} allows this namespace only topic names that start \
+                     with {}; use such a name, or extend its spec.grants",
+                    prefixes.join(" or ")
+                );
+                return rejected("NotAllowed", message);
+            }
+        };
         if let Some(other) = self.older_duplicate(topic, cluster_key, cluster) {
             let message = format!(
                 "topic {} is already managed by the older KafkaTopic {other}; delete one of the \
@@ -208,7 +240,7 @@ impl TopicReconciler {
             return rejected("Taken", message);
         }
         match ClusterEndpoint::of(cluster) {
-            Some(endpoint) => Ok(endpoint),
+            Some(endpoint) => Ok((endpoint, access)),
             None => waiting(
                 "ClusterNotReady",
                 format!("no broker of {cluster_key} is ready"),
@@ -216,7 +248,7 @@ impl TopicReconciler {
         }
     }
 
-    /// Returns an older KafkaTopic for the same topic, considering only allowed namespaces.
+    /// Returns an older KafkaTopic for the same topic, ignoring those that may not manage it.
     fn older_duplicate(
         &self,
         topic: &KafkaTopic,
@@ -231,7 +263,8 @@ impl TopicReconciler {
             other.topic_name() == topic.topic_name()
                 && other.uid() != topic.uid()
                 && cluster_of(other) == *cluster_key
-                && is_allowed(other, cluster_key, cluster)
+                && access(other, cluster_key, cluster).is_ok()
+                && !ownership::is_adoption_denied(other)
                 && age(other) < age(topic)
         };
         let duplicate = self.topics.find(is_older_duplicate)?;
@@ -281,8 +314,9 @@ impl TopicReconciler {
             .as_ref()
             .and_then(|status| status.topic_id.as_ref());
         if let (true, Some(cluster), Some(id)) = (should_delete, live_cluster, id) {
-            match self.resolve_endpoint(topic, cluster_key, Some(cluster)) {
-                Ok(endpoint) => match kafka::delete(&self.clients, &endpoint, id).await {
+            match self.resolve(topic, cluster_key, Some(cluster)) {
+                Ok((endpoint, _)) if !self.may_delete(topic, &endpoint, id).await? => {}
+                Ok((endpoint, _)) => match kafka::delete(&self.clients, &endpoint, id).await {
                     Ok(()) => {
                         tracing::info!(
                             topic = %ObjectKey::of(topic),
@@ -314,6 +348,21 @@ impl TopicReconciler {
         Ok(Action::await_change())
     }
 
+    /// Returns whether the topic with this ID may be deleted. For another namespace, the ID must
+    /// belong to the granted name, because the namespace's users may be able to write the status.
+    async fn may_delete(
+        &self,
+        topic: &KafkaTopic,
+        endpoint: &ClusterEndpoint,
+        id: &str,
+    ) -> Result<bool, Error> {
+        if topic.namespace() == Some(cluster_of(topic).namespace) {
+            return Ok(true);
+        }
+        let (state, _) = kafka::fetch_state(&self.clients, endpoint, topic.topic_name()).await?;
+        Ok(state.is_some_and(|state| state.id == id))
+    }
+
     fn cluster(&self, cluster_key: &ObjectKey) -> Option<Arc<KafkaCluster>> {
         let name = ObjectRef::new(&cluster_key.name).within(&cluster_key.namespace);
         let cluster = self.clusters.get(&name)?;
@@ -331,10 +380,21 @@ fn with_retain_hint(topic: &KafkaTopic, message: String) -> String {
     }
 }
 
-/// Returns whether the cluster allows topics from the KafkaTopic's namespace.
-fn is_allowed(topic: &KafkaTopic, cluster_key: &ObjectKey, cluster: &KafkaCluster) -> bool {
+/// Returns what the cluster allows the KafkaTopic to do with its topic.
+fn access(
+    topic: &KafkaTopic,
+    cluster_key: &ObjectKey,
+    cluster: &KafkaCluster,
+) -> Result<Access, Denial> {
     let namespace = topic.namespace().unwrap_or_default();
-    namespace == cluster_key.namespace || cluster.spec.allows_namespace(&namespace)
+    if namespace == cluster_key.namespace {
+        return Ok(Access::Adopt);
+    }
+    grant::access(
+        &cluster.spec.effective_grants(),
+        &namespace,
+        topic.topic_name(),
+    )
 }
 
 pub fn cluster_of(topic: &KafkaTopic) -> ObjectKey {

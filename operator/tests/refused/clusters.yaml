@@ -135,6 +135,12 @@
 # says: must be the name of a namespace, or "*" for all
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {allowedNamespaces: ["team-*"]}}
 ---
+# says: must be the literal start of a topic name, without wildcards
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {grants: [{namespace: shop, prefixes: ["shop.*"]}]}}
+---
+# says: spec.grants[0].prefixes: Required value
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {grants: [{namespace: shop}]}}
+---
 # says: spec.replicas: Forbidden: scaling down is not supported yet
 # before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 5}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 3}}

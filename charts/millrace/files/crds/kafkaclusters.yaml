@@ -46,8 +46,8 @@ spec:
             properties:
               allowedNamespaces:
                 description: |-
-                  Other namespaces whose KafkaTopics may refer to this cluster. `*` allows all namespaces. The
-                  cluster's own namespace is always allowed.
+                  Other namespaces whose KafkaTopics may create topics with any name. `*` allows all
+                  namespaces. The cluster's own namespace is always allowed. Use `grants` for finer control.
                 items:
                   maxLength: 63
                   type: string
@@ -476,6 +476,47 @@ spec:
                   messageExpression: '''%s: must be an integer from 67108864 to 1099511627776, or -1''.format([[''millrace.memory.bytes''].filter(n, n in self && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 67108864 && int(self[n]) <= 1099511627776)))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.memory.bytes''].all(n, !(n in self) || (self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 67108864 && int(self[n]) <= 1099511627776)))'
+              grants:
+                description: |-
+                  Access for other namespaces, limited to name prefixes. Grants add to each other and to
+                  `allowedNamespaces`.
+                items:
+                  description: Access to the cluster for the KafkaTopics of another namespace.
+                  properties:
+                    adoptExisting:
+                      default: false
+                      description: |-
+                        Whether the namespace may take over existing topics with these prefixes, and so reconfigure
+                        or delete them. Defaults to false.
+                      type: boolean
+                    namespace:
+                      description: Name of the namespace, or `*` for all namespaces.
+                      maxLength: 63
+                      type: string
+                      x-kubernetes-validations:
+                      - message: must be the name of a namespace, or "*" for all
+                        reason: FieldValueInvalid
+                        rule: self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')
+                    prefixes:
+                      description: |-
+                        Prefixes of the topic names that the namespace may use, such as `shop.`. They are matched
+                        literally. The empty string matches every name.
+                      items:
+                        maxLength: 249
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be the literal start of a topic name, without wildcards, such as shop.
+                          reason: FieldValueInvalid
+                          rule: self.matches('^[a-zA-Z0-9._-]*$')
+                      maxItems: 20
+                      minItems: 1
+                      type: array
+                  required:
+                  - namespace
+                  - prefixes
+                  type: object
+                maxItems: 100
+                type: array
               image:
                 description: Broker image. Defaults to the image of the operator's release.
                 maxLength: 500
@@ -1160,8 +1201,7 @@ spec:
                         podOverrides:
                           description: |-
                             Patch applied last to the whole pod template (`metadata` and `spec`, as in a Deployment),
-                            for options that `pod` does not cover. Containers, volumes and similar lists are merged by
-                            name. The broker container is named `broker`.
+                            for options that `pod` does not cover.
                           type: object
                           x-kubernetes-preserve-unknown-fields: true
                       type: object
@@ -1203,7 +1243,9 @@ spec:
                 minimum: 1.0
                 type: integer
               resources:
-                description: CPU and memory for each broker. A pool's own `resources` take precedence.
+                description: |-
+                  CPU and memory for each broker. Defaults to requests of 100m CPU and 512Mi of memory, and a
+                  memory limit of 1Gi. A pool's own `resources` take precedence.
                 properties:
                   limits:
                     additionalProperties:
@@ -1779,8 +1821,7 @@ spec:
                   podOverrides:
                     description: |-
                       Patch applied last to the whole pod template (`metadata` and `spec`, as in a Deployment),
-                      for options that `pod` does not cover. Containers, volumes and similar lists are merged by
-                      name. The broker container is named `broker`.
+                      for options that `pod` does not cover.
                     type: object
                     x-kubernetes-preserve-unknown-fields: true
                 type: object

@@ -299,6 +299,13 @@ pub fn allowed_namespace() -> Value {
     )])
 }
 
+pub fn name_prefix() -> Value {
+    rule_set([Rule::invalid(
+        "self.matches('^[a-zA-Z0-9._-]*$')",
+        "must be the literal start of a topic name, without wildcards, such as shop.",
+    )])
+}
+
 pub fn config() -> Value {
     let rows = || table::broker_settings().filter(|row| !is_operator_managed(row.name));
     // A common mistake is to use a topic setting's name for the cluster-wide default.

@@ -258,7 +258,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: broker
-        millrace.dev/revision: 8a586e1157235880
+        millrace.dev/revision: a3c9632a9bb9fc7e
       labels:
         app.kubernetes.io/component: broker
         app.kubernetes.io/instance: events
@@ -323,6 +323,12 @@ spec:
             port: admin
           periodSeconds: 2
           timeoutSeconds: 2
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 100m
+            memory: 512Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -364,6 +370,12 @@ spec:
               name: events-broker
         image: millrace/broker:0.1.0
         name: format
+        resources:
+          limits:
+            memory: 1Gi
+          requests:
+            cpu: 100m
+            memory: 512Mi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:

@@ -268,7 +268,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: broker
-        millrace.dev/revision: 6e1385e02970a99e
+        millrace.dev/revision: baa0f2971aff8374
         note: ours
       labels:
         app.kubernetes.io/component: broker
@@ -390,6 +390,9 @@ spec:
               name: events-fast
         image: registry.example/millrace:2
         name: format
+        resources:
+          requests:
+            memory: 2Gi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
@@ -491,7 +494,7 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: broker
-        millrace.dev/revision: 83643a10babe5f96
+        millrace.dev/revision: d5020ee90737d713
         note: ours
       labels:
         app.kubernetes.io/component: broker
@@ -613,6 +616,9 @@ spec:
               name: events-large
         image: registry.example/millrace:2
         name: format
+        resources:
+          requests:
+            memory: 2Gi
         securityContext:
           allowPrivilegeEscalation: false
           capabilities:
