@@ -104,9 +104,9 @@ smoke: build-tests ## Run only the pytest project in e2e/ (PYTEST='-k name --sys
 	$(TEST_BUILD) e2e/pytest.sh $(PYTEST)
 
 .PHONY: test-all
-test-all: ## Run `test`, then the image, chaos, security, client and Kubernetes suites
+test-all: ## Run `test`, then the image, chaos, security, monitoring, client and Kubernetes suites
 	$(MAKE) --no-print-directory -j1 test image-test chaos chaos-transactions exactly-once \
-		e2e-security e2e
+		e2e-security e2e-monitoring e2e
 
 # CLIENTS=all selects every client; see e2e/clients/run.sh.
 CLIENTS ?= java,librdkafka,kcat,kafka-python,aiokafka
@@ -120,6 +120,10 @@ e2e-clients: build-tests ## Run five clients against Apache Kafka and Millrace (
 .PHONY: e2e-security
 e2e-security: build-tests ## Test TLS, SASL and ACLs with five clients and Keycloak (5 minutes)
 	$(TEST_BUILD) e2e/pytest.sh security $(PYTEST)
+
+.PHONY: e2e-monitoring
+e2e-monitoring: build-tests ## Test the alert rules and dashboards with Prometheus (4 minutes)
+	$(TEST_BUILD) e2e/pytest.sh monitoring $(PYTEST)
 
 # Suites in e2e/kubernetes/suites. The default is "install changes".
 SUITES ?=

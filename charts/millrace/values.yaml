@@ -57,3 +57,25 @@ podMonitor:
   # Creates a PodMonitor for the operator's metrics. Requires the Prometheus operator's CRDs.
   enabled: false
   labels: {}
+
+prometheusRule:
+  # Creates a PrometheusRule with the alerts in files/alerts.yaml, which cover all clusters.
+  # Requires the Prometheus operator's CRDs.
+  enabled: false
+  # Labels that your Prometheus selects rules by, for example {release: kube-prometheus-stack}.
+  labels: {}
+  # Alerts to omit, for example [MillraceConsumerLagGrowing].
+  disabledAlerts: []
+  # The URL of your copy of docs/runbooks.md. If set, each alert gets a runbook_url annotation.
+  runbookUrl: ""
+
+dashboards:
+  # Creates a ConfigMap for each Grafana dashboard in files/dashboards.
+  enabled: false
+  # The namespace that Grafana's sidecar watches. Defaults to the release's namespace.
+  namespace: ""
+  # The labels that the sidecar selects ConfigMaps by.
+  labels:
+    grafana_dashboard: "1"
+  # For example, the sidecar's folder annotation: {grafana_folder: Millrace}.
+  annotations: {}

@@ -50,6 +50,20 @@ expect_match "the image can come from another registry" 'image: registry.test/op
     --set image.repository=registry.test/operator,image.tag=0.2.0
 expect_match "a post-delete hook keeps KafkaTopics from waiting for an uninstalled operator" \
     'helm.sh/hook: post-delete$'
+expect_no_match "alerts and dashboards are off by default" '^kind: PrometheusRule$|grafana_dashboard'
+rules=(--set prometheusRule.enabled=true)
+test "$(render "${rules[@]}" | grep -c -- '- alert: ')" = "$(grep -c -- '- alert: ' $chart/files/alerts.yaml)"
+report "the PrometheusRule has every alert" $?
+expect_no_match "an alert can be disabled" 'alert: MillraceBrokerDown$' \
+    "${rules[@]}" --set 'prometheusRule.disabledAlerts={MillraceBrokerDown}'
+expect_error "disabling an unknown alert is rejected by name" 'NoSuchAlert' \
+    "${rules[@]}" --set 'prometheusRule.disabledAlerts={NoSuchAlert}'
+expect_match "alerts can link to their runbooks" 'runbook_url: https://docs.test/r#millracediskfull$' \
+    "${rules[@]}" --set prometheusRule.runbookUrl=https://docs.test/r
+test "$(render --set dashboards.enabled=true | grep -c '^    grafana_dashboard: "1"$')" = 4
+report "each dashboard has a ConfigMap with the label for Grafana's sidecar" $?
+expect_match "dashboards can be in Grafana's namespace" '^  namespace: grafana$' \
+    --set dashboards.enabled=true,dashboards.namespace=grafana
 expect_error "an unknown value is rejected by name" 'replica' --set replica=2
 expect_error "an invalid namespace is rejected" 'watchNamespace' --set watchNamespace=No_Such
 exit "$failed"

@@ -1,0 +1,403 @@
+# Prometheus alert rules for Millrace. Load this file with `rule_files`, or let the Helm chart wrap
+# it in a PrometheusRule. See docs/monitoring.md, and e2e/monitoring for the tests.
+#
+# Each cluster must have its own `job`, as it does with the operator's PodMonitors. The `namespace`
+# and `pod` labels are optional. Aggregations keep `namespace` so that Alertmanager can route by it.
+groups:
+  - name: millrace-cluster
+    rules:
+      # The `up` series does not say which jobs are Millrace clusters, so earlier samples identify
+      # them. A cluster whose targets have disappeared, as unscheduled pods do, is remembered for an
+      # hour. A cluster that still has targets is remembered for a day.
+      - alert: MillraceClusterUnavailable
+        expr: |
+          (
+            group by (namespace, job) (last_over_time(millrace_build_info[1h]))
+            or
+            group by (namespace, job) (last_over_time(millrace_build_info[1d]))
+              and on (namespace, job) up
+          )
+          unless on (namespace, job) millrace_ready == 1
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: No broker of the cluster is serving.
+          description: >-
+            Every broker of {{ $labels.job }} is down, starting or unreachable from Prometheus.
+          runbook: docs/runbooks.md#millraceclusterunavailable
+
+      - alert: MillraceBrokerDown
+        expr: max by (namespace, job) (millrace_brokers{state="down"}) > 0
+        for: 2m
+        labels: { severity: warning }
+        annotations:
+          summary: A broker is down.
+          description: >-
+            {{ $value }} broker(s) of {{ $labels.job }} are down. Another failure may cause an
+            outage.
+          runbook: docs/runbooks.md#millracebrokerdown
+
+      - alert: MillraceBrokerNotReady
+        expr: millrace_ready == 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A broker is running but does not serve clients.
+          description: >-
+            Broker {{ or $labels.pod $labels.instance }} of {{ $labels.job }} has been starting or
+            stopping for 15 minutes.
+          runbook: docs/runbooks.md#millracebrokernotready
+
+      - alert: MillraceScrapeFailing
+        expr: |
+          up == 0
+          and on (namespace, job) max by (namespace, job) (millrace_brokers{state="down"}) == 0
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Prometheus cannot scrape a running broker.
+          description: >-
+            All brokers of {{ $labels.job }} are up, but {{ or $labels.pod $labels.instance }}
+            cannot be scraped. Alerts about that broker cannot fire.
+          runbook: docs/runbooks.md#millracescrapefailing
+
+      - alert: MillraceNoActiveController
+        expr: sum by (namespace, job) (millrace_metadata_leader) == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: The cluster has no active controller.
+          description: >-
+            No broker of {{ $labels.job }} leads the metadata quorum. Topics cannot be changed, and
+            no broker can start.
+          runbook: docs/runbooks.md#millracenoactivecontroller
+
+      - alert: MillraceMetadataMajorityAtRisk
+        expr: |
+          max by (namespace, job) (millrace_metadata_voters{state="down"}) > 0
+          and
+          2 * (max by (namespace, job) (millrace_metadata_voters{state="down"}) + 1)
+            >= max by (namespace, job) (sum without (state) (millrace_metadata_voters))
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: The metadata quorum cannot tolerate another failure.
+          description: >-
+            {{ $value }} voter(s) of {{ $labels.job }} are down.
+          runbook: docs/runbooks.md#millracemetadatamajorityatrisk
+
+      # Every broker counts all partitions of the cluster, so the rule takes the maximum.
+      - alert: MillracePartitionsOffline
+        expr: max by (namespace, job) (millrace_offline_partitions) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Partitions have no leader.
+          description: >-
+            {{ $value }} partition(s) of {{ $labels.job }} cannot be read or written.
+          runbook: docs/runbooks.md#millracepartitionsoffline
+
+      - alert: MillraceUnderMinIsr
+        expr: sum by (namespace, job) (millrace_under_min_isr_partitions) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: Partitions reject writes with acks=all.
+          description: >-
+            {{ $value }} partition(s) of {{ $labels.job }} have fewer in-sync replicas than
+            min.insync.replicas.
+          runbook: docs/runbooks.md#millraceunderminisr
+
+      - alert: MillraceUnderReplicated
+        expr: sum by (namespace, job) (millrace_under_replicated_partitions) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Partitions are under-replicated.
+          description: >-
+            {{ $value }} partition(s) of {{ $labels.job }} have replicas that are down or behind.
+          runbook: docs/runbooks.md#millraceunderreplicated
+
+      - alert: MillraceCatchUpStalled
+        expr: millrace_catch_ups_stalled > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Followers are not catching up.
+          description: >-
+            Snapshot transfers from {{ or $labels.pod $labels.instance }} of {{ $labels.job }} bring
+            {{ $value }} follower(s) no closer. The reason is {{ $labels.reason }}.
+          runbook: docs/runbooks.md#millracecatchupstalled
+
+      - alert: MillraceFrequentElections
+        expr: |
+          sum by (namespace, job) (rate(millrace_leader_elections_total[10m])) > 0.2
+          and
+          max by (namespace, job) (millrace_brokers{state="down"}) == 0
+        for: 20m
+        labels: { severity: warning }
+        annotations:
+          summary: Leaders keep changing although all brokers are up.
+          description: >-
+            {{ $labels.job }} has {{ $value | humanize }} leader elections per second.
+          runbook: docs/runbooks.md#millracefrequentelections
+
+      - alert: MillraceUncleanElection
+        expr: sum by (namespace, job) (increase(millrace_unclean_leader_elections_total[15m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: An unclean leader election may have lost records.
+          description: >-
+            An administrator ran an unclean election in {{ $labels.job }} in the last 15 minutes.
+          runbook: docs/runbooks.md#millraceuncleanelection
+
+      - alert: MillraceLeaderImbalance
+        expr: sum by (namespace, job) (millrace_preferred_replica_imbalance_partitions) > 0
+        for: 30m
+        labels: { severity: info }
+        annotations:
+          summary: Partitions are not led by their preferred replicas.
+          description: >-
+            {{ $value }} partition(s) of {{ $labels.job }} have another leader, so the load may be
+            uneven.
+          runbook: docs/runbooks.md#millraceleaderimbalance
+
+      - alert: MillracePeerMessagesDropped
+        expr: rate(millrace_peer_dropped_messages_total[5m]) > 0 and millrace_peer_up == 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Raft messages to a connected broker are dropped.
+          description: >-
+            The queue from {{ or $labels.pod $labels.instance }} of {{ $labels.job }} to broker
+            {{ $labels.broker }} keeps overflowing.
+          runbook: docs/runbooks.md#millracepeermessagesdropped
+
+  - name: millrace-storage
+    rules:
+      - alert: MillraceLogDirectoryOffline
+        expr: millrace_directory_online == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A log directory has failed.
+          description: >-
+            {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }} is
+            offline, with all its replicas.
+          runbook: docs/runbooks.md#millracelogdirectoryoffline
+
+      - alert: MillraceDiskFull
+        expr: millrace_directory_has_free_space == 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: A log directory rejects new records.
+          description: >-
+            {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
+            has less free space than millrace.min.free.bytes.
+          runbook: docs/runbooks.md#millracediskfull
+
+      # The first condition ignores a disk that is less than half full, where retention may not have
+      # started yet. 512 MiB is the default of millrace.min.free.bytes.
+      - alert: MillraceDiskFilling
+        expr: |
+          millrace_directory_free_bytes < millrace_column_family_size_bytes
+          and
+          predict_linear(millrace_directory_free_bytes[1h], 6 * 3600) < 512 * 1024 * 1024
+        for: 30m
+        labels: { severity: warning }
+        annotations:
+          summary: A disk will be full within six hours.
+          description: >-
+            {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
+            has {{ $value | humanize1024 }}B left.
+          runbook: docs/runbooks.md#millracediskfilling
+
+      - alert: MillraceSlowDisk
+        expr: histogram_quantile(0.99, rate(millrace_log_sync_duration_seconds_bucket[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Syncs are slow on a disk.
+          description: >-
+            The 99th percentile of syncs in {{ $labels.directory }} on
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }} is
+            {{ $value | humanizeDuration }}.
+          runbook: docs/runbooks.md#millraceslowdisk
+
+      - alert: MillraceWritesStalled
+        expr: rate(millrace_log_stall_duration_seconds_sum[5m]) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: More data arrives than a disk can sustain.
+          description: >-
+            Writes to {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of
+            {{ $labels.job }} wait {{ $value | humanizeDuration }} per second for space in the
+            shared log.
+          runbook: docs/runbooks.md#millracewritesstalled
+
+      - alert: MillraceReplicasOffline
+        expr: millrace_partitions{state="offline"} > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Replicas are offline.
+          description: >-
+            {{ $value }} replica(s) on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
+            are corrupt or in a failed log directory.
+          runbook: docs/runbooks.md#millracereplicasoffline
+
+      - alert: MillraceReplicaRebuilt
+        expr: increase(millrace_replicas_rebuilt_total[1h]) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: A broker found a corrupt replica.
+          description: >-
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }} rebuilt a replica in the last
+            hour. Its disk or memory may be faulty.
+          runbook: docs/runbooks.md#millracereplicarebuilt
+
+  - name: millrace-clients
+    rules:
+      - alert: MillraceConsumerLagGrowing
+        expr: |
+          sum by (namespace, job, group, topic) (millrace_group_lag_records) > 1000
+          and
+          sum by (namespace, job, group, topic) (millrace_group_lag_records)
+            > sum by (namespace, job, group, topic) (millrace_group_lag_records offset 15m)
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A consumer group keeps falling behind.
+          description: >-
+            Group {{ $labels.group }} of {{ $labels.job }} is {{ $value | humanize }} records behind
+            on topic {{ $labels.topic }}.
+          runbook: docs/runbooks.md#millraceconsumerlaggrowing
+
+      # 900 seconds is the default of transaction.max.timeout.ms.
+      - alert: MillraceTransactionStuck
+        expr: millrace_oldest_transaction_age_seconds > 900
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A transaction has outlived the longest timeout.
+          description: >-
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }} coordinates a transaction
+            that began {{ $value | humanizeDuration }} ago.
+          runbook: docs/runbooks.md#millracetransactionstuck
+
+      # A busy partition always has an open transaction, but its lag falls at every commit. `resets`
+      # counts those decreases.
+      - alert: MillraceHangingTransaction
+        expr: |
+          millrace_last_stable_offset_lag_records > 0
+          and resets(millrace_last_stable_offset_lag_records[5m]) == 0
+          unless on (namespace, job) millrace_oldest_transaction_age_seconds > 900
+        for: 20m
+        labels: { severity: warning }
+        annotations:
+          summary: A partition has an open transaction that no coordinator is ending.
+          description: >-
+            A partition on {{ or $labels.pod $labels.instance }} of {{ $labels.job }} hides
+            {{ $value | humanize }} records from read_committed consumers.
+          runbook: docs/runbooks.md#millracehangingtransaction
+
+      - alert: MillraceAuthenticationFailures
+        expr: sum by (namespace, job, listener) (rate(millrace_logins_failed_total[5m])) > 0.1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: Clients keep failing to authenticate.
+          description: >-
+            {{ $value | humanize }} handshakes per second fail on listener {{ $labels.listener }} of
+            {{ $labels.job }}.
+          runbook: docs/runbooks.md#millraceauthenticationfailures
+
+      - alert: MillraceAuthorizationDenials
+        expr: |
+          sum by (namespace, job, listener) (rate(millrace_authorization_denials_total[5m])) > 0.1
+        for: 15m
+        labels: { severity: info }
+        annotations:
+          summary: ACLs keep denying operations.
+          description: >-
+            {{ $value | humanize }} operations per second are denied on listener
+            {{ $labels.listener }} of {{ $labels.job }}.
+          runbook: docs/runbooks.md#millraceauthorizationdenials
+
+      - alert: MillraceCertificateExpiring
+        expr: millrace_certificate_expiry_timestamp_seconds - time() < 7 * 86400
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: A certificate expires within seven days.
+          description: >-
+            The certificate of listener {{ $labels.listener }} on
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }} has
+            {{ $value | humanizeDuration }} left.
+          runbook: docs/runbooks.md#millracecertificateexpiring
+
+      - alert: MillraceCertificateExpiryImminent
+        expr: millrace_certificate_expiry_timestamp_seconds - time() < 86400
+        for: 5m
+        labels: { severity: critical }
+        annotations:
+          summary: A certificate expires within a day, or has expired.
+          description: >-
+            The certificate of listener {{ $labels.listener }} on
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }} has
+            {{ $value | humanizeDuration }} left.
+          runbook: docs/runbooks.md#millracecertificateexpiryimminent
+
+      - alert: MillraceConnectionsRejected
+        expr: rate(millrace_connections_rejected_total[5m]) > 0
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: A broker rejects client connections.
+          description: >-
+            Listener {{ $labels.listener }} on {{ or $labels.pod $labels.instance }} of
+            {{ $labels.job }} is at a connection limit.
+          runbook: docs/runbooks.md#millraceconnectionsrejected
+
+      # Caches are expected to be full.
+      - alert: MillraceMemoryShareExhausted
+        expr: millrace_memory_used_bytes{holder!~".*_cache"} / millrace_memory_limit_bytes > 0.9
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A share of the broker's memory is nearly used up.
+          description: >-
+            {{ $labels.holder }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }} uses
+            {{ $value | humanizePercentage }} of its share.
+          runbook: docs/runbooks.md#millracememoryshareexhausted
+
+  - name: millrace-operator
+    rules:
+      # Unlike `absent`, this stays quiet where no operator has been scraped, as outside Kubernetes.
+      - alert: MillraceOperatorDown
+        expr: |
+          group by (namespace, job) (last_over_time(millrace_operator_leader[1d]))
+          unless on (namespace, job) millrace_operator_leader == 1
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: No operator is active.
+          description: >-
+            No replica of {{ $labels.job }} holds the leader lease. Brokers keep running, but
+            changes to KafkaClusters and KafkaTopics are not applied.
+          runbook: docs/runbooks.md#millraceoperatordown
+
+      - alert: MillraceOperatorReconcileErrors
+        expr: |
+          sum by (namespace, job, kind) (
+            increase(millrace_operator_reconciles_total{outcome="failed"}[10m])
+          ) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Reconciles keep failing.
+          description: >-
+            {{ $labels.job }} has failed to reconcile {{ $labels.kind }} objects for 15 minutes.
+          runbook: docs/runbooks.md#millraceoperatorreconcileerrors

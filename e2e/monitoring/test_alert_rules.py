@@ -1,0 +1,237 @@
+"""Unit tests of the alert rules, which `promtool test rules` runs.
+
+An input maps series to values in promtool's notation, with one sample per minute: `1x5` is six
+samples of 1, `0+2x5` counts from 0 to 10, and `stale` ends a series. A number is a constant.
+"""
+
+import json
+import subprocess
+
+import pytest
+from definitions import JOB, NAMESPACE, RULES
+
+MINUTES = 50
+DAY_S = 86_400
+GIB = 2**30
+
+
+def target_labels(broker):
+    return {"namespace": NAMESPACE, "job": JOB, "instance": f"10.0.0.{broker}:9644"}
+
+
+def series(name, broker=0, **labels):
+    labels = target_labels(broker) | labels
+    pairs = ",".join(f'{label}="{value}"' for label, value in labels.items())
+    return f"{name if name == 'up' else 'millrace_' + name}{{{pairs}}}"
+
+
+def rising(per_minute, start=0):
+    return f"{start}{per_minute:+}x{MINUTES}"
+
+
+def briefly(value, minutes, otherwise=0):
+    return f"{otherwise}x4 {value}x{minutes - 1} {otherwise}x{MINUTES}"
+
+
+def single(name, firing, *quiet, **labels):
+    """Returns the inputs of an alert that reads a single series."""
+    return [{series(name, **labels): values} for values in (firing, *quiet)]
+
+
+def voters(up, down):
+    return {
+        series("metadata_voters", broker, state=state): count
+        for broker in (0, 1)
+        for state, count in (("up", up), ("down", down))
+    }
+
+
+def free_space(values, stored):
+    return {series("directory_free_bytes"): values, series("column_family_size_bytes"): stored}
+
+
+def syncs(fast, slow):
+    buckets = {"0.05": fast, "0.5": fast + slow, "+Inf": fast + slow}
+    name = "log_sync_duration_seconds_bucket"
+    return {series(name, le=bound): rising(count) for bound, count in buckets.items()}
+
+
+def lag(*by_broker):
+    return {
+        series("group_lag_records", broker, group="billing", topic="orders"): values
+        for broker, values in enumerate(by_broker)
+    }
+
+
+def memory(holder, used):
+    return {
+        series("memory_used_bytes", holder=holder): used,
+        series("memory_limit_bytes", holder=holder): 100,
+    }
+
+
+UP, READY, BUILD = series("up"), series("ready"), series("build_info")
+DOWN = series("brokers", 1, state="down")
+ELECTIONS = series("leader_elections_total")
+DROPPED, PEER_UP = series("peer_dropped_messages_total"), series("peer_up")
+HIDDEN = series("last_stable_offset_lag_records")
+OLDEST = series("oldest_transaction_age_seconds", 1)
+CONTROLLERS = [series("metadata_leader", broker) for broker in (0, 1)]
+OPERATORS = [series("operator_leader", replica) for replica in (0, 1)]
+ENDS = "1x5 stale"
+
+# For each alert, an input that makes it fire, followed by inputs that must not.
+CASES = {
+    "ClusterUnavailable": [
+        {BUILD: ENDS, READY: ENDS, UP: ENDS},
+        {BUILD: ENDS, READY: ENDS, UP: "1x5 0x50", series("ready", 1): 1},
+        {series("up", job="another-application"): 0},
+    ],
+    "BrokerDown": single("brokers", 1, 0, briefly(1, 2), state="down"),
+    "BrokerNotReady": single("ready", 0, 1, briefly(0, 10, otherwise=1)),
+    "ScrapeFailing": [{UP: 0, DOWN: 0}, {UP: 1, DOWN: 0}, {UP: 0, DOWN: 1}, {UP: 0}],
+    "NoActiveController": [
+        {CONTROLLERS[0]: 0, CONTROLLERS[1]: 0, series("metadata_leader", job="other"): 1},
+        {CONTROLLERS[0]: "1x9 0x50", CONTROLLERS[1]: "0x10 1x50"},
+    ],
+    "MetadataMajorityAtRisk": [voters(2, 1), voters(3, 0), voters(4, 1), voters(1, 0)],
+    "PartitionsOffline": single("offline_partitions", 1, 0, briefly(9, 1)),
+    "UnderMinIsr": single("under_min_isr_partitions", 1, 0, briefly(9, 1)),
+    "UnderReplicated": single("under_replicated_partitions", 1, 0, briefly(9, 8)),
+    "CatchUpStalled": single("catch_ups_stalled", 1, 0, briefly(1, 8), reason="throttled"),
+    "FrequentElections": [
+        {ELECTIONS: rising(20), DOWN: 0},
+        {ELECTIONS: rising(20), DOWN: 1},
+        {ELECTIONS: "0x5 5000x50", DOWN: 0},
+    ],
+    "UncleanElection": single("unclean_leader_elections_total", "0x44 1x5", 1),
+    "LeaderImbalance": single("preferred_replica_imbalance_partitions", 1, 0, briefly(9, 20)),
+    "PeerMessagesDropped": [
+        {DROPPED: rising(1), PEER_UP: 1},
+        {DROPPED: rising(1), PEER_UP: 0},
+        # The other broker returns after 20 minutes.
+        {DROPPED: "0+9x20 180x30", PEER_UP: "0x20 1x30"},
+    ],
+    "LogDirectoryOffline": single("directory_online", 0, 1),
+    "DiskFull": single("directory_has_free_space", 0, 1),
+    "DiskFilling": [
+        free_space(rising(-GIB // 4, start=50 * GIB), stored=100 * GIB),
+        free_space(rising(-GIB // 4, start=50 * GIB), stored=GIB),
+        free_space(rising(-GIB // 64, start=50 * GIB), stored=100 * GIB),
+    ],
+    "SlowDisk": [syncs(fast=90, slow=10), syncs(fast=999, slow=1), syncs(fast=0, slow=0)],
+    "WritesStalled": single("log_stall_duration_seconds_sum", rising(12), rising(1)),
+    "ReplicasOffline": single("partitions", 1, 0, state="offline")
+    + single("partitions", 1, state="leader"),
+    "ReplicaRebuilt": single("replicas_rebuilt_total", "0x9 1x50", 1),
+    "ConsumerLagGrowing": [
+        lag(rising(25), rising(25)),
+        lag(rising(10)),
+        lag(50_000),
+        lag(rising(-100, start=50_000)),
+        # The leader moves from one broker to another.
+        lag("50000x19 0x50", "0x19 50000x50"),
+    ],
+    "TransactionStuck": single("oldest_transaction_age_seconds", rising(60), "0+60x15 0x50"),
+    "HangingTransaction": [
+        {HIDDEN: rising(10, start=1), OLDEST: 0},
+        {HIDDEN: 0, OLDEST: 0},
+        {HIDDEN: "10 30 20 " * MINUTES, OLDEST: 1},
+        {HIDDEN: rising(10, start=1), OLDEST: rising(60)},
+    ],
+    "AuthenticationFailures": single("logins_failed_total", rising(12), rising(1), "0x5 99x50"),
+    "AuthorizationDenials": single("authorization_denials_total", rising(12), rising(1)),
+    # The clock starts at the Unix epoch.
+    "CertificateExpiring": single("certificate_expiry_timestamp_seconds", 6 * DAY_S, 8 * DAY_S),
+    "CertificateExpiryImminent": single("certificate_expiry_timestamp_seconds", 60, 2 * DAY_S),
+    "ConnectionsRejected": single("connections_rejected_total", rising(1), "0x5 99x50"),
+    "MemoryShareExhausted": [
+        memory("group_offsets", 95),
+        memory("group_offsets", 85),
+        memory("block_cache", 100),
+    ],
+    "OperatorDown": [
+        {OPERATORS[0]: ENDS},
+        {OPERATORS[0]: ENDS, OPERATORS[1]: "0x7 1x50"},
+        {UP: 1},
+    ],
+    "OperatorReconcileErrors": [
+        *single("operator_reconciles_total", rising(1), "0x5 3x50", outcome="failed"),
+        *single("operator_reconciles_total", rising(1), outcome="done"),
+    ],
+}
+
+
+def promtool_test(name, inputs, expression, expected, minutes=MINUTES):
+    return {
+        "name": name,
+        "interval": "1m",
+        "input_series": [
+            {"series": selector, "values": values if isinstance(values, str) else f"{values}x200"}
+            for selector, values in inputs.items()
+        ],
+        "promql_expr_test": [
+            {"expr": expression, "eval_time": f"{minutes}m", "exp_samples": expected}
+        ],
+    }
+
+
+def fires(alert, inputs, minutes=MINUTES):
+    """Returns a test that the alert is firing at the end, with the labels for routing."""
+    expression = f'count by (namespace, job) (ALERTS{{alertname="{alert}",alertstate="firing"}})'
+    expected = [{"labels": f'{{namespace="{NAMESPACE}",job="{JOB}"}}', "value": 1}]
+    return promtool_test("fires", inputs, expression, expected, minutes)
+
+
+def stays_quiet(alert, inputs):
+    """Returns a test that the alert has not fired at any time."""
+    expression = f'count_over_time(ALERTS{{alertname="{alert}",alertstate="firing"}}[1d])'
+    return promtool_test(f"stays quiet with {inputs}", inputs, expression, [])
+
+
+@pytest.fixture
+def run_promtool(programs, tmp_path):
+    def run(*tests):
+        path = tmp_path / "test.yaml"
+        path.write_text(json.dumps({"rule_files": [str(RULES)], "tests": tests}))
+        subprocess.run([programs / "promtool", "test", "rules", path], check=True)
+
+    return run
+
+
+def test_every_alert_has_cases(rules):
+    assert {rule["name"] for rule in rules} == {f"Millrace{name}" for name in CASES}
+
+
+@pytest.mark.parametrize("name", CASES)
+def test_alert_fires_only_on_its_condition(name, run_promtool):
+    alert, (firing, *quiet) = f"Millrace{name}", CASES[name]
+    assert quiet
+    run_promtool(fires(alert, firing), *(stays_quiet(alert, inputs) for inputs in quiet))
+
+
+def test_cluster_with_failing_targets_stays_unavailable_after_an_hour(run_promtool):
+    inputs = {BUILD: ENDS, READY: ENDS, UP: "1x5 0x200"}
+    run_promtool(fires("MillraceClusterUnavailable", inputs, minutes=120))
+
+
+def test_deleted_cluster_is_forgotten_after_an_hour(run_promtool):
+    inputs = {BUILD: ENDS, READY: ENDS, UP: ENDS}
+    run_promtool(promtool_test("resolves", inputs, "ALERTS", [], minutes=70))
+
+
+@pytest.mark.parametrize(("labels", "broker"), [({"pod": "pod-0"}, "pod-0"), ({}, "10.0.0.0:9644")])
+def test_description_names_the_pod_or_else_the_instance(labels, broker, run_promtool):
+    alert = {
+        "exp_labels": target_labels(0) | labels | {"severity": "warning"},
+        "exp_annotations": {
+            "summary": "A broker is running but does not serve clients.",
+            "description": (
+                f"Broker {broker} of {JOB} has been starting or stopping for 15 minutes."
+            ),
+            "runbook": "docs/runbooks.md#millracebrokernotready",
+        },
+    }
+    check = {"alertname": "MillraceBrokerNotReady", "eval_time": "20m", "exp_alerts": [alert]}
+    test = fires("MillraceBrokerNotReady", {series("ready", **labels): 0})
+    run_promtool(test | {"alert_rule_test": [check]})
