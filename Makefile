@@ -69,6 +69,10 @@ build-tests: deps ## Build the tests, and the binaries they run, into target/deb
 image: build-dist ## Build the images millrace/broker and millrace/operator (needs Docker)
 	$(DIST_BUILD) tools/images.sh
 
+.PHONY: kind
+kind: image ## Start a local Kubernetes cluster with three brokers (needs Docker)
+	tools/kind.sh
+
 .PHONY: deps
 deps: ## Install the compilers and libraries that a build needs
 	@tools/deps.sh

@@ -977,6 +977,12 @@ spec:
                   podMonitor: true
                 description: Monitoring options.
                 properties:
+                  labels:
+                    additionalProperties:
+                      type: string
+                    description: Labels to add to the PodMonitor, so that a Prometheus
+                      selects it.
+                    type: object
                   podMonitor:
                     default: true
                     description: Whether to create a PodMonitor, if that kind exists.

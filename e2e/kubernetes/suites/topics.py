@@ -99,9 +99,7 @@ def _():
     )
     expect("records acknowledged", 500, data.produce("Old_Events", 500, BOOTSTRAP))
     data.apply(topic("old-events", "topicName: Old_Events"))
-    await_message(
-        data, "old-events", "retention.ms: 7200000; add them to spec.config"
-    )
+    await_message(data, "old-events", "retention.ms: 7200000; add them to spec.config")
     data.apply(topic("old-events", "topicName: Old_Events, config: {retention.ms: 7200000}"))
     data.await_ready("kafkatopic", "old-events")
     expect(

@@ -229,6 +229,9 @@ pub struct Monitoring {
     /// Whether to create a PodMonitor, if that kind exists. Defaults to true.
     #[serde(default = "default_true")]
     pub pod_monitor: bool,
+    /// Labels to add to the PodMonitor, so that a Prometheus selects it.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub labels: BTreeMap<String, String>,
 }
 
 /// NetworkPolicy options.
@@ -400,7 +403,10 @@ impl Default for Storage {
 
 impl Default for Monitoring {
     fn default() -> Monitoring {
-        Monitoring { pod_monitor: true }
+        Monitoring {
+            pod_monitor: true,
+            labels: BTreeMap::new(),
+        }
     }
 }
 

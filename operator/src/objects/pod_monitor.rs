@@ -8,7 +8,10 @@ pub fn build(plan: &ClusterPlan<'_>) -> Option<Manifest> {
         return None;
     }
     let name = plan.name();
-    let fields = json!({ "spec": {
+    // The operator finds its objects by its own labels, so those take precedence.
+    let mut labels = plan.cluster.spec.monitoring.labels.clone();
+    labels.extend(names::labels(&name));
+    let fields = json!({ "metadata": { "labels": labels }, "spec": {
         "selector": { "matchLabels": names::selector(&name) },
         "podMetricsEndpoints": [{ "port": "admin" }],
     }});

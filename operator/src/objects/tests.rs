@@ -85,6 +85,7 @@ fn full_spec_is_reflected_in_the_manifests() {
         "config": { "log.retention.hours": 24, "auto.create.topics.enable": "false" },
         "rack": { "topologyKey": "topology.kubernetes.io/zone" },
         "networkPolicy": { "enabled": false },
+        "monitoring": { "labels": { "release": "prometheus", "millrace.dev/cluster": "other" } },
         "resources": { "requests": { "memory": "2Gi" } },
         "pools": [
             { "name": "fast", "replicas": 2, "storage": { "size": "100Gi", "storageClass": "nvme" } },

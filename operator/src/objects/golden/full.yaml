@@ -216,6 +216,7 @@ metadata:
     app.kubernetes.io/managed-by: millrace-operator
     app.kubernetes.io/name: millrace
     millrace.dev/cluster: events
+    release: prometheus
   name: events
   namespace: kafka
   ownerReferences:
