@@ -134,6 +134,11 @@ impl KafkaTopic {
         let object_name = self.metadata.name.as_deref().unwrap_or_default();
         self.spec.topic_name.as_deref().unwrap_or(object_name)
     }
+
+    /// Returns the ID of the topic that this object manages, as recorded in its status.
+    pub fn topic_id(&self) -> Option<&str> {
+        self.status.as_ref()?.topic_id.as_deref()
+    }
 }
 
 fn config(_: &mut SchemaGenerator) -> Schema {

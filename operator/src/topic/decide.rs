@@ -151,7 +151,8 @@ fn update(
     let unlisted: Vec<String> = unlisted
         .map(|(name, value)| format!("{name}: {value}"))
         .collect();
-    if !is_managed(topic, state) && !unlisted.is_empty() {
+    let is_managed = topic.topic_id() == Some(state.id.as_str());
+    if !is_managed && !unlisted.is_empty() {
         rejections.push(format!(
             "the topic already exists and has settings that are missing from spec.config: {}; add \
              them to spec.config, or delete them from the topic",
@@ -206,13 +207,6 @@ fn update(
             .check_capacity(Some(replicas), rejections)
             .unwrap_or(TopicAction::Idle),
     }
-}
-
-/// Returns whether this KafkaTopic already manages the topic.
-fn is_managed(topic: &KafkaTopic, state: &TopicState) -> bool {
-    let status = topic.status.as_ref();
-    let id = status.and_then(|status| status.topic_id.as_deref());
-    id == Some(state.id.as_str())
 }
 
 /// Returns the desired settings, normalized as the brokers report them (`0010` becomes `10`).

@@ -31,13 +31,11 @@ impl CreatedTopics {
 
     /// Returns whether `topic` created or already manages the topic with this ID.
     pub fn is_owned(&self, topic: &KafkaTopic, topic_id: &str) -> bool {
-        let key = ObjectKey::of(topic);
-        let status = topic.status.as_ref();
-        if status.and_then(|status| status.topic_id.as_deref()) == Some(topic_id) {
+        if topic.topic_id() == Some(topic_id) {
             return true;
         }
         let created = self.lock();
-        let created = created.get(&key);
+        let created = created.get(&ObjectKey::of(topic));
         created.is_some_and(|created| created.uid == topic.uid() && created.topic_id == topic_id)
     }
 

@@ -309,11 +309,7 @@ impl TopicReconciler {
         }
         let should_delete = topic.spec.deletion_policy == TopicDeletionPolicy::Delete;
         let live_cluster = cluster.filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
-        let id = topic
-            .status
-            .as_ref()
-            .and_then(|status| status.topic_id.as_ref());
-        if let (true, Some(cluster), Some(id)) = (should_delete, live_cluster, id) {
+        if let (true, Some(cluster), Some(id)) = (should_delete, live_cluster, topic.topic_id()) {
             match self.resolve(topic, cluster_key, Some(cluster)) {
                 Ok((endpoint, _)) if !self.may_delete(topic, &endpoint, id).await? => {}
                 Ok((endpoint, _)) => match kafka::delete(&self.clients, &endpoint, id).await {
