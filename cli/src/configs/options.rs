@@ -172,7 +172,7 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
         .filter(|part| !part.is_empty())
     {
         let Some((name, value)) = part.split_once('=') else {
-            // The entry is not quoted, because it may be part of a password.
+            // The error omits the entry's text, because it may be part of a password.
             return Err(format!(
                 "entry {} of the list is invalid: expected key=value",
                 pairs.len() + 1

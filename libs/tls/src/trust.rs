@@ -198,7 +198,8 @@ impl TrustStore {
                 }
             };
         }
-        // `webpki` would report the CA flag of a self-signed certificate instead.
+        // Report an untrusted self-signed certificate as an unknown issuer. `webpki` would give the
+        // less helpful error that a CA certificate is used as an end-entity certificate.
         if x509::is_self_issued(&certificate) && !anchors.any(is_issued) {
             return Err(CertificateError::UnknownIssuer.into());
         }

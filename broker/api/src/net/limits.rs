@@ -132,7 +132,8 @@ impl ConnectionSlot {
     /// Counts the connection as authenticating. `closing` is canceled if it has to make room.
     pub fn begin_authentication(&self, closing: CancellationToken) {
         let mut counts = self.limits.open.lock();
-        // These connections use a part of the files that `max_open` leaves in reserve.
+        // Authenticating connections do not count against `max_open`. This cap keeps them within
+        // the file descriptors that `max_open` leaves unused.
         if counts.authenticating() >= MAX_AUTHENTICATING.min(self.limits.max_open / 8) {
             counts.evict();
         }

@@ -63,8 +63,8 @@ pub(super) fn trusted_certificates(
     Ok(trusted.map(certificate).collect())
 }
 
-/// Returns the content that the passwords decrypt, and whether that is the whole store. As in Java,
-/// the MAC is checked only if the store's password is given.
+/// Returns the store's readable entries, and whether all entries could be read with the given
+/// passwords. As in Java, the MAC is checked only if the store's password is given.
 fn decode(
     bytes: &[u8],
     password: Option<&str>,
