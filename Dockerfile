@@ -1,20 +1,26 @@
-# Two images built from scratch out of prebuilt binaries. `make image` builds both:
+# Builds the two images from source. They contain no shell. See docs/releases.md.
 #
-#   millrace/broker    the broker and the Kafka tools (the default target of `docker build .`)
-#   millrace/operator  the Kubernetes operator
+#   docker build --tag millrace/broker .                       the broker and the Kafka tools
+#   docker build --tag millrace/operator --target operator .   the Kubernetes operator
 #
-#   docker run -v millrace:/var/lib/millrace -p 9092:9092 -e MILLRACE_ADVERTISED_LISTENERS=PLAINTEXT://localhost:9092 millrace/broker:0.1.0
-#   docker run --network host --entrypoint /opt/millrace/bin/kafka-topics.sh millrace/broker:0.1.0 --bootstrap-server localhost:9092 --list
+# The targets broker-prebuilt and operator-prebuilt compile nothing and pull nothing. They copy
+# target/image, which tools/images.sh prepares from binaries that were built on the host.
 #
-# tools/image-root.sh prepares target/image with the stripped binaries, their shared libraries and
-# the config. The images contain no shell.
-FROM scratch AS operator
+# Docker's legacy builder runs every stage that precedes the target. The prebuilt stages therefore
+# come before the build stage, and must succeed when target/image does not exist.
+
+# A Debian or Ubuntu image with rustup and make. The version must match rust-toolchain.toml.
+ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
 ARG VERSION=0.1.0
+
+# --- Image metadata ---
+
+FROM scratch AS operator-base
+ARG VERSION
 LABEL org.opencontainers.image.title="Millrace operator" \
       org.opencontainers.image.description="Kafka clusters and topics on Kubernetes" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.licenses="Apache-2.0"
-COPY target/image/operator/ /
 # A numeric id lets Kubernetes verify runAsNonRoot.
 USER 10001:10001
 # Metrics and probes.
@@ -22,16 +28,18 @@ EXPOSE 8080
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/opt/millrace/bin/millrace-operator"]
 
-FROM scratch AS broker
-ARG VERSION=0.1.0
+FROM scratch AS data-directory
+WORKDIR /var/lib/millrace
+
+FROM scratch AS broker-base
+ARG VERSION
 LABEL org.opencontainers.image.title="Millrace" \
       org.opencontainers.image.description="A Kafka-compatible broker written in Rust" \
       org.opencontainers.image.version="${VERSION}" \
       org.opencontainers.image.licenses="Apache-2.0"
-COPY target/image/broker/ /
 # COPY sets the owner of a directory's contents but not of the directory itself, so copy the parent.
 # A new volume inherits this owner.
-COPY --chown=10001:10001 target/image/broker/var/lib /var/lib
+COPY --from=data-directory --chown=10001:10001 /var/lib /var/lib
 USER 10001:10001
 ENV PATH=/opt/millrace/bin
 WORKDIR /var/lib/millrace
@@ -42,3 +50,36 @@ EXPOSE 9092 9644
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/opt/millrace/bin/millrace", "server"]
 CMD ["/etc/millrace/server.properties"]
+
+# --- Images from prebuilt binaries ---
+#
+# The brackets make the path a pattern, which may match nothing if another source exists.
+
+FROM operator-base AS operator-prebuilt
+COPY LICENSE target/image/[o]perator /
+
+FROM broker-base AS broker-prebuilt
+COPY LICENSE target/image/[b]roker /
+
+# --- Images from source ---
+
+FROM ${BUILDER} AS build
+WORKDIR /src
+# Install the compilers in a layer that survives changes to the source code.
+COPY rust-toolchain.toml ./
+COPY tools/deps.sh tools/toolchain.sh tools/
+RUN tools/deps.sh
+COPY . .
+# The cargo profile: dist, release or dev.
+ARG PROFILE=dist
+# CI=1 rejects an outdated Cargo.lock. The intermediate files take several GB, and no later build
+# could reuse them from this layer.
+RUN make image-root CI=1 PROFILE="${PROFILE}" \
+        CARGO_TARGET_DIR=/tmp/build/target MILLRACE_CACHE_DIR=/tmp/build/cache \
+    && rm -rf /tmp/build
+
+FROM operator-base AS operator
+COPY --from=build /src/LICENSE /src/target/image/operator /
+
+FROM broker-base AS broker
+COPY --from=build /src/LICENSE /src/target/image/broker /

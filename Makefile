@@ -69,6 +69,14 @@ build-tests: deps ## Build the tests, and the binaries they run, into target/deb
 image: build-dist ## Build the images millrace/broker and millrace/operator (needs Docker)
 	$(DIST_BUILD) tools/images.sh
 
+# The build stage of the Dockerfile runs this target. Cargo writes the profile "dev" to "debug".
+PROFILE ?= dist
+
+.PHONY: image-root
+image-root: deps
+	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --profile $(PROFILE) --bins)
+	$(call programs,$(patsubst dev,debug,$(PROFILE))) tools/image-root.sh
+
 .PHONY: kind
 kind: image ## Start a local Kubernetes cluster with three brokers (needs Docker)
 	tools/kind.sh
@@ -93,6 +101,7 @@ fmt: deps ## Format Rust, Python and shell code
 check: deps ## Check formatting, lints and dependency licenses
 	cargo fmt --all -- --check
 	tools/lint-scripts.sh
+	tools/release.sh check
 	tools/deny.sh
 	cargo clippy $(WORKSPACE) --all-targets -- -D warnings
 
@@ -141,7 +150,7 @@ e2e: e2e-clients kubernetes ## Run `e2e-clients` and `kubernetes`
 
 .PHONY: e2e-full
 e2e-full: build-tests ## Run every Kubernetes suite (45 minutes)
-	$(TEST_BUILD) QUIET_S=300 e2e/kubernetes/run.sh install topics changes leader clients many
+	$(TEST_BUILD) QUIET_S=300 e2e/kubernetes/run.sh install topics changes leader security listeners monitoring clients many
 
 .PHONY: clients
 clients: build-tests ## Run every client against both brokers and update docs/clients.md (40 minutes)

@@ -61,7 +61,7 @@ spec:
                   namespace:
                     description: |-
                       Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
-                      namespace must list this object's namespace in its `grants` or `allowedNamespaces`.
+                      namespace must grant access to this object's namespace.
                     maxLength: 63
                     type: string
                 required:

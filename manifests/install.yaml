@@ -79,6 +79,140 @@ spec:
                 maxItems: 100
                 type: array
                 x-kubernetes-list-type: set
+              authorization:
+                description: If set, clients may do only what ACLs allow. If unset,
+                  every client may do everything.
+                properties:
+                  superUsers:
+                    description: |-
+                      Users who may do everything, without the `User:` prefix: `admin` for SCRAM or OAuth, and
+                      `CN=admin` for a certificate.
+                    items:
+                      maxLength: 500
+                      minLength: 1
+                      type: string
+                    maxItems: 100
+                    type: array
+                    x-kubernetes-validations:
+                    - message: must be user names without `User:` and without semicolons,
+                        such as admin or CN=admin
+                      reason: FieldValueInvalid
+                      rule: self.all(u, !u.startsWith('User:') && !u.contains(';'))
+                  type:
+                    default: simple
+                    description: Only `simple` exists, which means Kafka's ACLs.
+                    enum:
+                    - simple
+                    type: string
+                type: object
+              clientsCa:
+                default: {}
+                description: |-
+                  The CA that signs the certificates of KafkaUsers, and that listeners with `tls`
+                  authentication trust. By default, the operator generates and rotates it.
+                properties:
+                  renewalDays:
+                    description: |-
+                      How many days before its expiry a generated CA is replaced, and how long it remains trusted
+                      after any rotation. Clients must load the new `ca.crt` in this time. Defaults to a fifth of
+                      `validityDays`.
+                    format: int32
+                    minimum: 1
+                    type: integer
+                  rotation:
+                    description: Increase this number to replace the generated CA
+                      now.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                  secretName:
+                    description: |-
+                      Name of a Secret with your own CA, such as one from cert-manager. The operator signs with
+                      `tls.crt` and `tls.key`, and `ca.crt` holds the certificates to trust. If unset, the
+                      operator generates a CA.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  trustPrevious:
+                    description: |-
+                      Whether replaced CAs remain trusted for `renewalDays`. Defaults to true. Set it to false if
+                      a key was stolen, which locks out the clients that have not loaded the new certificates.
+                    type: boolean
+                  validityDays:
+                    description: Lifetime of each generated CA. Defaults to 1825.
+                      A change applies from the next rotation.
+                    format: int32
+                    maximum: 36500
+                    minimum: 5
+                    type: integer
+                type: object
+                x-kubernetes-validations:
+                - fieldPath: .secretName
+                  message: the other fields apply only to a generated CA; remove them,
+                    and rotate your own CA by updating its Secret
+                  reason: FieldValueForbidden
+                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays)
+                    || has(self.rotation) || has(self.trustPrevious))'
+                - fieldPath: .renewalDays
+                  message: must be at most half of validityDays, which defaults to
+                    1825
+                  reason: FieldValueInvalid
+                  rule: '!has(self.renewalDays) || self.renewalDays * 2 <= (has(self.validityDays)
+                    ? self.validityDays : 1825)'
+              clusterCa:
+                default: {}
+                description: |-
+                  The CA that signs the certificates of TLS listeners. By default, the operator generates and
+                  rotates it.
+                properties:
+                  renewalDays:
+                    description: |-
+                      How many days before its expiry a generated CA is replaced, and how long it remains trusted
+                      after any rotation. Clients must load the new `ca.crt` in this time. Defaults to a fifth of
+                      `validityDays`.
+                    format: int32
+                    minimum: 1
+                    type: integer
+                  rotation:
+                    description: Increase this number to replace the generated CA
+                      now.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                  secretName:
+                    description: |-
+                      Name of a Secret with your own CA, such as one from cert-manager. The operator signs with
+                      `tls.crt` and `tls.key`, and `ca.crt` holds the certificates to trust. If unset, the
+                      operator generates a CA.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  trustPrevious:
+                    description: |-
+                      Whether replaced CAs remain trusted for `renewalDays`. Defaults to true. Set it to false if
+                      a key was stolen, which locks out the clients that have not loaded the new certificates.
+                    type: boolean
+                  validityDays:
+                    description: Lifetime of each generated CA. Defaults to 1825.
+                      A change applies from the next rotation.
+                    format: int32
+                    maximum: 36500
+                    minimum: 5
+                    type: integer
+                type: object
+                x-kubernetes-validations:
+                - fieldPath: .secretName
+                  message: the other fields apply only to a generated CA; remove them,
+                    and rotate your own CA by updating its Secret
+                  reason: FieldValueForbidden
+                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays)
+                    || has(self.rotation) || has(self.trustPrevious))'
+                - fieldPath: .renewalDays
+                  message: must be at most half of validityDays, which defaults to
+                    1825
+                  reason: FieldValueInvalid
+                  rule: '!has(self.renewalDays) || self.renewalDays * 2 <= (has(self.validityDays)
+                    ? self.validityDays : 1825)'
               config:
                 additionalProperties:
                   maxLength: 1000
@@ -130,13 +264,24 @@ spec:
                   reason: FieldValueForbidden
                   rule: '![''controller.quorum.voters'',''controller.quorum.bootstrap.servers'',''millrace.peer.secret.files'',''millrace.metrics.listener'',''millrace.control.listener''].exists(n,
                     n in self)'
-                - message: the operator cannot authenticate to brokers yet, so ACLs
-                    would lock it out
-                  messageExpression: '''%s: the operator cannot authenticate to brokers
-                    yet, so ACLs would lock it out''.format([[''authorizer.class.name''].filter(n,
+                - message: configure ACLs in spec.authorization instead
+                  messageExpression: '''%s: configure ACLs in spec.authorization instead''.format([[''authorizer.class.name'',''super.users''].filter(n,
                     n in self)])'
                   reason: FieldValueForbidden
-                  rule: '![''authorizer.class.name''].exists(n, n in self)'
+                  rule: '![''authorizer.class.name'',''super.users''].exists(n, n
+                    in self)'
+                - message: configure TLS and authentication in spec.listeners instead
+                  messageExpression: '''%s: configure TLS and authentication in spec.listeners
+                    instead''.format([[''sasl.enabled.mechanisms'',''ssl.client.auth'',''ssl.keystore.location'',''ssl.keystore.key'',''ssl.keystore.certificate.chain'',''ssl.truststore.location'',''ssl.truststore.certificates''].filter(n,
+                    n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''sasl.enabled.mechanisms'',''ssl.client.auth'',''ssl.keystore.location'',''ssl.keystore.key'',''ssl.keystore.certificate.chain'',''ssl.truststore.location'',''ssl.truststore.certificates''].exists(n,
+                    n in self)'
+                - message: use spec.interBroker.tls instead
+                  messageExpression: '''%s: use spec.interBroker.tls instead''.format([[''millrace.peer.allow.plaintext''].filter(n,
+                    n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''millrace.peer.allow.plaintext''].exists(n, n in self)'
                 - message: is a topic-level setting; use log.cleanup.policy to set
                     the default for all topics
                   messageExpression: '''%s: is a topic-level setting; use log.cleanup.policy
@@ -824,17 +969,11 @@ spec:
                   reason: FieldValueInvalid
                   rule: '[''sasl.server.callback.handler.class''].all(n, !(n in self)
                     || (self[n] in [''org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler'',''org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler'',''org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler'',''org.apache.kafka.common.security.scram.internals.ScramServerCallbackHandler'']))'
-                - message: must be one of required, requested, none
-                  messageExpression: '''%s: must be one of required, requested, none''.format([[''ssl.client.auth''].filter(n,
-                    n in self && !(self[n] in [''required'',''requested'',''none'']))])'
-                  reason: FieldValueInvalid
-                  rule: '[''ssl.client.auth''].all(n, !(n in self) || (self[n] in
-                    [''required'',''requested'',''none'']))'
                 - message: must be "true" or "false", in quotes
-                  messageExpression: '''%s: must be "true" or "false", in quotes''.format([[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.plaintext'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''allow.everyone.if.no.acl.found'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].filter(n,
+                  messageExpression: '''%s: must be "true" or "false", in quotes''.format([[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''allow.everyone.if.no.acl.found'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].filter(n,
                     n in self && !(self[n] in [''true'',''false'',''True'',''False'',''TRUE'',''FALSE'']))])'
                   reason: FieldValueInvalid
-                  rule: '[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.plaintext'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''allow.everyone.if.no.acl.found'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].all(n,
+                  rule: '[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''allow.everyone.if.no.acl.found'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].all(n,
                     !(n in self) || (self[n] in [''true'',''false'',''True'',''False'',''TRUE'',''FALSE'']))'
                 - message: must be one of uncompressed, zstd, lz4, snappy, gzip, producer
                   messageExpression: '''%s: must be one of uncompressed, zstd, lz4,
@@ -866,17 +1005,17 @@ spec:
                     && int(self[n]) >= 67108864 && int(self[n]) <= 1099511627776)))'
               grants:
                 description: |-
-                  Access for other namespaces, limited to name prefixes. Grants add to each other and to
-                  `allowedNamespaces`.
+                  Access for the KafkaTopics and KafkaUsers of other namespaces, limited to name prefixes.
+                  Grants add to each other.
                 items:
-                  description: Access to the cluster for the KafkaTopics of another
-                    namespace.
+                  description: Access to the cluster for the KafkaTopics and KafkaUsers
+                    of another namespace.
                   properties:
                     adoptExisting:
                       default: false
                       description: |-
-                        Whether the namespace may take over existing topics with these prefixes, and so reconfigure
-                        or delete them. Defaults to false.
+                        Whether the namespace may take over existing topics and users with these prefixes, and so
+                        reconfigure or delete them. Defaults to false.
                       type: boolean
                     namespace:
                       description: Name of the namespace, or `*` for all namespaces.
@@ -888,14 +1027,15 @@ spec:
                         rule: self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')
                     prefixes:
                       description: |-
-                        Prefixes of the topic names that the namespace may use, such as `shop.`. They are matched
-                        literally. The empty string matches every name.
+                        Prefixes of the names that the namespace may use, such as `shop.`. They apply to topics, to
+                        users, and to the topics, groups and transactional IDs in ACLs. They are matched literally.
+                        The empty string matches every name.
                       items:
                         maxLength: 249
                         type: string
                         x-kubernetes-validations:
-                        - message: must be the literal start of a topic name, without
-                            wildcards, such as shop.
+                        - message: must be the literal start of a name, without wildcards,
+                            such as shop.
                           reason: FieldValueInvalid
                           rule: self.matches('^[a-zA-Z0-9._-]*$')
                       maxItems: 20
@@ -917,16 +1057,323 @@ spec:
                     omit it to use the operator's default
                   reason: FieldValueInvalid
                   rule: self.matches('^[^ ]+$')
+              interBroker:
+                default:
+                  tls: true
+                description: Options for the traffic between brokers.
+                properties:
+                  tls:
+                    default: true
+                    description: |-
+                      Whether brokers use mutual TLS with each other. Defaults to true. A change causes two
+                      rolling restarts.
+                    type: boolean
+                type: object
               listeners:
                 default:
-                - name: plain
+                - configuration: {}
+                  name: plain
                   port: 9092
+                  tls: false
                   type: internal
                 description: Listeners that clients connect to. Defaults to one listener
                   named `plain` on port 9092.
                 items:
                   description: A listener that clients connect to.
                   properties:
+                    authentication:
+                      description: How clients authenticate. If unset, every client
+                        is `User:ANONYMOUS`.
+                      properties:
+                        audiences:
+                          description: 'For `oauth`: a token''s `aud` claim must contain
+                            one of these values.'
+                          items:
+                            maxLength: 253
+                            pattern: ^[^,]+$
+                            type: string
+                          maxItems: 10
+                          minItems: 1
+                          type: array
+                        jwksEndpointUri:
+                          description: 'For `oauth`: the URL of the provider''s signing
+                            keys.'
+                          maxLength: 500
+                          type: string
+                        maxSecondsWithoutReauthentication:
+                          description: |-
+                            For `scram-sha-512` and `oauth`: the longest time before a client must authenticate again.
+                            By default, a session lasts until its token expires or its connection is closed.
+                          format: int32
+                          minimum: 1
+                          type: integer
+                        tlsTrustedCertificates:
+                          description: 'For `oauth`: the CAs of the provider''s HTTPS
+                            endpoint. Defaults to the public CAs.'
+                          items:
+                            description: PEM certificates in a Secret in the cluster's
+                              namespace.
+                            properties:
+                              certificate:
+                                description: Key of the certificates in the Secret.
+                                  Defaults to `ca.crt`.
+                                type: string
+                              secretName:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                type: string
+                            required:
+                            - secretName
+                            type: object
+                          maxItems: 5
+                          type: array
+                        type:
+                          description: '`tls` for client certificates, `scram-sha-512`
+                            for passwords, or `oauth` for signed tokens.'
+                          enum:
+                          - tls
+                          - scram-sha-512
+                          - oauth
+                          type: string
+                        userNameClaim:
+                          description: 'For `oauth`: the claim that holds the user
+                            name. Defaults to `sub`.'
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        validIssuerUri:
+                          description: 'For `oauth`: the value that a token''s `iss`
+                            claim must have.'
+                          maxLength: 500
+                          minLength: 1
+                          type: string
+                      required:
+                      - type
+                      type: object
+                      x-kubernetes-validations:
+                      - message: oauth needs jwksEndpointUri, validIssuerUri and audiences,
+                          so that only tokens for this cluster are accepted
+                        reason: FieldValueInvalid
+                        rule: self.type != 'oauth' || (has(self.jwksEndpointUri) &&
+                          has(self.validIssuerUri) && has(self.audiences))
+                      - fieldPath: .jwksEndpointUri
+                        message: must be a URL, such as https://login.example.com/keys
+                        reason: FieldValueInvalid
+                        rule: '!has(self.jwksEndpointUri) || self.jwksEndpointUri.matches(''^https?://[^
+                          ]+$'')'
+                      - message: 'jwksEndpointUri, validIssuerUri, audiences, userNameClaim
+                          and tlsTrustedCertificates need type: oauth'
+                        reason: FieldValueForbidden
+                        rule: self.type == 'oauth' || !(has(self.jwksEndpointUri)
+                          || has(self.validIssuerUri) || has(self.audiences) || has(self.userNameClaim)
+                          || has(self.tlsTrustedCertificates))
+                      - fieldPath: .maxSecondsWithoutReauthentication
+                        message: 'needs type: scram-sha-512 or oauth'
+                        reason: FieldValueForbidden
+                        rule: self.type != 'tls' || !has(self.maxSecondsWithoutReauthentication)
+                    configuration:
+                      default: {}
+                      description: Addresses, Services, certificate and limits of
+                        the listener.
+                      properties:
+                        advertisedHostTemplate:
+                          description: |-
+                            The host that each broker advertises, in which `{nodeId}` stands for the broker's ID, such
+                            as `kafka-{nodeId}.example.com`.
+                          maxLength: 200
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a host name that contains {nodeId}, such
+                              as kafka-{nodeId}.example.com
+                            reason: FieldValueInvalid
+                            rule: self.matches('^[-A-Za-z0-9.]*([{]nodeId[}][-A-Za-z0-9.]*)+$')
+                        advertisedPort:
+                          description: The port that each broker advertises, such
+                            as 443 behind a proxy that routes by host name.
+                          format: int32
+                          maximum: 65535
+                          minimum: 1
+                          type: integer
+                        bootstrap:
+                          description: The address that clients connect to first.
+                          properties:
+                            advertisedHost:
+                              description: |-
+                                The bootstrap host for the status, the certificate and the Secrets of KafkaUsers. Set it if
+                                a DNS record or a proxy is in front of the bootstrap Service.
+                              maxLength: 253
+                              pattern: ^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?|[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:]*)$
+                              type: string
+                            advertisedPort:
+                              description: The bootstrap port for the status and the
+                                Secrets of KafkaUsers.
+                              format: int32
+                              maximum: 65535
+                              minimum: 1
+                              type: integer
+                            alternativeNames:
+                              description: More host names or IP addresses for the
+                                listener's certificate.
+                              items:
+                                maxLength: 253
+                                pattern: ^([*][.])?[-A-Za-z0-9.:]+$
+                                type: string
+                              maxItems: 50
+                              type: array
+                            annotations:
+                              additionalProperties:
+                                type: string
+                              description: Annotations to add.
+                              type: object
+                            labels:
+                              additionalProperties:
+                                type: string
+                              description: Labels to add, for example for your own
+                                selectors.
+                              type: object
+                            loadBalancerIP:
+                              description: 'For `loadBalancer`: the address to request.'
+                              type: string
+                            nodePort:
+                              description: 'For `nodePort` and `loadBalancer`: the
+                                Service''s node port. By default, Kubernetes chooses.'
+                              format: int32
+                              maximum: 65535
+                              minimum: 1
+                              type: integer
+                          type: object
+                        brokerCertChainAndKey:
+                          description: |-
+                            Your own certificate for this listener, in place of one from the cluster CA. Brokers load a
+                            renewed certificate without a restart.
+                          properties:
+                            certificate:
+                              description: Key of the certificate chain in the Secret.
+                                Defaults to `tls.crt`.
+                              type: string
+                            key:
+                              description: Key of the private key in the Secret. Defaults
+                                to `tls.key`.
+                              type: string
+                            secretName:
+                              description: Name of the Secret. If it has a `ca.crt`,
+                                that is passed on to the Secrets of KafkaUsers.
+                              maxLength: 253
+                              pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                              type: string
+                          required:
+                          - secretName
+                          type: object
+                        brokers:
+                          description: Overrides for single brokers.
+                          items:
+                            description: The address of one broker on a listener.
+                            properties:
+                              advertisedHost:
+                                description: The host that the broker tells clients
+                                  to connect to. It is added to the certificate.
+                                maxLength: 253
+                                pattern: ^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?|[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:]*)$
+                                type: string
+                              advertisedPort:
+                                description: The port that the broker tells clients
+                                  to connect to.
+                                format: int32
+                                maximum: 65535
+                                minimum: 1
+                                type: integer
+                              annotations:
+                                additionalProperties:
+                                  type: string
+                                description: Annotations to add.
+                                type: object
+                              broker:
+                                description: ID of the broker.
+                                format: int32
+                                minimum: 0
+                                type: integer
+                              labels:
+                                additionalProperties:
+                                  type: string
+                                description: Labels to add, for example for your own
+                                  selectors.
+                                type: object
+                              loadBalancerIP:
+                                description: 'For `loadBalancer`: the address to request.'
+                                type: string
+                              nodePort:
+                                description: 'For `nodePort` and `loadBalancer`: the
+                                  Service''s node port. By default, Kubernetes chooses.'
+                                format: int32
+                                maximum: 65535
+                                minimum: 1
+                                type: integer
+                            required:
+                            - broker
+                            type: object
+                          maxItems: 1000
+                          type: array
+                          x-kubernetes-list-map-keys:
+                          - broker
+                          x-kubernetes-list-type: map
+                        class:
+                          description: 'For `loadBalancer`: the Services'' `loadBalancerClass`.'
+                          type: string
+                        externalTrafficPolicy:
+                          description: |-
+                            For `nodePort` and `loadBalancer`: the Services' `externalTrafficPolicy`. `Local` preserves
+                            the clients' addresses.
+                          enum:
+                          - Cluster
+                          - Local
+                          type: string
+                        loadBalancerSourceRanges:
+                          description: 'For `loadBalancer`: the CIDR ranges from which
+                            clients may connect.'
+                          items:
+                            type: string
+                          type: array
+                        maxConnectionCreationRate:
+                          description: The maximum number of new connections per second
+                            to each broker on this listener.
+                          format: int32
+                          minimum: 1
+                          type: integer
+                        maxConnections:
+                          description: The maximum number of connections to each broker
+                            on this listener.
+                          format: int32
+                          minimum: 1
+                          type: integer
+                        preferredNodePortAddressType:
+                          description: |-
+                            For `nodePort`: the type of node address to advertise. By default, it is the first that
+                            exists of `ExternalDNS`, `ExternalIP`, `InternalDNS`, `InternalIP` and `Hostname`.
+                          enum:
+                          - ExternalDNS
+                          - ExternalIP
+                          - InternalDNS
+                          - InternalIP
+                          - Hostname
+                          type: string
+                        serviceMetadata:
+                          description: Labels and annotations for all Services of
+                            the listener.
+                          properties:
+                            annotations:
+                              additionalProperties:
+                                type: string
+                              description: Annotations to add.
+                              type: object
+                            labels:
+                              additionalProperties:
+                                type: string
+                              description: Labels to add, for example for your own
+                                selectors.
+                              type: object
+                          type: object
+                      type: object
                     name:
                       description: Name of the listener. Also used as the port name
                         in Services.
@@ -937,23 +1384,149 @@ spec:
                           start with a letter, such as `plain`
                         reason: FieldValueInvalid
                         rule: self.matches('^[a-z][a-z0-9]*$')
+                    networkPolicyPeers:
+                      description: The sources that may connect, as in the `from`
+                        field of a NetworkPolicy. Defaults to all.
+                      items:
+                        properties:
+                          ipBlock:
+                            properties:
+                              cidr:
+                                type: string
+                              except:
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - cidr
+                            type: object
+                          namespaceSelector:
+                            properties:
+                              matchExpressions:
+                                items:
+                                  properties:
+                                    key:
+                                      type: string
+                                    operator:
+                                      type: string
+                                    values:
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                type: object
+                            type: object
+                          podSelector:
+                            properties:
+                              matchExpressions:
+                                items:
+                                  properties:
+                                    key:
+                                      type: string
+                                    operator:
+                                      type: string
+                                    values:
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                type: object
+                            type: object
+                        type: object
+                      maxItems: 50
+                      type: array
                     port:
                       description: Port number of the listener.
                       format: int32
                       maximum: 65535
                       minimum: 1024
                       type: integer
+                    tls:
+                      default: false
+                      description: Whether connections are encrypted with TLS. Defaults
+                        to false.
+                      type: boolean
                     type:
                       default: internal
-                      description: How the listener is exposed. Only `internal` is
-                        supported.
+                      description: |-
+                        How the listener is exposed. `internal`, the default, is for clients in the Kubernetes
+                        cluster. `nodePort`, `loadBalancer` and `clusterIP` create a Service of that type for each
+                        broker, and one for bootstrapping. Strimzi's spellings are accepted too.
                       enum:
                       - internal
+                      - nodePort
+                      - loadBalancer
+                      - clusterIP
+                      - nodeport
+                      - loadbalancer
+                      - cluster-ip
                       type: string
                   required:
                   - name
                   - port
                   type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .authentication
+                    message: 'client certificates need an encrypted listener; set
+                      tls: true'
+                    reason: FieldValueInvalid
+                    rule: '!has(self.authentication) || self.authentication.type !=
+                      ''tls'' || (has(self.tls) && self.tls)'
+                  - fieldPath: .configuration
+                    message: 'brokerCertChainAndKey needs an encrypted listener; set
+                      tls: true'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.tls) && self.tls)
+                      || !(has(self.configuration.brokerCertChainAndKey))'
+                  - fieldPath: .configuration
+                    message: 'preferredNodePortAddressType needs type: nodePort'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type
+                      in [''nodePort'', ''nodeport'']) || !(has(self.configuration.preferredNodePortAddressType))'
+                  - fieldPath: .configuration
+                    message: 'class, loadBalancerSourceRanges and loadBalancerIP need
+                      type: loadBalancer'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type
+                      in [''loadBalancer'', ''loadbalancer'']) || !(has(self.configuration.class)
+                      || has(self.configuration.loadBalancerSourceRanges) || (has(self.configuration.bootstrap)
+                      && has(self.configuration.bootstrap.loadBalancerIP)) || (has(self.configuration.brokers)
+                      && self.configuration.brokers.exists(b, has(b.loadBalancerIP))))'
+                  - fieldPath: .configuration
+                    message: 'externalTrafficPolicy and nodePort need type: nodePort
+                      or loadBalancer'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type
+                      in [''nodePort'', ''nodeport'']) || (has(self.type) && self.type
+                      in [''loadBalancer'', ''loadbalancer'']) || !(has(self.configuration.externalTrafficPolicy)
+                      || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.nodePort))
+                      || (has(self.configuration.brokers) && self.configuration.brokers.exists(b,
+                      has(b.nodePort))))'
+                  - fieldPath: .configuration
+                    message: 'an internal listener has no Services of its own to label
+                      or annotate; use type: clusterIP, nodePort or loadBalancer'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type
+                      != ''internal'') || !(has(self.configuration.serviceMetadata)
+                      || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.annotations))
+                      || (has(self.configuration.brokers) && self.configuration.brokers.exists(b,
+                      has(b.annotations))) || (has(self.configuration.bootstrap) &&
+                      has(self.configuration.bootstrap.labels)) || (has(self.configuration.brokers)
+                      && self.configuration.brokers.exists(b, has(b.labels))))'
                 maxItems: 8
                 minItems: 1
                 type: array
@@ -964,14 +1537,15 @@ spec:
                 - message: each listener must have a unique port
                   reason: FieldValueInvalid
                   rule: self.all(l, self.exists_one(o, o.port == l.port))
-                - message: ports 9093, 9644 and 9645 are reserved; use another port,
+                - message: ports 9093 and 9644 to 9646 are reserved; use another port,
                     such as 9092 or 9094
                   reason: FieldValueInvalid
-                  rule: '!self.exists(l, l.port in [9093, 9644, 9645])'
-                - message: the names admin, controller and peers are reserved; use
-                    another name, such as `plain`
+                  rule: '!self.exists(l, l.port in [9093, 9644, 9645, 9646])'
+                - message: the names admin, controller, operator and peers are reserved;
+                    use another name, such as `plain`
                   reason: FieldValueInvalid
-                  rule: '!self.exists(l, l.name in [''admin'', ''controller'', ''peers''])'
+                  rule: '!self.exists(l, l.name in [''admin'', ''controller'', ''operator'',
+                    ''peers''])'
               monitoring:
                 default:
                   podMonitor: true
@@ -997,8 +1571,8 @@ spec:
                   enabled:
                     default: true
                     description: |-
-                      Whether to restrict all but the listener and metrics ports to the brokers and the operator.
-                      Defaults to true.
+                      Whether to create a NetworkPolicy, which applies each listener's `networkPolicyPeers` and
+                      restricts the internal ports to the brokers and the operator. Defaults to true.
                     type: boolean
                 type: object
               paused:
@@ -2294,6 +2868,13 @@ spec:
                 instead
               reason: FieldValueForbidden
               rule: '!has(self.pools) || !has(self.replicas)'
+            - fieldPath: .listeners
+              message: networkPolicyPeers has no effect without a NetworkPolicy; remove
+                it, or set networkPolicy.enabled to true
+              reason: FieldValueInvalid
+              rule: '!has(self.networkPolicy) || !has(self.networkPolicy.enabled)
+                || self.networkPolicy.enabled || !has(self.listeners) || !self.listeners.exists(l,
+                has(l.networkPolicyPeers))'
             - fieldPath: .storage
               message: cannot be set together with spec.pools; set spec.pools[].storage
                 instead
@@ -2383,6 +2964,42 @@ spec:
                   - ready
                   type: object
                 type: array
+              certificateAuthorities:
+                description: State of each certificate authority.
+                items:
+                  description: The current state of a CA.
+                  properties:
+                    fingerprint:
+                      description: SHA-256 fingerprint of the CA's certificate.
+                      type: string
+                    name:
+                      description: '`cluster`, `clients`, or `internal` for the CA
+                        that only brokers and the operator use.'
+                      enum:
+                      - cluster
+                      - clients
+                      - internal
+                      type: string
+                    notAfter:
+                      description: When the CA's certificate expires.
+                      format: date-time
+                      type: string
+                    previousTrustedUntil:
+                      description: Until when the most recently replaced CA remains
+                        trusted.
+                      format: date-time
+                      type: string
+                    rotation:
+                      description: The value of `rotation` for which the CA was generated.
+                        Unset for your own CA.
+                      format: int32
+                      type: integer
+                  required:
+                  - fingerprint
+                  - name
+                  - notAfter
+                  type: object
+                type: array
               clusterId:
                 description: Kafka cluster ID. Assigned once and never changed.
                 type: string
@@ -2432,18 +3049,41 @@ spec:
                   type: object
                 type: array
               listeners:
-                description: Bootstrap address of each listener.
+                description: Addresses and certificates of each listener.
                 items:
-                  description: Address of a listener.
+                  description: Addresses and certificates of a listener.
                   properties:
                     bootstrapServers:
                       description: Value for the clients' `bootstrap.servers` setting.
+                        Unset until the address is assigned.
                       type: string
+                    brokers:
+                      description: The address that each broker advertises, unless
+                        it is the pod's own DNS name.
+                      items:
+                        description: The address that a broker advertises.
+                        properties:
+                          address:
+                            description: Host and port.
+                            type: string
+                          broker:
+                            description: ID of the broker.
+                            format: int32
+                            type: integer
+                        required:
+                        - address
+                        - broker
+                        type: object
+                      type: array
+                    certificates:
+                      description: The CAs that clients must trust, in PEM format.
+                      items:
+                        type: string
+                      type: array
                     name:
                       description: Name of the listener.
                       type: string
                   required:
-                  - bootstrapServers
                   - name
                   type: object
                 type: array
@@ -2630,7 +3270,7 @@ spec:
                   namespace:
                     description: |-
                       Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
-                      namespace must list this object's namespace in its `grants` or `allowedNamespaces`.
+                      namespace must grant access to this object's namespace.
                     maxLength: 63
                     type: string
                 required:
@@ -3161,7 +3801,429 @@ spec:
     subresources:
       status: {}
 ---
-# Clusters, topics and the objects created for them, in all namespaces or only in watchNamespace.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  name: kafkausers.millrace.dev
+spec:
+  group: millrace.dev
+  names:
+    categories:
+    - kafka
+    kind: KafkaUser
+    plural: kafkausers
+    shortNames:
+    - ku
+    singular: kafkauser
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterRef.name
+      name: Cluster
+      type: string
+    - jsonPath: .spec.authentication.type
+      name: Authentication
+      type: string
+    - jsonPath: .status.username
+      name: User
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: KafkaUser is a user of a KafkaCluster, with its credentials,
+          ACLs and quotas. The credentials and client settings are in a Secret of
+          the same name.
+        properties:
+          spec:
+            description: Desired state of the user.
+            properties:
+              authentication:
+                default:
+                  type: scram-sha-512
+                description: The user's credentials. Defaults to a generated SCRAM
+                  password.
+                properties:
+                  password:
+                    description: 'For `scram-sha-512`: your own password, in place
+                      of a generated one.'
+                    properties:
+                      valueFrom:
+                        description: Where to read the password.
+                        properties:
+                          secretKeyRef:
+                            description: A key of a Secret in this namespace.
+                            properties:
+                              key:
+                                description: Key in the Secret.
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                        required:
+                        - secretKeyRef
+                        type: object
+                    required:
+                    - valueFrom
+                    type: object
+                  rotation:
+                    description: |-
+                      Increase this number to replace the generated password or certificate. The old password
+                      stops working at once. The old certificate remains valid until it expires.
+                    format: int32
+                    minimum: 0
+                    type: integer
+                  type:
+                    default: scram-sha-512
+                    description: |-
+                      `scram-sha-512`, the default, creates a password, and `tls` a certificate for `CN=<name>`.
+                      With `tls-external` and `oauth`, another system issues the credentials.
+                    enum:
+                    - scram-sha-512
+                    - tls
+                    - tls-external
+                    - oauth
+                    type: string
+                type: object
+                x-kubernetes-validations:
+                - fieldPath: .password
+                  message: 'needs type: scram-sha-512'
+                  reason: FieldValueForbidden
+                  rule: '!has(self.password) || !has(self.type) || self.type == ''scram-sha-512'''
+                - fieldPath: .rotation
+                  message: applies only to credentials that the operator generates;
+                    replace them at their source
+                  reason: FieldValueForbidden
+                  rule: '!has(self.rotation) || (!has(self.password) && (!has(self.type)
+                    || self.type in [''scram-sha-512'', ''tls'']))'
+              authorization:
+                description: The user's ACLs. ACLs of this user that are not listed
+                  are deleted.
+                properties:
+                  acls:
+                    default: []
+                    description: The operations that the user is allowed or denied.
+                    items:
+                      description: Allows or denies operations on a resource.
+                      properties:
+                        host:
+                          description: The IP address of the client that the rule
+                            applies to. Defaults to `*`, for all.
+                          maxLength: 45
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be one IP address, or "*" for all
+                            reason: FieldValueInvalid
+                            rule: self.matches('^([*]|[0-9.]+|[0-9a-f]*:[0-9a-f:.]+)$')
+                        operations:
+                          description: |-
+                            The operations. A producer needs `Write` on the topic, and a consumer needs `Read` on the
+                            topic and on the group.
+                          items:
+                            description: An operation on a resource.
+                            enum:
+                            - Read
+                            - Write
+                            - Create
+                            - Delete
+                            - Alter
+                            - Describe
+                            - ClusterAction
+                            - AlterConfigs
+                            - DescribeConfigs
+                            - IdempotentWrite
+                            - All
+                            type: string
+                          maxItems: 11
+                          minItems: 1
+                          type: array
+                        resource:
+                          description: The resource that the rule applies to.
+                          properties:
+                            name:
+                              description: Name or prefix of the resource. The literal
+                                name `*` stands for all. Unset for `cluster`.
+                              maxLength: 255
+                              minLength: 1
+                              type: string
+                            patternType:
+                              default: literal
+                              description: Whether `name` is the whole name or a prefix.
+                                Defaults to `literal`.
+                              enum:
+                              - literal
+                              - prefix
+                              type: string
+                            type:
+                              description: The type of the resource.
+                              enum:
+                              - topic
+                              - group
+                              - cluster
+                              - transactionalId
+                              type: string
+                          required:
+                          - type
+                          type: object
+                          x-kubernetes-validations:
+                          - message: name is required for a topic, a group or a transactionalId,
+                              and must be omitted for the cluster
+                            reason: FieldValueInvalid
+                            rule: has(self.name) == (self.type != 'cluster')
+                          - message: 'patternType: prefix needs a name without a wildcard,
+                              such as shop.'
+                            reason: FieldValueInvalid
+                            rule: '!has(self.patternType) || self.patternType == ''literal''
+                              || (has(self.name) && !self.name.endsWith(''*''))'
+                        type:
+                          default: allow
+                          description: Whether the operations are allowed or denied.
+                            Defaults to `allow`.
+                          enum:
+                          - allow
+                          - deny
+                          type: string
+                      required:
+                      - operations
+                      - resource
+                      type: object
+                      x-kubernetes-validations:
+                      - fieldPath: .operations
+                        message: the operations on a topic are Read, Write, Create,
+                          Delete, Alter, Describe, AlterConfigs, DescribeConfigs and
+                          All
+                        reason: FieldValueInvalid
+                        rule: self.resource.type != 'topic' || self.operations.all(o,
+                          o in ['Read','Write','Create','Delete','Alter','Describe','AlterConfigs','DescribeConfigs','All'])
+                      - fieldPath: .operations
+                        message: the operations on a group are Read, Delete, Describe,
+                          AlterConfigs, DescribeConfigs and All
+                        reason: FieldValueInvalid
+                        rule: self.resource.type != 'group' || self.operations.all(o,
+                          o in ['Read','Delete','Describe','AlterConfigs','DescribeConfigs','All'])
+                      - fieldPath: .operations
+                        message: the operations on a cluster are Create, Alter, Describe,
+                          ClusterAction, AlterConfigs, DescribeConfigs, IdempotentWrite
+                          and All
+                        reason: FieldValueInvalid
+                        rule: self.resource.type != 'cluster' || self.operations.all(o,
+                          o in ['Create','Alter','Describe','ClusterAction','AlterConfigs','DescribeConfigs','IdempotentWrite','All'])
+                      - fieldPath: .operations
+                        message: the operations on a transactionalId are Write, Describe
+                          and All
+                        reason: FieldValueInvalid
+                        rule: self.resource.type != 'transactionalId' || self.operations.all(o,
+                          o in ['Write','Describe','All'])
+                    maxItems: 500
+                    type: array
+                  type:
+                    default: simple
+                    description: Only `simple` exists, which means Kafka's ACLs.
+                    enum:
+                    - simple
+                    type: string
+                type: object
+              clusterRef:
+                description: The KafkaCluster that the user belongs to. Cannot be
+                  updated.
+                properties:
+                  name:
+                    description: Name of the KafkaCluster.
+                    maxLength: 63
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be the name of a KafkaCluster without a namespace;
+                        set the namespace in clusterRef.namespace
+                      reason: FieldValueInvalid
+                      rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                  namespace:
+                    description: |-
+                      Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
+                      namespace must grant access to this object's namespace.
+                    maxLength: 63
+                    type: string
+                required:
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: a user cannot move to another cluster; create another KafkaUser
+                    instead
+                  reason: FieldValueForbidden
+                  rule: self == oldSelf
+              listener:
+                description: |-
+                  Name of the listener for the client settings in the Secret. Defaults to the first listener
+                  with the user's type of authentication.
+                maxLength: 15
+                minLength: 1
+                type: string
+              quotas:
+                description: The user's quotas on each broker. Quotas of this user
+                  that are not listed are deleted.
+                properties:
+                  consumerByteRate:
+                    description: Bytes per second that the user may fetch.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                  controllerMutationRate:
+                    description: Partitions per second that the user may create or
+                      delete.
+                    format: double
+                    minimum: 0.001
+                    type: number
+                  producerByteRate:
+                    description: Bytes per second that the user may produce.
+                    format: int64
+                    minimum: 1
+                    type: integer
+                  requestPercentage:
+                    description: Percentage of one CPU core that the user's requests
+                      may take.
+                    format: int32
+                    minimum: 1
+                    type: integer
+                type: object
+              template:
+                description: Customization of the user's Secret.
+                properties:
+                  secret:
+                    default:
+                      metadata: {}
+                    description: Customization of the Secret.
+                    properties:
+                      metadata:
+                        default: {}
+                        description: Labels and annotations to add.
+                        properties:
+                          annotations:
+                            additionalProperties:
+                              type: string
+                            description: Annotations to add.
+                            type: object
+                          labels:
+                            additionalProperties:
+                              type: string
+                            description: Labels to add, for example for your own selectors.
+                            type: object
+                        type: object
+                    type: object
+                type: object
+              userName:
+                description: |-
+                  Name of the user in Kafka. Defaults to `metadata.name`. Set it for names that Kubernetes
+                  does not allow, such as e-mail addresses. Cannot be updated.
+                maxLength: 64
+                minLength: 1
+                type: string
+                x-kubernetes-validations:
+                - message: must consist of letters, digits, dots, dashes, underscores
+                    and @, without `User:` or `CN=`
+                  reason: FieldValueInvalid
+                  rule: self.matches('^[a-zA-Z0-9][a-zA-Z0-9._@-]*$')
+            required:
+            - clusterRef
+            type: object
+          status:
+            description: Most recently observed status of the user.
+            properties:
+              appliedSecretVersion:
+                description: The resource version of the Secret whose password the
+                  brokers have.
+                type: string
+              conditions:
+                description: |-
+                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
+                  while true.
+                items:
+                  description: Condition contains details for one aspect of the current
+                    state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition
+                        transitioned from one status to another. This should be when
+                        the underlying condition changed.  If that is not known, then
+                        using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating
+                        details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation
+                        that the condition was set based upon. For instance, if .metadata.generation
+                        is currently 12, but the .status.conditions[x].observedGeneration
+                        is 9, the condition is out of date with respect to the current
+                        state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating
+                        the reason for the condition's last transition.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+              observedGeneration:
+                description: The `metadata.generation` that this status describes.
+                format: int64
+                type: integer
+              secret:
+                description: Name of the Secret with the credentials and client settings.
+                type: string
+              username:
+                description: The user's principal without the `User:` prefix. Set
+                  while this object manages the user.
+                type: string
+            type: object
+        required:
+        - spec
+        title: KafkaUser
+        type: object
+        x-kubernetes-validations:
+        - message: a user name must be at most 64 characters; shorten metadata.name
+            or set spec.userName
+          reason: FieldValueInvalid
+          rule: has(self.spec.userName) || self.metadata.name.size() <= 64
+        - fieldPath: .spec.userName
+          message: a user cannot be renamed; create another KafkaUser instead
+          reason: FieldValueForbidden
+          rule: '(has(self.spec.userName) ? self.spec.userName : self.metadata.name)
+            == (has(oldSelf.spec.userName) ? oldSelf.spec.userName : oldSelf.metadata.name)'
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+# The custom resources and the objects created for them, in all namespaces or in watchNamespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -3174,18 +4236,18 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
 rules:
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters, kafkatopics]
+    resources: [kafkaclusters, kafkatopics, kafkausers]
     verbs: [get, list, watch]
-  # Manages the finalizer of KafkaTopics with deletionPolicy Delete.
+  # Manages the finalizers of KafkaUsers, and of KafkaTopics with deletionPolicy Delete.
   - apiGroups: [millrace.dev]
-    resources: [kafkatopics]
+    resources: [kafkatopics, kafkausers]
     verbs: [patch]
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters/status, kafkatopics/status]
+    resources: [kafkaclusters/status, kafkatopics/status, kafkausers/status]
     verbs: [patch]
-  # Needed to set blockOwnerDeletion on the objects that a KafkaCluster owns.
+  # Needed to set blockOwnerDeletion on the objects that a KafkaCluster or KafkaUser owns.
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters/finalizers]
+    resources: [kafkaclusters/finalizers, kafkausers/finalizers]
     verbs: [update]
   - apiGroups: [""]
     resources: [configmaps, services, serviceaccounts]
@@ -3202,7 +4264,7 @@ rules:
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [list, watch, create, patch, delete]
-  # Deletes pods to restart brokers, and annotates pods with their rack.
+  # Deletes pods to restart brokers, and annotates pods with their rack and addresses.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, patch, delete]
@@ -3210,15 +4272,16 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch]
-  # Creates the brokers' shared peer secret once. The operator never reads Secrets.
+  # Keeps CAs, certificates and users' credentials. The operator reads only its own Secrets and those
+  # that a resource names, and watches only the metadata of its own.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [create]
+    verbs: [get, list, watch, create, patch]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
 ---
-# Racks come from node labels. Nodes are cluster-scoped, so each release needs its own ClusterRole.
+# Racks and nodePort addresses come from nodes. Nodes are cluster-scoped, so each release needs its own ClusterRole.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -3398,3 +4461,150 @@ spec:
               path: /readyz
               port: admin
             periodSeconds: 1
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: millrace-millrace-system-pod-overrides
+  labels:
+    app.kubernetes.io/name: millrace-operator
+    app.kubernetes.io/instance: millrace
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  # If an expression fails or exceeds its cost limit, the operator's check still applies.
+  failurePolicy: Ignore
+  matchConstraints:
+    resourceRules:
+      - apiGroups: [millrace.dev]
+        apiVersions: ["*"]
+        resources: [kafkaclusters]
+        operations: [CREATE, UPDATE]
+  matchConditions:
+    # Labels and finalizers of a cluster that predates the policy remain editable.
+    - name: spec-changed
+      expression: has(object.spec) && (oldObject == null || object.?spec != oldObject.?spec)
+  variables:
+    - name: pools
+      expression: object.spec.?pools.orValue([])
+    # The templates in use. A pool's own template replaces the cluster's.
+    - name: templates
+      expression: >-
+        variables.pools.filter(p, has(p.template)).map(p,
+          {'path': dyn('spec.pools[' + p.name + ']'), 'value': dyn(p.template)}) +
+        (has(object.spec.template) &&
+          (size(variables.pools) == 0 || variables.pools.exists(p, !has(p.template)))
+          ? [{'path': dyn('spec'), 'value': dyn(object.spec.template)}] : [])
+    - name: pods
+      expression: >-
+        variables.templates.filter(t, type(t.value.?podOverrides.?spec.orValue(null)) == map).map(t,
+          {'path': dyn(t.path + '.template.podOverrides.spec'), 'spec': t.value.podOverrides.spec})
+    # One list of containers for each pod.
+    - name: containers
+      expression: >-
+        variables.pods.map(p,
+          [(type(p.spec.?initContainers.orValue(null)) == list ? p.spec.?initContainers.orValue(null) : dyn([])).filter(i, type(i) == map)].map(maps, maps.filter(i,
+            !i.?mountPath.or(i.?devicePath).or(i.?name).hasValue() ||
+            maps.exists_one(j, j.?mountPath.or(j.?devicePath).or(j.?name) == i.?mountPath.or(i.?devicePath).or(i.?name))))[0]
+          .filter(c, type(c.?name.orValue(null)) == string).map(c, {
+            'path': dyn(p.path + '.initContainers[' + c.name + ']'),
+            'spec': dyn(c),
+            'security':
+              type(c.?securityContext.orValue(null)) == map ? c.securityContext : dyn({})}) +
+          [(type(p.spec.?containers.orValue(null)) == list ? p.spec.?containers.orValue(null) : dyn([])).filter(i, type(i) == map)].map(maps, maps.filter(i,
+            !i.?mountPath.or(i.?devicePath).or(i.?name).hasValue() ||
+            maps.exists_one(j, j.?mountPath.or(j.?devicePath).or(j.?name) == i.?mountPath.or(i.?devicePath).or(i.?name))))[0]
+          .filter(c, type(c.?name.orValue(null)) == string).map(c, {
+            'path': dyn(p.path + '.containers[' + c.name + ']'),
+            'spec': dyn(c),
+            'security':
+              type(c.?securityContext.orValue(null)) == map ? c.securityContext : dyn({})}))
+    # Each remaining variable is a string of the offending paths, each preceded by ", ".
+    - name: hostNamespaces
+      expression: >-
+        variables.pods.map(p, ['hostNetwork', 'hostPID', 'hostIPC']
+          .filter(f, f in p.spec && p.spec[f] == true)
+          .map(f, ', ' + p.path + '.' + f).join()).join()
+    - name: serviceAccounts
+      expression: >-
+        variables.pods.map(p, ['serviceAccountName', 'serviceAccount']
+          .filter(f, f in p.spec && type(p.spec[f]) == string &&
+            p.spec[f] != '' && p.spec[f] != object.metadata.name)
+          .map(f, ', ' + p.path + '.' + f).join()).join()
+    - name: volumes
+      expression: >-
+        variables.pods.map(p,
+          [(type(p.spec.?volumes.orValue(null)) == list ? p.spec.?volumes.orValue(null) : dyn([])).filter(i, type(i) == map)].map(maps, maps.filter(i,
+            !i.?mountPath.or(i.?devicePath).or(i.?name).hasValue() ||
+            maps.exists_one(j, j.?mountPath.or(j.?devicePath).or(j.?name) == i.?mountPath.or(i.?devicePath).or(i.?name))))[0]
+          .filter(v, type(v.?name.orValue(null)) == string).map(v, v
+            .filter(f, v[f] != null && !(f in ['name', 'configMap', 'csi', 'downwardAPI',
+              'emptyDir', 'ephemeral', 'image', 'persistentVolumeClaim', 'projected', 'secret']))
+            .map(f, ', ' + p.path + '.volumes[' + v.name + '].' + f).join()).join()).join()
+    - name: privileged
+      expression: >-
+        variables.containers.map(pod, pod
+          .filter(c, c.security.?privileged.orValue(false) == true)
+          .map(c, ', ' + c.path + '.securityContext.privileged').join()).join()
+    - name: capabilities
+      expression: >-
+        variables.containers.map(pod, pod
+          .filter(c, type(c.security.?capabilities.orValue(null)) == map)
+          .map(c, (type(c.security.capabilities.?add.orValue(null)) == list ? c.security.capabilities.?add.orValue(null) : dyn([]))
+            .filter(a, type(a) == string && !(a in ['', 'CHOWN', 'FOWNER', 'NET_BIND_SERVICE']))
+            .map(a, ', ' + c.path + '.securityContext.capabilities.add[' + a + ']')
+            .join()).join()).join()
+    - name: hostPorts
+      expression: >-
+        variables.containers.map(pod, pod.filter(c,
+          [(type(c.spec.?ports.orValue(null)) == list ? c.spec.?ports.orValue(null) : dyn([])).filter(i, type(i) == map)].map(maps, maps.filter(i,
+            !i.?mountPath.or(i.?devicePath).or(i.?name).hasValue() ||
+            maps.exists_one(j, j.?mountPath.or(j.?devicePath).or(j.?name) == i.?mountPath.or(i.?devicePath).or(i.?name))))[0]
+          .exists(port, type(port.?hostPort.orValue(null)) == int && port.hostPort != 0))
+          .map(c, ', ' + c.path + '.ports[].hostPort').join()).join()
+  validations:
+    - expression: variables.capabilities == ''
+      message: containers can add only the capabilities CHOWN, FOWNER and NET_BIND_SERVICE
+      messageExpression: >-
+        "containers can add only the capabilities CHOWN, FOWNER and NET_BIND_SERVICE; remove " + variables.capabilities.substring(2) +
+        ", or ask an administrator to install the operator with allowPrivilegedPods=true"
+    - expression: variables.hostNamespaces == ''
+      message: pods cannot share the host's namespaces
+      messageExpression: >-
+        "pods cannot share the host's namespaces; remove " + variables.hostNamespaces.substring(2) +
+        ", or ask an administrator to install the operator with allowPrivilegedPods=true"
+    - expression: variables.hostPorts == ''
+      message: containers cannot use host ports
+      messageExpression: >-
+        "containers cannot use host ports; remove " + variables.hostPorts.substring(2) +
+        ", or ask an administrator to install the operator with allowPrivilegedPods=true"
+    - expression: variables.privileged == ''
+      message: containers cannot be privileged
+      messageExpression: >-
+        "containers cannot be privileged; remove " + variables.privileged.substring(2) +
+        ", or ask an administrator to install the operator with allowPrivilegedPods=true"
+    - expression: variables.serviceAccounts == ''
+      message: pods must use the service account that is named after the cluster
+      messageExpression: >-
+        "pods must use the service account that is named after the cluster; remove " + variables.serviceAccounts.substring(2) +
+        ", or ask an administrator to install the operator with allowPrivilegedPods=true"
+    - expression: variables.volumes == ''
+      message: volumes must be of type configMap, csi, downwardAPI, emptyDir, ephemeral, image, persistentVolumeClaim, projected or secret
+      messageExpression: >-
+        "volumes must be of type configMap, csi, downwardAPI, emptyDir, ephemeral, image, persistentVolumeClaim, projected or secret; remove " + variables.volumes.substring(2) +
+        ", or ask an administrator to install the operator with allowPrivilegedPods=true"
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: millrace-millrace-system-pod-overrides
+  labels:
+    app.kubernetes.io/name: millrace-operator
+    app.kubernetes.io/instance: millrace
+    app.kubernetes.io/component: operator
+    app.kubernetes.io/version: "0.1.0"
+    app.kubernetes.io/managed-by: kubectl
+spec:
+  policyName: millrace-millrace-system-pod-overrides
+  validationActions: [Deny]

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Builds target/image/{broker,operator}, the root file systems of the container images. They contain
 # the stripped binaries from `make build` (target/release, or the PROGRAMS directory), their shared
-# libraries, symlinks for the tools, and the config.
+# libraries, symlinks for the tools, the config, and this machine's CA certificates.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -35,11 +35,20 @@ build_root() { # image program...: sets `root` and `bin`
 rm -rf target/image
 build_root operator millrace-operator
 build_root broker millrace millrace-tools
-mkdir -p "$root/etc/millrace" "$root/var/lib/millrace"
+mkdir -p "$root/etc/millrace"
 # millrace-tools selects the tool by the name it is invoked as. bin/run-tool would need a shell,
 # which the image lacks.
 for tool in bin/*.sh; do
     ln -s millrace-tools "$bin/$(basename "$tool")"
 done
 cp config/image/server.properties "$root/etc/millrace/server.properties"
+# The broker verifies an OAuth provider's certificate against the system roots. The second path is
+# that of Fedora and RHEL.
+bundle=/etc/ssl/certs/ca-certificates.crt
+[[ -s $bundle ]] || bundle=/etc/pki/tls/certs/ca-bundle.crt
+if [[ ! -s $bundle ]]; then
+    echo "image: this machine has no CA bundle: install the package ca-certificates" >&2
+    exit 1
+fi
+install -D -m 644 "$bundle" "$root/etc/ssl/certs/ca-certificates.crt"
 du -sm target/image/*

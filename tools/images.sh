@@ -5,9 +5,10 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-version=$(sed -n '/^\[workspace.package\]/,/^\[/s/^version = "\(.*\)"/\1/p' Cargo.toml)
+version=$(tools/version.sh)
 tools/image-root.sh >&2
 for image in broker operator; do
-    docker build --quiet --target "$image" --build-arg "VERSION=$version" --tag "millrace/$image:$version" . >/dev/null
+    docker build --quiet --target "$image-prebuilt" --build-arg "VERSION=$version" \
+        --tag "millrace/$image:$version" . >/dev/null
     echo "millrace/$image:$version"
 done

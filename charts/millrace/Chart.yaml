@@ -1,6 +1,6 @@
 apiVersion: v2
 name: millrace
-description: The Millrace operator, which manages Kafka-compatible clusters and their topics
+description: The Millrace operator, which manages Kafka-compatible clusters, topics and users
 type: application
 # Both match the Cargo workspace version: the chart, operator and broker are released together.
 version: 0.1.0

@@ -13,7 +13,7 @@ brokerImage:
 # Pull secrets for the operator image, for example [{name: registry}].
 imagePullSecrets: []
 
-# If set, the operator manages KafkaClusters and KafkaTopics only in this namespace and cannot
+# If set, the operator manages clusters, topics and users only in this namespace and cannot
 # modify resources in others. If empty, it watches all namespaces.
 watchNamespace: ""
 

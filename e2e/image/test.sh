@@ -135,13 +135,14 @@ records() { # count
 tools/image-root.sh
 if [[ -z ${WITHOUT_DOCKER-} ]] && command -v docker >/dev/null && docker info >/dev/null 2>&1; then
     runtime=docker
-    docker build --quiet --tag "$IMAGE" . >/dev/null
+    docker build --quiet --target broker-prebuilt --tag "$IMAGE" . >/dev/null
     bytes=$(docker image inspect --format '{{.Size}}' "$IMAGE")
     [[ $(docker image inspect --format '{{.Config.User}}' "$IMAGE") == 10001:10001 ]] ||
         die "the image's user is not 10001:10001"
 elif (($(id -u) == 0)) && unshare --mount --pid --fork true 2>/dev/null; then
     runtime=chroot
     echo "not using Docker: running the image's files in a chroot, without testing the Dockerfile"
+    mkdir -p target/image/broker/var/lib/millrace
     bytes=$(du -sb target/image/broker | cut -f 1)
 else
     die "no Docker daemon is running and this user cannot chroot: start Docker or run as root"
@@ -161,6 +162,9 @@ ok "the broker runs as user 10001 without capabilities"
 awk '$5 == "/" && $6 !~ /(^|,)ro(,|$)/ { exit 1 }' "/proc/$broker/mountinfo" ||
     die "the root file system is writable"
 ok "the broker is PID 1 and the root file system is read-only"
+grep -q 'BEGIN CERTIFICATE' target/image/broker/etc/ssl/certs/ca-certificates.crt ||
+    die "the image has no CA bundle"
+ok "the image has a CA bundle"
 
 tool kafka-topics.sh --bootstrap-server "$address" --create --topic kept >/dev/null
 tool kafka-topics.sh --bootstrap-server "$address" --describe --topic kept |

@@ -44,8 +44,14 @@ test "$cluster_roles" = '  name: millrace-system-nodes'
 report "with watchNamespace, the only ClusterRole is the one for reading nodes" $?
 expect_match "the CRDs are kept when the chart is uninstalled" 'helm.sh/resource-policy: keep'
 expect_no_match "the CRDs can be omitted" '^kind: CustomResourceDefinition$' --set crds.install=false
-[[ $(render | grep -A 1 'resources: \[secrets\]') == *"verbs: [create]" ]]
-report "the operator can create Secrets but not read them" $?
+secret_verbs=$(render | grep -A 1 'resources: \[.*secrets' | sed -n 's/^ *verbs: //p')
+test "$secret_verbs" = '[get, list, watch, create, patch]'
+report "the operator's verbs on Secrets are get, list, watch, create and patch" $?
+expect_match "an admission policy checks pod templates" '^kind: ValidatingAdmissionPolicyBinding$'
+expect_no_match "allowPrivilegedPods omits the admission policy" '^kind: ValidatingAdmission' \
+    --set allowPrivilegedPods=true
+expect_match "the admission policy is named after the release and its namespace" \
+    '^  policyName: millrace-system-pod-overrides$'
 expect_match "the image can come from another registry" 'image: registry.test/operator:0.2.0$' \
     --set image.repository=registry.test/operator,image.tag=0.2.0
 expect_match "a post-delete hook keeps KafkaTopics from waiting for an uninstalled operator" \

@@ -1,9 +1,9 @@
 #!/usr/bin/env python3
-"""Tests the validation rules and defaults of the CRDs against a real API server.
+"""Tests the CRDs' rules and defaults, and the chart's admission policy, against a real API server.
 
 Applies the manifests in operator/tests/refused and the examples, and compares each result with the
-expected one. No cluster is needed: node/programs.sh builds etcd, kube-apiserver and kubectl, which
-run briefly in a temporary directory.
+expected one. No cluster is needed: node/programs.sh builds etcd, kube-apiserver, kubectl and
+helm, which run briefly in a temporary directory.
 """
 
 import json
@@ -19,6 +19,7 @@ HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 CASES_DIR = ROOT / "operator/tests/refused"
 START_TIMEOUT_S = 60
+POLICY_TIMEOUT_S = 30
 
 
 def free_port():
@@ -150,7 +151,7 @@ def check_case(server, document, expected_error, before, expected_spec):
     """Applies one manifest. Returns a description of the problem, or None if it behaves as
     expected.
     """
-    server.kubectl_ok("delete", "kafkaclusters,kafkatopics", "--all")
+    server.kubectl_ok("delete", "kafkaclusters,kafkatopics,kafkausers", "--all")
     if before:
         server.kubectl_ok("apply", "-f", "-", stdin=before)
     code, output = server.kubectl("apply", "-f", "-", "-o", "json", stdin=document)
@@ -168,7 +169,7 @@ def check_case(server, document, expected_error, before, expected_spec):
 
 def main():
     programs = subprocess.run(
-        [HERE / "node/programs.sh", "etcd", "kube-apiserver", "kubectl"],
+        [HERE / "node/programs.sh", "etcd", "kube-apiserver", "kubectl", "helm"],
         check=True,
         stdout=subprocess.PIPE,
         text=True,
@@ -193,6 +194,7 @@ def main():
                             f"{path.name}: {document.strip().splitlines()[-1]}\n{problem}"
                         )
             check_kubectl_features(server)
+            check_admission_policy(server)
         finally:
             server.stop()
     print("\n\n".join(problems))
@@ -202,7 +204,7 @@ def main():
 
 def check_kubectl_features(server):
     """Checks short names, the category, printer columns, `kubectl scale` and `kubectl explain`."""
-    server.kubectl_ok("delete", "kafkaclusters,kafkatopics", "--all")
+    server.kubectl_ok("delete", "kafkaclusters,kafkatopics,kafkausers", "--all")
     server.kubectl_ok("apply", "-f", ROOT / "manifests/examples/cluster.yaml")
     assert "BOOTSTRAP" in server.kubectl_ok("get", "kc"), "the BOOTSTRAP column is missing"
     assert "demo" in server.kubectl_ok("get", "kafka"), "clusters are not in the category"
@@ -217,6 +219,106 @@ def check_kubectl_features(server):
     assert "log.retention.hours" in server.kubectl_ok("explain", "kafkacluster.spec.config"), (
         "kubectl explain does not describe spec.config"
     )
+
+
+def overrides(**pod_spec):
+    """Returns the spec of a cluster or a pool with these fields in its podOverrides."""
+    return {"template": {"podOverrides": {"spec": pod_spec}}}
+
+
+def broker(**fields):
+    return overrides(containers=[{"name": "broker", **fields}])
+
+
+def pool(name, spec):
+    return {"name": name, "replicas": 1, "storage": {"size": "1Gi"}, **spec}
+
+
+def policy_cases():
+    """Yields a cluster's spec and a part of the expected error, or None if the spec is valid."""
+    host_network = overrides(hostNetwork=True)
+    privileged = {"securityContext": {"privileged": True}}
+    yield host_network, "remove spec.template.podOverrides.spec.hostNetwork, or ask an admin"
+    yield overrides(hostPID=True, hostIPC=True), "hostPID, spec.template.podOverrides.spec.hostIPC"
+    yield overrides(volumes=[{"name": "root", "hostPath": {"path": "/"}}]), "volumes[root].hostPath"
+    yield overrides(volumes=[{"name": "share", "nfs": {}}]), "must be of type configMap"
+    yield overrides(serviceAccountName="admin"), "spec.serviceAccountName"
+    yield overrides(serviceAccount="admin"), "spec.serviceAccount,"
+    yield broker(**privileged), "containers[broker].securityContext.privileged"
+    yield overrides(initContainers=[{"name": "tune", **privileged}]), "initContainers[tune]"
+    yield broker(securityContext={"capabilities": {"add": ["CHOWN", "BPF"]}}), "add[BPF], or"
+    yield broker(ports=[{"containerPort": 1}, {"hostPort": 2}]), "[broker].ports[].hostPort"
+    yield {"pools": [pool("a", {}), pool("b", host_network)]}, "spec.pools[b].template"
+    yield {"pools": [pool("a", {}), pool("b", broker())], **host_network}, "remove spec.template"
+
+    yield {}, None
+    yield {"template": {"podOverrides": {}}}, None
+    yield overrides(hostNetwork=False, serviceAccountName="events", serviceAccount=""), None
+    yield overrides(volumes=[{"name": "a", "emptyDir": {}}, {"name": "b", "secret": {}}]), None
+    yield overrides(volumes=[{"name": "config", "hostPath": None}]), None
+    yield broker(securityContext={"privileged": False, "capabilities": {"add": ["CHOWN"]}}), None
+    yield broker(ports=[{"containerPort": 1, "hostPort": 0}]), None
+    # No pool uses the cluster's template.
+    yield {"pools": [pool("a", {"template": {}})], **host_network}, None
+    # The operator merges these items, and the second removes the field.
+    containers = [{"name": "a", **privileged}, {"name": "a", "securityContext": None}]
+    yield overrides(containers=containers), None
+
+    for junk in [None, 0, 1.5, "", False, [], [None, 1, [], {}, {"name": []}], {}, {"a": 1}]:
+        contexts = [
+            junk,
+            {"privileged": junk, "capabilities": junk},
+            {"capabilities": {"add": junk}},
+        ]
+        specs = [
+            {"template": {"podOverrides": {"metadata": junk, "spec": junk}}},
+            overrides(hostPID=junk, serviceAccountName=junk, volumes=junk, containers=junk),
+            overrides(volumes=[junk, {"name": junk}], initContainers=[junk, {"name": junk}]),
+            broker(ports=junk),
+            broker(ports=[junk, {"name": junk, "hostPort": junk}]),
+            *(broker(securityContext=context) for context in contexts),
+        ]
+        yield {"pools": [pool(f"p{index}", spec) for index, spec in enumerate(specs)]}, None
+
+
+def check_admission_policy(server):
+    """Checks the chart's policy for podOverrides, installed with watchNamespace=shop."""
+
+    def create(spec, *options, name="events", namespace="shop"):
+        metadata = {"name": name, "namespace": namespace}
+        cluster = {"apiVersion": "millrace.dev/v1", "kind": "KafkaCluster", "metadata": metadata}
+        manifest = json.dumps({**cluster, "spec": spec})
+        return server.kubectl("create", "-f", "-", *options, stdin=manifest)
+
+    host_network, dry_run = overrides(hostNetwork=True), "--dry-run=server"
+    server.kubectl_ok("create", "namespace", "shop")
+    code, output = create(host_network, name="old")
+    assert not code, f"a privileged template was rejected without the policy: {output}"
+
+    helm = [server.programs / "helm", "template", "millrace", ROOT / "charts/millrace"]
+    options = ["--show-only=templates/admission-policy.yaml", "--set=watchNamespace=shop"]
+    policy = subprocess.check_output([*helm, *options], text=True)
+    # Turn errors in the expressions into rejections, so that the cases detect them.
+    assert "failurePolicy: Ignore" in policy, "the policy does not ignore evaluation errors"
+    policy = policy.replace("failurePolicy: Ignore", "failurePolicy: Fail")
+    server.kubectl_ok("apply", "-f", "-", stdin=policy)
+    deadline = time.monotonic() + POLICY_TIMEOUT_S
+    while not create(host_network, dry_run)[0]:
+        assert time.monotonic() < deadline, f"the policy had no effect after {POLICY_TIMEOUT_S} s"
+        time.sleep(0.2)
+
+    for spec, expected_error in policy_cases():
+        code, output = create(spec, dry_run)
+        is_as_expected = code and expected_error in output if expected_error else not code
+        assert is_as_expected, f"{json.dumps(spec)}\nexpected: {expected_error}\ngot: {output}"
+
+    code, output = create(host_network, dry_run, namespace="default")
+    assert not code, f"the policy applies outside watchNamespace: {output}"
+    patch = ["patch", "--namespace=shop", "kafkacluster/old", "--type=merge", "--patch"]
+    server.kubectl_ok(*patch, json.dumps({"metadata": {"finalizers": ["example.com/keep"]}}))
+    code, output = server.kubectl(*patch, json.dumps({"spec": overrides(hostPID=True)}))
+    assert code and "hostPID" in output, f"an update added a privilege: {output}"
+    server.kubectl_ok(*patch, json.dumps({"spec": overrides(hostNetwork=None)}))
 
 
 if __name__ == "__main__":

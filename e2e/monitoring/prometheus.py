@@ -1,12 +1,13 @@
 """A Prometheus server on loopback that evaluates the alert rules."""
 
 import json
+import math
 import subprocess
 from urllib.error import HTTPError
 from urllib.parse import urlencode
 from urllib.request import ProxyHandler, build_opener
 
-from definitions import JOB, NAMESPACE, RULES
+from definitions import JOB, NAMESPACE, RULES, queries
 from harness import wait_until
 from harness.ports import PortPool
 
@@ -24,16 +25,23 @@ def pod_target(node):
     return {"targets": [node.settings["millrace.metrics.listener"]], "labels": labels}
 
 
-class Prometheus:
-    """A context manager that scrapes `nodes` and evaluates the rules every second."""
+def broker_jobs(cluster):
+    return {JOB: [pod_target(node) for node in cluster.nodes.values()]}
 
-    def __init__(self, programs, directory, nodes=()):
+
+class Prometheus:
+    """A context manager that scrapes `jobs`, which maps job names to static targets."""
+
+    def __init__(self, programs, directory, jobs=None, interval_s=1):
         self._program = programs / "prometheus"
         self._directory = directory
         self._config = {
-            "global": {"scrape_interval": "1s", "evaluation_interval": "1s"},
+            "global": {"scrape_interval": f"{interval_s}s", "evaluation_interval": "1s"},
             "rule_files": [str(RULES)],
-            "scrape_configs": [{"job_name": JOB, "static_configs": list(map(pod_target, nodes))}],
+            "scrape_configs": [
+                {"job_name": job, "static_configs": targets}
+                for job, targets in (jobs or {}).items()
+            ],
         }
 
     def __enter__(self):
@@ -66,6 +74,18 @@ class Prometheus:
             return self._get("query", query=query)["result"]
         except HTTPError as error:
             raise AssertionError(f"{query} failed: {error.read().decode()}") from None
+
+    def queries_without_data(self, dashboards):
+        """Returns the queries that yield no number with all the labels that their legend names."""
+        return [
+            f"{name}: {title}: {query}"
+            for name, dashboard in dashboards.items()
+            for title, query, legend in queries(dashboard)
+            if not any(
+                math.isfinite(float(sample["value"][1])) and sample["metric"].keys() >= set(legend)
+                for sample in self.query(query)
+            )
+        ]
 
     def rules(self):
         return [rule for group in self._get("rules")["groups"] for rule in group["rules"]]

@@ -1,20 +1,18 @@
 """Runs the dashboards' queries and the alert rules against a real three-broker cluster."""
 
-import math
-from contextlib import closing, suppress
+from contextlib import suppress
 
 import pytest
-from confluent_kafka import Consumer, Producer
-from confluent_kafka.admin import AdminClient, NewTopic
-from definitions import DASHBOARDS, JOB, NAMESPACE, queries
+from definitions import DASHBOARDS, JOB, NAMESPACE
 from harness import wait_until
-from harness.clients import TIMEOUT_S, consume, create_topic, produce
+from harness.clients import create_topic
 from harness.security import SecuredCluster
-from prometheus import Prometheus
+from prometheus import Prometheus, broker_jobs
+from workload import run_workload
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka has other metrics")
 
-RECORDS = [(str(number).encode(), b"value") for number in range(30)]
+BROKER_DASHBOARDS = {name: DASHBOARDS[name] for name in DASHBOARDS if name != "operator"}
 # The `for` duration of MillraceBrokerDown, plus a margin.
 FIRING_TIMEOUT_S = 150
 MAY_BE_PENDING = {
@@ -35,60 +33,28 @@ def wait_for_alerts(prometheus, *names):
     wait_until(f"{names} are pending or firing", lambda: prometheus.alerts().keys() >= set(names))
 
 
-def run_workload(cluster):
-    """Produces, consumes in a group, commits a transaction and causes an error response."""
-    config = cluster.client_config()
-    produce(cluster, "orders", RECORDS)
-    group = {"group.id": "billing", "auto.offset.reset": "earliest"}
-    with closing(Consumer(config | group)) as consumer:
-        consumer.subscribe(["orders"])
-        consume(consumer, len(RECORDS))
-        consumer.commit(asynchronous=False)
-    producer = Producer(config | {"transactional.id": "checkout"})
-    producer.init_transactions(TIMEOUT_S)
-    producer.begin_transaction()
-    producer.produce("orders", b"value")
-    producer.commit_transaction(TIMEOUT_S)
-    admin = AdminClient(config)
-    assert admin.create_topics([NewTopic("orders", 1)])["orders"].exception(TIMEOUT_S)
-
-
-def queries_without_data(prometheus):
-    """Returns the queries that yield no number with all the labels that their legend names."""
-    return [
-        f"{name}: {title}: {query}"
-        for name, dashboard in DASHBOARDS.items()
-        if name != "operator"
-        for title, query, legend in queries(dashboard)
-        if not any(
-            math.isfinite(float(sample["value"][1])) and sample["metric"].keys() >= set(legend)
-            for sample in prometheus.query(query)
-        )
-    ]
-
-
 def test_every_query_of_the_broker_dashboards_returns_data(start_cluster, programs, tmp_path):
     # The certificate panel needs TLS.
     cluster = start_cluster(SecuredCluster, nodes=3)
     create_topic(cluster, "orders", partitions=6)
-    with Prometheus(programs, tmp_path, cluster.nodes.values()) as prometheus:
+    with Prometheus(programs, tmp_path, broker_jobs(cluster)) as prometheus:
         wait_until_scraped(prometheus)
 
         # Some counters appear only with their first event, so a rate needs several rounds.
         def has_data():
-            run_workload(cluster)
-            return not queries_without_data(prometheus)
+            run_workload(cluster.client_config())
+            return not prometheus.queries_without_data(BROKER_DASHBOARDS)
 
         with suppress(TimeoutError):
             wait_until("every query returns data", has_data)
-        assert queries_without_data(prometheus) == []
+        assert prometheus.queries_without_data(BROKER_DASHBOARDS) == []
         assert [rule for rule in prometheus.rules() if rule["health"] != "ok"] == []
 
 
 def test_broker_failures_raise_alerts(start_cluster, programs, tmp_path):
     cluster = start_cluster(nodes=3)
     create_topic(cluster, "orders", partitions=6)
-    with Prometheus(programs, tmp_path, cluster.nodes.values()) as prometheus:
+    with Prometheus(programs, tmp_path, broker_jobs(cluster)) as prometheus:
         wait_until_scraped(prometheus)
 
         def is_healthy():

@@ -1,13 +1,20 @@
-//! Kafka clients for the managed clusters.
+//! Kafka clients for the managed clusters. Each connects to the cluster's operator listener with a
+//! certificate from its internal CA, which exists only in memory.
 
 use crate::api::KafkaCluster;
+use crate::api::security::AuthorityRole;
 use crate::lease::Fence;
 use crate::object_key::ObjectKey;
 use crate::objects::names;
+use crate::pki::{Authority, CertificateRequest, ORGANIZATION, Usage};
+use crate::secrets;
+use anyhow::Context as _;
+use jiff::Timestamp;
 use millrace_client::address::Address;
+use millrace_client::security::Security;
 use millrace_client::{Client, ClientConfig, Error, TopicSelection};
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio_util::task::LocalPoolHandle;
 
@@ -17,11 +24,11 @@ const OPERATION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// One Kafka client per cluster. All operations run on one dedicated thread, because their futures
 /// are not `Send`.
-#[derive(Debug)]
 pub struct KafkaClients {
     clients: Mutex<HashMap<ObjectKey, (ClusterEndpoint, Client)>>,
     thread: LocalPoolHandle,
     fence: Fence,
+    kubernetes: kube::Client,
 }
 
 /// Maps each broker ID to its rack.
@@ -36,11 +43,12 @@ pub async fn brokers(client: &Client) -> Result<BrokerRacks, Error> {
         .collect())
 }
 
-/// A cluster's key and bootstrap address.
+/// Identifies a cluster and the CA with which to authenticate to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ClusterEndpoint {
     key: ObjectKey,
-    address: Address,
+    /// The client is replaced when this changes.
+    authority_fingerprint: String,
 }
 
 impl ClusterEndpoint {
@@ -48,23 +56,29 @@ impl ClusterEndpoint {
     pub fn of(cluster: &KafkaCluster) -> Option<ClusterEndpoint> {
         let status = cluster.status.as_ref()?;
         status.brokers.iter().find(|broker| broker.ready)?;
-        let listener = cluster.spec.listeners.first()?;
-        let key = ObjectKey::of(cluster);
-        let service = names::bootstrap_service(&key.name);
-        let host = format!("{service}.{}.svc", key.namespace);
+        let authority = cluster.authority_status(AuthorityRole::Internal)?;
         Some(ClusterEndpoint {
-            key,
-            address: Address::new(host, listener.port.try_into().ok()?),
+            key: ObjectKey::of(cluster),
+            authority_fingerprint: authority.fingerprint.clone(),
         })
+    }
+
+    fn address(&self) -> Address {
+        let service = names::bootstrap_service(&self.key.name);
+        Address::new(
+            format!("{service}.{}.svc", self.key.namespace),
+            names::OPERATOR_PORT,
+        )
     }
 }
 
 impl KafkaClients {
-    pub fn new(fence: Fence) -> KafkaClients {
+    pub fn new(fence: Fence, kubernetes: kube::Client) -> KafkaClients {
         KafkaClients {
             clients: Mutex::default(),
             thread: LocalPoolHandle::new(1),
             fence,
+            kubernetes,
         }
     }
 
@@ -81,35 +95,63 @@ impl KafkaClients {
         if !self.fence.is_open() {
             return Err(Error::Closed);
         }
-        let client = self.client(cluster);
+        let client = self.client(cluster).await?;
         let task = self.thread.spawn_pinned(move || operation(client));
-        task.await.unwrap_or(Err(Error::Closed))
+        match task.await.unwrap_or(Err(Error::Closed)) {
+            // After the internal CA was lost, the brokers need a moment to load the new one.
+            Err(Error::Tls { address, reason }) => Err(Error::Connect { address, reason }),
+            result => result,
+        }
     }
 
     /// Drops the client of a deleted cluster, closing its connections.
     pub fn forget(&self, cluster: &ObjectKey) {
-        let clients = self.clients.lock();
-        clients
-            .unwrap_or_else(PoisonError::into_inner)
-            .remove(cluster);
+        self.lock().remove(cluster);
     }
 
-    fn client(&self, cluster: &ClusterEndpoint) -> Client {
-        let clients = self.clients.lock();
-        let mut clients = clients.unwrap_or_else(PoisonError::into_inner);
-        if let Some((_, client)) = clients
-            .get(&cluster.key)
-            .filter(|(endpoint, _)| endpoint == cluster)
+    async fn client(&self, cluster: &ClusterEndpoint) -> Result<Client, Error> {
+        if let Some((endpoint, client)) = self.lock().get(&cluster.key)
+            && endpoint == cluster
         {
-            return client.clone();
+            return Ok(client.clone());
         }
-        let mut config = ClientConfig::new(vec![cluster.address.clone()]);
+        let security = self
+            .security(&cluster.key)
+            .await
+            .map_err(|error| Error::Connect {
+                address: cluster.address().to_string(),
+                reason: format!("cannot load the internal CA: {error}"),
+            })?;
+        let mut config = ClientConfig::new(vec![cluster.address()]).with_security(security);
         config.client_id = names::MANAGER.to_owned();
         config.request_timeout = OPERATION_TIMEOUT;
         config.api_timeout = OPERATION_TIMEOUT;
         config.connect_timeout = OPERATION_TIMEOUT / 2;
         let client = Client::new(config);
-        clients.insert(cluster.key.clone(), (cluster.clone(), client.clone()));
-        client
+        self.lock()
+            .insert(cluster.key.clone(), (cluster.clone(), client.clone()));
+        Ok(client)
+    }
+
+    /// Issues a certificate that lasts as long as the CA. The CA is rotated before it expires, and
+    /// that replaces the client.
+    async fn security(&self, cluster: &ObjectKey) -> anyhow::Result<Security> {
+        let name = names::authority_secret(&cluster.name, AuthorityRole::Internal.name());
+        let data = secrets::read(&self.kubernetes, &cluster.namespace, &name).await?;
+        let data = data.with_context(|| format!("Secret {name} does not exist"))?;
+        let request = CertificateRequest {
+            common_name: names::OPERATOR_COMMON_NAME,
+            organization: Some(ORGANIZATION),
+            hosts: Default::default(),
+            usage: Usage::Client,
+        };
+        let identity =
+            Authority::from_secret(&data)?.issue(&request, Timestamp::now(), Timestamp::MAX)?;
+        let settings = identity.client_settings(&Authority::trusted(&data)?);
+        Ok(Security::default().with_tls(&settings)?)
+    }
+
+    fn lock(&self) -> MutexGuard<'_, HashMap<ObjectKey, (ClusterEndpoint, Client)>> {
+        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

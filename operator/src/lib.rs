@@ -4,7 +4,8 @@
 //! - [`objects`]: pure functions that build the desired Kubernetes objects for a KafkaCluster.
 //! - [`observed`]: a cache of the existing objects, kept current by watches.
 //! - [`cluster`]: reconciles a KafkaCluster's existing objects with the desired ones.
-//! - [`topic`]: reconciles KafkaTopics through the Kafka protocol.
+//! - [`topic`] and [`user`]: reconcile KafkaTopics and KafkaUsers through the Kafka protocol.
+//! - [`pki`]: certificate authorities, which live in [`secrets`].
 //! - [`lease`]: leader election among operator replicas, and the fence that guards every write.
 //! - [`run`]: startup and shutdown.
 
@@ -17,6 +18,7 @@ pub mod api;
 pub mod clients;
 pub mod cluster;
 pub mod controller;
+pub mod dependent;
 pub mod events;
 pub mod kafka_settings;
 pub mod lease;
@@ -24,13 +26,16 @@ pub mod metrics;
 pub mod object_key;
 pub mod objects;
 pub mod observed;
+pub mod pki;
 pub mod quantity;
 pub mod report;
 pub mod retries;
 pub mod run;
 pub mod runtime;
 pub mod scope;
+pub mod secrets;
 pub mod settings;
 pub mod topic;
+pub mod user;
 pub mod validation_cache;
 pub mod watch_errors;

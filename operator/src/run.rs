@@ -1,19 +1,21 @@
 //! Operator startup and shutdown: serve probes, acquire the lease, then run the controllers.
 
 use crate::admin::AdminServer;
+use crate::api::{KafkaTopic, KafkaUser};
 use crate::clients::KafkaClients;
-use crate::cluster;
+use crate::cluster::{self, DependentTriggers};
+use crate::dependent::release;
 use crate::events::EventPublisher;
 use crate::lease::{Candidate, Fence, LeaderElector};
 use crate::metrics::Metrics;
-use crate::observed::TriggerQueue;
 use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
 use crate::scope::WatchScope;
 use crate::settings::{CommonSettings, Settings};
-use crate::topic;
+use crate::{topic, user};
 use anyhow::{Context as _, bail};
 use axum::http::{Method, Request};
+use futures_util::future::try_join;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::Api;
 use kube::client::{Body, ClientBuilder};
@@ -91,24 +93,29 @@ async fn lead(
     let controllers_stop = stop.child_token();
     let runtime = ControllerRuntime {
         reporter: StatusReporter::new(client.clone(), events),
+        clients: Arc::new(KafkaClients::new(fence, client.clone())),
         scope: WatchScope {
             client,
             namespace: settings.common.namespace.clone(),
         },
-        clients: Arc::new(KafkaClients::new(fence)),
         metrics: admin.metrics.clone(),
         tasks: tasks.clone(),
         stop: controllers_stop.clone(),
     };
     let (clusters, writer) = reflector::store();
-    let topic_triggers = TriggerQueue::default();
+    let dependents = DependentTriggers::default();
     tasks.spawn(cluster::run(
         runtime.clone(),
         writer,
-        topic_triggers.clone(),
+        dependents.clone(),
         settings.clusters.clone(),
     ));
-    tasks.spawn(topic::run(runtime, clusters, topic_triggers));
+    tasks.spawn(topic::run(
+        runtime.clone(),
+        clusters.clone(),
+        dependents.topics,
+    ));
+    tasks.spawn(user::run(runtime, clusters, dependents.users));
     let lost_lease = tokio::select! {
         () = elector.keep_renewing() => true,
         () = stop.cancelled() => false,
@@ -130,7 +137,7 @@ async fn lead(
 }
 
 /// Cleans up after an uninstall: waits for the operator to stop, and then removes its finalizers
-/// from all KafkaTopics.
+/// from all KafkaTopics and KafkaUsers.
 pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
     let config = Config::infer().await.context("find the API server")?;
     let fence = Fence::closed();
@@ -149,14 +156,11 @@ pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
     };
     let released = tokio::select! {
         () = elector.keep_renewing() => bail!("an operator has acquired the lease again"),
-        released = topic::release::release(&scope) => released,
+        released = try_join(release::release::<KafkaTopic>(&scope), release::release::<KafkaUser>(&scope)) => released,
     };
     elector.release().await;
-    let topics = released.context("remove the finalizers from KafkaTopics")?;
-    tracing::info!(
-        topics,
-        "removed the operator's finalizer from all KafkaTopics"
-    );
+    let (topics, users) = released.context("remove the finalizers")?;
+    tracing::info!(topics, users, "removed the operator's finalizers");
     Ok(())
 }
 

@@ -4,19 +4,15 @@
 use expect_test::{ExpectFile, expect_file};
 use millrace_operator::api::crds::{self, Definition};
 
-/// `kubectl apply` stores a copy in an annotation, which Kubernetes limits to 256 KiB.
+/// `kubectl apply` stores a JSON copy in an annotation, which Kubernetes limits to 256 KiB.
 const MAX_CRD_BYTES: usize = 240_000;
 
 /// Checks both copies: one for `kubectl apply -f crds`, and one in the chart, because Helm warns
 /// about symbolic links.
 fn check(definition: &Definition, committed: [ExpectFile; 2]) {
     let text = definition.text().expect("a definition is YAML");
-    assert!(
-        text.len() < MAX_CRD_BYTES,
-        "{}: {} bytes",
-        definition.file,
-        text.len()
-    );
+    let bytes = definition.definition.to_string().len();
+    assert!(bytes < MAX_CRD_BYTES, "{}: {bytes} bytes", definition.file);
     for file in committed {
         file.assert_eq(&text);
     }
@@ -34,4 +30,9 @@ fn committed_crds_match_the_types() {
         expect_file!["../../charts/millrace/files/crds/kafkatopics.yaml"],
     ];
     check(&crds::topics(), topics);
+    let users = [
+        expect_file!["../../crds/kafkausers.yaml"],
+        expect_file!["../../charts/millrace/files/crds/kafkausers.yaml"],
+    ];
+    check(&crds::users(), users);
 }

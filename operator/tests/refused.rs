@@ -1,7 +1,7 @@
 //! Checks the operator's validation against the cases in `refused/`.
 //! `e2e/kubernetes/definitions.py` checks the same cases against a real API server.
 
-use millrace_operator::api::validation::{CLUSTERS, TOPICS, ValidationError};
+use millrace_operator::api::validation::{CLUSTERS, TOPICS, USERS, ValidationError};
 use serde_json::Value;
 
 struct Case {
@@ -31,6 +31,7 @@ fn validate(manifest: &Value, before: Option<&Value>) -> Vec<ValidationError> {
     match manifest["kind"].as_str() {
         Some("KafkaCluster") => CLUSTERS.check(manifest, before),
         Some("KafkaTopic") => TOPICS.check(manifest, before),
+        Some("KafkaUser") => USERS.check(manifest, before),
         kind => panic!("unknown kind: {kind:?}"),
     }
 }
@@ -83,6 +84,11 @@ fn invalid_clusters_are_rejected_with_helpful_messages() {
 #[test]
 fn invalid_topics_are_rejected_with_helpful_messages() {
     check(include_str!("refused/topics.yaml"), 20);
+}
+
+#[test]
+fn invalid_users_are_rejected_with_helpful_messages() {
+    check(include_str!("refused/users.yaml"), 20);
 }
 
 #[test]

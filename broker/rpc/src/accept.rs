@@ -172,7 +172,8 @@ async fn run_handshake(
         None => PeerStream::Plain(stream),
     };
     let binding = stream.binding()?;
-    let dialer = handshake::accept(&mut stream, binding, &context.settings.secrets).await?;
+    let secrets = context.settings.secrets.current();
+    let dialer = handshake::accept(&mut stream, binding, &secrets).await?;
     let checked = check_certificate(context, &stream, dialer.hello.broker)
         .and_then(|()| check_cluster(context, &dialer.hello));
     let admitted = match (checked, dialer.hello.target) {

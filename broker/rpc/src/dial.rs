@@ -189,7 +189,8 @@ impl Dialer<'_> {
             Some(tls) => secure::dial(tls, stream, host).await?,
             None => PeerStream::Plain(stream),
         };
-        let secret = self.context.settings.secrets.at(self.attempt);
+        let secrets = self.context.settings.secrets.current();
+        let secret = secrets.at(self.attempt);
         let hello = self.context.hello(Some(target));
         let binding = stream.binding()?;
         let (hello, frame_mac) = handshake::dial(&mut stream, binding, secret, &hello).await?;

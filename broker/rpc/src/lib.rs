@@ -104,7 +104,7 @@ mod tests;
 pub use frame::FrameKind;
 pub use probe::{ProbeResult, ProbedBroker};
 pub use rpc::{RpcError, RpcResponder};
-pub use secrets::{Secrets, SecretsError};
+pub use secrets::{Secrets, SecretsError, SharedSecrets};
 pub use settings::{PeerAddress, PeerSettings, PeerTls};
 pub use stats::PeerStats;
 pub use transport::PeerTransport;

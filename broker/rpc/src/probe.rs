@@ -120,7 +120,7 @@ async fn probe_socket(
     socket_addr: SocketAddr,
     host: &str,
 ) -> Result<Hello, HandshakeError> {
-    let secrets = &context.settings.secrets;
+    let secrets = context.settings.secrets.current();
     let tls = context.settings.tls.as_ref();
     let allows_plaintext = tls.is_none_or(|tls| tls.allows_plaintext);
     let (mut attempt, mut use_plaintext) = (0, tls.is_none());

@@ -2,6 +2,7 @@
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
 use sha2::Sha256;
+use std::sync::{Arc, PoisonError, RwLock};
 
 /// A shorter secret could be brute-forced from one recorded handshake.
 const MIN_SECRET_BYTES: usize = 16;
@@ -66,6 +67,33 @@ impl Secrets {
 impl std::fmt::Debug for Secrets {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         write!(f, "Secrets({})", self.0.len())
+    }
+}
+
+/// The secrets that new handshakes use. Clones share them, so they can be replaced while the broker
+/// runs. Established connections keep their keys.
+#[derive(Clone, Debug)]
+pub struct SharedSecrets(Arc<RwLock<Secrets>>);
+
+impl SharedSecrets {
+    /// Returns whether `secrets` differ from the previous ones.
+    pub fn replace(&self, secrets: Secrets) -> bool {
+        let ids = |secrets: &Secrets| Vec::from_iter(secrets.0.iter().map(|secret| secret.id));
+        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let has_changed = ids(&current) != ids(&secrets);
+        *current = secrets;
+        has_changed
+    }
+
+    pub(super) fn current(&self) -> Secrets {
+        let current = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        current.clone()
+    }
+}
+
+impl From<Secrets> for SharedSecrets {
+    fn from(secrets: Secrets) -> SharedSecrets {
+        SharedSecrets(Arc::new(RwLock::new(secrets)))
     }
 }
 

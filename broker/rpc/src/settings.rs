@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::BrokerId;
-use super::secrets::Secrets;
+use super::secrets::{Secrets, SharedSecrets};
 use millrace_tls::Certificates;
 
 /// The address of a broker's inter-broker listener. The host name is resolved on every dial.
@@ -40,7 +40,7 @@ pub struct PeerTls {
 pub struct PeerSettings {
     pub broker: BrokerId,
     pub cluster_id: String,
-    pub secrets: Secrets,
+    pub secrets: SharedSecrets,
     pub tls: Option<PeerTls>,
     /// This broker's inter-broker address, sent to every broker that it dials. `None` if it has no
     /// such listener.
@@ -62,7 +62,7 @@ impl PeerSettings {
         PeerSettings {
             broker,
             cluster_id: cluster_id.into(),
-            secrets,
+            secrets: secrets.into(),
             tls: None,
             advertised_address: None,
             keepalive_interval: Duration::from_millis(100),

@@ -8,6 +8,7 @@ pub mod identity;
 mod memory;
 pub mod panic;
 mod peer_listener;
+mod peer_secrets;
 pub mod recovery;
 pub mod server;
 #[cfg(feature = "test-util")]

@@ -5,6 +5,7 @@ use crate::admin::{self, Admin, AdminPorts};
 use crate::identity::{self, BrokerIdentity};
 use crate::memory;
 use crate::peer_listener::{self, PeerListener};
+use crate::peer_secrets;
 use crate::recovery::{self, Recovery, RecoveryStage};
 use millrace_api::MemoryPools;
 use millrace_api::net::{self, ConnectionLimits, ReservedPort};
@@ -472,8 +473,12 @@ async fn start_cluster(
     let address = listener.map(|listener| listener.address);
     peer_listener::check_authentication(config, address, !is_standalone)?;
     let is_closed = is_standalone && peer_listener::needs_secret(config);
-    let secrets = secrets(config, identity, is_standalone, is_closed)?;
+    let secrets = peer_secrets::load(config, &identity.cluster_id, is_standalone, is_closed)?;
     let mut peers = rpc::PeerSettings::new(config.node_id, identity.cluster_id.clone(), secrets);
+    if !config.peer_secret_files.is_empty() {
+        let (files, secrets) = (config.peer_secret_files.clone(), peers.secrets.clone());
+        tasks.spawn(peer_secrets::reload_loop(files, secrets, stop.clone()));
+    }
     peers.keepalive_interval = Duration::from_millis(config.peer_keepalive_ms);
     peers.idle_timeout = Duration::from_millis(config.peer_timeout_ms);
     if let Some(settings) = &config.peer_tls {
@@ -552,44 +557,6 @@ fn load_certificates(settings: &TlsSettings) -> Result<Arc<Certificates>, Server
         }
         .into()),
     }
-}
-
-/// Loads the shared secrets that authenticate brokers. If none is configured, one is derived from
-/// the cluster ID, which is not confidential. A closed listener gets a random secret instead.
-fn secrets(
-    config: &BrokerConfig,
-    identity: &BrokerIdentity,
-    is_standalone: bool,
-    is_closed: bool,
-) -> Result<rpc::Secrets, ServerError> {
-    let mut secrets = Vec::new();
-    for path in &config.peer_secret_files {
-        let read = std::fs::read(path).map_err(|error| ServerError::Secret {
-            path: path.display().to_string(),
-            reason: error.to_string(),
-        });
-        secrets.push(read?.trim_ascii().to_vec());
-    }
-    if is_closed {
-        secrets.push(
-            [uuid::random(), uuid::random()]
-                .map(|it| it.into_bytes())
-                .concat(),
-        );
-    }
-    if secrets.is_empty() {
-        if !is_standalone && peer_listener::requires_certificates(config) {
-            tracing::info!(
-                "millrace.peer.secret.files is not set: any process with a broker certificate from \
-                 a CA in ssl.truststore can join as a broker"
-            );
-        }
-        secrets.push(format!("millrace cluster {}", identity.cluster_id).into_bytes());
-    }
-    rpc::Secrets::new(secrets).map_err(|error| ServerError::Secret {
-        path: "millrace.peer.secret.files".to_owned(),
-        reason: error.to_string(),
-    })
 }
 
 /// Returns the endpoints that are advertised to clients.

@@ -31,7 +31,7 @@ roleRef:
 subjects:
   {{- toYaml $subjects | nindent 2 }}
 ---
-# Clusters, topics and the objects created for them, in all namespaces or only in watchNamespace.
+# The custom resources and the objects created for them, in all namespaces or in watchNamespace.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: {{ ternary "Role" "ClusterRole" (not (empty .Values.watchNamespace)) }}
 metadata:
@@ -43,18 +43,18 @@ metadata:
     {{- include "millrace.labels" . | nindent 4 }}
 rules:
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters, kafkatopics]
+    resources: [kafkaclusters, kafkatopics, kafkausers]
     verbs: [get, list, watch]
-  # Manages the finalizer of KafkaTopics with deletionPolicy Delete.
+  # Manages the finalizers of KafkaUsers, and of KafkaTopics with deletionPolicy Delete.
   - apiGroups: [millrace.dev]
-    resources: [kafkatopics]
+    resources: [kafkatopics, kafkausers]
     verbs: [patch]
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters/status, kafkatopics/status]
+    resources: [kafkaclusters/status, kafkatopics/status, kafkausers/status]
     verbs: [patch]
-  # Needed to set blockOwnerDeletion on the objects that a KafkaCluster owns.
+  # Needed to set blockOwnerDeletion on the objects that a KafkaCluster or KafkaUser owns.
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters/finalizers]
+    resources: [kafkaclusters/finalizers, kafkausers/finalizers]
     verbs: [update]
   - apiGroups: [""]
     resources: [configmaps, services, serviceaccounts]
@@ -71,7 +71,7 @@ rules:
   - apiGroups: [monitoring.coreos.com]
     resources: [podmonitors]
     verbs: [list, watch, create, patch, delete]
-  # Deletes pods to restart brokers, and annotates pods with their rack.
+  # Deletes pods to restart brokers, and annotates pods with their rack and addresses.
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, patch, delete]
@@ -79,10 +79,11 @@ rules:
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
     verbs: [list, watch, patch]
-  # Creates the brokers' shared peer secret once. The operator never reads Secrets.
+  # Keeps CAs, certificates and users' credentials. The operator reads only its own Secrets and those
+  # that a resource names, and watches only the metadata of its own.
   - apiGroups: [""]
     resources: [secrets]
-    verbs: [create]
+    verbs: [get, list, watch, create, patch]
   - apiGroups: [events.k8s.io]
     resources: [events]
     verbs: [create, patch]
@@ -103,7 +104,7 @@ roleRef:
 subjects:
   {{- toYaml $subjects | nindent 2 }}
 ---
-# Racks come from node labels. Nodes are cluster-scoped, so each release needs its own ClusterRole.
+# Racks and nodePort addresses come from nodes. Nodes are cluster-scoped, so each release needs its own ClusterRole.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:

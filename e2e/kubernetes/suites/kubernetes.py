@@ -4,9 +4,11 @@ A suite is a script whose steps run in order. It exits at the first step that fa
 e2e/kubernetes/run.sh prepares the cluster and the environment variables.
 """
 
+import base64
 import json
 import os
 import re
+import select
 import subprocess
 import sys
 import threading
@@ -36,6 +38,8 @@ __all__ = [
     "helm",
     "install",
     "kubectl",
+    "operator_metrics",
+    "operator_writes",
     "run",
     "step",
     "wait_until",
@@ -44,6 +48,8 @@ MILLRACE_PODS = "app.kubernetes.io/name in (millrace, millrace-operator)"
 SYSTEM = "millrace-system"
 BROKERS = "app.kubernetes.io/component=broker"
 OPERATOR = "app.kubernetes.io/component=operator"
+# Where a tool's pod mounts the Secret of a KafkaUser.
+USER_DIRECTORY = "/etc/kafka-user"
 
 
 class CommandError(Exception):
@@ -79,6 +85,19 @@ def install(*options):
         "--create-namespace",
         *options,
     )
+
+
+def operator_metrics(pod=None):
+    """Returns the metrics page of an operator, by default of the one that holds the lease."""
+    holder = "jsonpath={.spec.holderIdentity}"
+    pod = pod or kubectl("get", "lease", "millrace", "--namespace", SYSTEM, "-o", holder)
+    return kubectl("get", "--raw", f"/api/v1/namespaces/{SYSTEM}/pods/{pod}:8080/proxy/metrics")
+
+
+def operator_writes(pod=None):
+    """Returns the number of an operator's write requests, excluding those for its lease."""
+    pattern = r"^millrace_operator_writes_total\{.*\} (\d+)$"
+    return sum(map(int, re.findall(pattern, operator_metrics(pod), re.MULTILINE)))
 
 
 def wait_until(description, probe, timeout_s=60, interval_s=0.25):
@@ -128,13 +147,29 @@ def step(description):
     return run_step
 
 
+@contextmanager
+def background(command, pattern, timeout_s=30):
+    """Runs a command during the `with` block. Yields the match of `pattern` in its first line."""
+    process = subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True)
+    try:
+        has_output = select.select([process.stdout], [], [], timeout_s)[0]
+        line = process.stdout.readline() if has_output else f"no output in {timeout_s} s"
+        if not (found := re.search(pattern, line)):
+            raise CommandError(f"{' '.join(command)}: {line.strip()}")
+        yield found[0]
+    finally:
+        process.kill()
+        process.wait()
+
+
 def save_diagnostics():
     kinds = (
-        "kafkaclusters,kafkatopics,pods,statefulsets,deployments,services,configmaps,"
+        "kafkaclusters,kafkatopics,kafkausers,pods,statefulsets,deployments,services,configmaps,"
         "persistentvolumeclaims,poddisruptionbudgets,networkpolicies,leases"
     )
     for name, arguments in {
         "objects.yaml": ["get", kinds, "-A", "-o", "yaml"],
+        "secrets.txt": ["get", "secrets", "-A", "--show-labels"],
         "events.txt": ["get", "events", "-A", "--sort-by=.lastTimestamp"],
         "pods.txt": ["describe", "pods", "-A", "-l", MILLRACE_PODS],
         "nodes.txt": ["describe", "nodes"],
@@ -163,6 +198,21 @@ class Namespace:
     def apply(self, manifest):
         return self.kubectl("apply", "-f", "-", stdin=manifest)
 
+    def apply_resource(self, kind, name, spec):
+        resource = {"apiVersion": "millrace.dev/v1", "kind": kind, "metadata": {"name": name}}
+        return self.apply(json.dumps(resource | {"spec": spec}))
+
+    def patch(self, kind, name, patch, *options):
+        return self.kubectl("patch", kind, name, "--type=merge", "-p", json.dumps(patch), *options)
+
+    def exists(self, kind, name):
+        return bool(self.kubectl("get", kind, name, "--ignore-not-found", "-o", "name"))
+
+    def secret(self, name):
+        """Returns the decoded values of a Secret, as bytes."""
+        values = self.get("secret", name).get("data", {})
+        return {key: base64.b64decode(value) for key, value in values.items()}
+
     def get(self, kind, name=None, selector=None):
         """Returns the named object, or a list of all objects that match the selector."""
         arguments = [name] if name else ["--selector", selector or ""]
@@ -184,18 +234,67 @@ class Namespace:
 
         wait_until(f"{kind} {self.name}/{name} is ready", probe, timeout_s)
 
+    def await_reason(self, kind, name, reason, timeout_s=60):
+        """Waits until the Ready condition is false for this reason, and returns its message."""
+
+        def probe():
+            ready = self.ready(kind, name)
+            is_met = (ready["status"], ready.get("reason")) == ("False", reason)
+            return ready if is_met else f"not yet: {ready}"
+
+        description = f"{kind} {self.name}/{name} reports {reason}"
+        return wait_until(description, probe, timeout_s)["message"]
+
+    def listener(self, cluster, name):
+        """Returns the status of a listener."""
+        listeners = self.get("kafkacluster", cluster)["status"]["listeners"]
+        return {listener["name"]: listener for listener in listeners}[name]
+
+    def incarnations(self, cluster):
+        """Returns a value for each broker pod that changes when the pod or a container restarts."""
+        return {
+            pod["metadata"]["name"]: (
+                pod["metadata"]["uid"],
+                sum(it["restartCount"] for it in pod["status"].get("containerStatuses", [])),
+            )
+            for pod in self.get("pods", selector=f"{BROKERS},app.kubernetes.io/instance={cluster}")
+        }
+
+    def restarted(self, cluster, before):
+        """Returns the pods that have restarted since `incarnations` returned `before`."""
+        now = self.incarnations(cluster)
+        return sorted(pod for pod in before if now.get(pod) != before[pod])
+
+    @contextmanager
+    def port_forward(self, pod, port):
+        """Yields a loopback address that leads to a pod's port. A reset connection ends it."""
+        command = ["kubectl", "--namespace", self.name, "port-forward", pod, f":{port}"]
+        with background(command, r"127\.0\.0\.1:\d+") as address:
+            yield address
+
     def uids(self, selector):
         return {
             pod["metadata"]["name"]: pod["metadata"]["uid"]
             for pod in self.get("pods", selector=selector)
         }
 
-    def start(self, name, tool, *arguments, node=None):
-        """Starts a pod that runs a Kafka tool from the broker image, optionally on a given node."""
-        self.run(name, BROKER_IMAGE, f"/opt/millrace/bin/{tool}.sh", *arguments, node=node)
+    def start(self, name, tool, *arguments, node=None, secret=None):
+        """Starts a pod that runs a Kafka tool from the broker image, optionally on a given node.
 
-    def run(self, name, image, *command, node=None):
+        The tool takes its client settings from `secret`, which is the Secret of a KafkaUser.
+        """
+        if secret:
+            arguments += ("--command-config", f"{USER_DIRECTORY}/client.properties")
+        script = f"/opt/millrace/bin/{tool}.sh"
+        self.run(name, BROKER_IMAGE, script, *arguments, node=node, secret=secret)
+
+    def run(self, name, image, *command, node=None, secret=None):
         """Starts a pod that runs one command and can write only to /tmp."""
+        volumes = [{"name": "tmp", "emptyDir": {}}]
+        mounts = [{"name": "tmp", "mountPath": "/tmp"}]
+        if secret:
+            volumes.append({"name": "user", "secret": {"secretName": secret}})
+            mounts.append({"name": "user", "mountPath": USER_DIRECTORY})
         self.kubectl("delete", "pod", name, "--ignore-not-found", "--wait=true")
         security_context = {
             "allowPrivilegeEscalation": False,
@@ -217,14 +316,14 @@ class Namespace:
                             "runAsNonRoot": True,
                             "seccompProfile": {"type": "RuntimeDefault"},
                         },
-                        "volumes": [{"name": "tmp", "emptyDir": {}}],
+                        "volumes": volumes,
                         "containers": [
                             {
                                 "name": "tool",
                                 "image": image,
                                 "imagePullPolicy": "IfNotPresent",
                                 "securityContext": security_context,
-                                "volumeMounts": [{"name": "tmp", "mountPath": "/tmp"}],
+                                "volumeMounts": mounts,
                                 "command": [*map(str, command)],
                             }
                         ],
@@ -233,9 +332,14 @@ class Namespace:
             )
         )
 
-    def tool(self, pod, name, *arguments):
+    def admin_tool(self, pod, name, *arguments):
+        """Runs a Kafka tool in a broker's pod as a super user, whatever the listeners are."""
+        config = ["--command-config", "/etc/millrace/config/admin.properties"]
+        return self.tool(pod, name, *arguments, *config, port=9646)
+
+    def tool(self, pod, name, *arguments, port=9092):
         """Runs a Kafka tool in a broker's pod, which avoids a pod start. Returns its output."""
-        bootstrap_option = ["--bootstrap-server", "localhost:9092"]
+        bootstrap_option = ["--bootstrap-server", f"localhost:{port}"]
         return self.kubectl(
             "exec",
             pod,
@@ -302,7 +406,7 @@ class Namespace:
             f"pod {self.name}/{name} failed: {self.kubectl('logs', name, '--tail=5')}"
         )
 
-    def produce(self, topic, count, bootstrap, name="producer"):
+    def produce(self, topic, count, bootstrap, name="producer", secret=None):
         """Produces `count` records with acks=all, and returns how many were acknowledged."""
         self.start(
             name,
@@ -318,13 +422,14 @@ class Namespace:
             # Give each record a distinct key, because compacted topics require keys.
             "--repeating-keys",
             count,
+            secret=secret,
         )
         self.await_success(name)
         return len(
             [event for event in self.events_of(name) if event["name"] == "producer_send_success"]
         )
 
-    def consume(self, topic, count, bootstrap, name="consumer"):
+    def consume(self, topic, count, bootstrap, name="consumer", secret=None, group=None):
         """Returns the first `count` records of a topic."""
         self.start(
             name,
@@ -338,6 +443,8 @@ class Namespace:
             count,
             "--timeout-ms",
             60000,
+            *(["--group", group] if group else []),
+            secret=secret,
         )
         self.await_success(name)
         # The pod's log mixes the tool's summary line from stderr with the records.

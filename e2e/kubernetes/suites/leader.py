@@ -6,7 +6,6 @@ its lease changes nothing when it resumes.
 
 import json
 import os
-import re
 import subprocess
 import time
 from collections import Counter
@@ -21,6 +20,7 @@ from kubernetes import (
     expect,
     install,
     kubectl,
+    operator_writes,
     step,
     wait_until,
 )
@@ -45,17 +45,6 @@ def leader():
     return json.loads(kubectl("get", "lease", "millrace", "--namespace", SYSTEM, "-o", "json"))[
         "spec"
     ]["holderIdentity"]
-
-
-def writes(pod):
-    """Returns the number of an operator's write requests, excluding those for its lease."""
-    metrics = kubectl("get", "--raw", f"/api/v1/namespaces/{SYSTEM}/pods/{pod}:8080/proxy/metrics")
-    return sum(
-        int(count)
-        for count in re.findall(
-            r"^millrace_operator_writes_total\{.*\} (\d+)$", metrics, re.MULTILINE
-        )
-    )
 
 
 def requests(since):
@@ -119,7 +108,7 @@ def _():
     expect(
         "writes by the standby operator",
         [0],
-        [writes(name) for name in operators() if name != leader()],
+        [operator_writes(name) for name in operators() if name != leader()],
     )
 
 
@@ -130,7 +119,7 @@ def _():
             (item["kind"], item["metadata"]["name"]): item["metadata"]["resourceVersion"]
             for item in data.get(
                 "kafkaclusters,statefulsets,services,configmaps,networkpolicies,"
-                "poddisruptionbudgets,serviceaccounts"
+                "poddisruptionbudgets,serviceaccounts,secrets"
             )
         }
 

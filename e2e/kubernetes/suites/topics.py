@@ -6,7 +6,18 @@ Covers creation, updates, adoption, invalid specs, grants, deletion and drift co
 import os
 import re
 
-from kubernetes import HERE, SYSTEM, Logs, Namespace, expect, install, kubectl, step, wait_until
+from kubernetes import (
+    HERE,
+    SYSTEM,
+    CommandError,
+    Logs,
+    Namespace,
+    expect,
+    install,
+    kubectl,
+    step,
+    wait_until,
+)
 
 EXAMPLES = os.path.join(HERE, "..", "..", "..", "manifests", "examples")
 BOOTSTRAP = "events-bootstrap.data:9092"
@@ -207,10 +218,19 @@ def _():
 @step("host access in a pod template needs the installation's consent")
 def _():
     volumes = "[{name: root, hostPath: {path: /}}]"
-    shop.apply(
+    manifest = (
         "{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: own}, spec: "
         f"{{replicas: 1, template: {{podOverrides: {{spec: {{volumes: {volumes}}}}}}}}}}}"
     )
+    try:
+        shop.apply(manifest)
+    except CommandError as error:
+        assert "spec.volumes[root].hostPath" in str(error), f"the field is not named: {error}"
+    else:
+        raise AssertionError("the admission policy accepted a hostPath volume")
+    # Without the admission policy, the operator's own check must still reject the cluster.
+    kubectl("delete", "validatingadmissionpolicybinding", f"millrace-{SYSTEM}-pod-overrides")
+    wait_until("the API server accepts the cluster", lambda: shop.apply(manifest))
     wait_until(
         "the cluster is rejected",
         lambda: "spec.volumes[root].hostPath" in shop.ready("kafkacluster", "own")["message"],
@@ -259,6 +279,18 @@ def _():
     )
 
 
+def check_example_users(namespace):
+    """Produces and consumes as the two users of the example "secure"."""
+    bootstrap = {}
+    for user in ("checkout", "billing"):
+        namespace.await_ready("kafkauser", user)
+        bootstrap[user] = namespace.secret(user)["bootstrap.servers"].decode()
+    acknowledged = namespace.produce("orders", 50, bootstrap["checkout"], secret="checkout")
+    expect("records acknowledged", 50, acknowledged)
+    read = namespace.consume("orders", 50, bootstrap["billing"], secret="billing", group="billing")
+    expect("records read", {str(n) for n in range(50)}, set(read))
+
+
 def check_example(name):
     """Applies an example, and produces to and consumes from each of its topics.
 
@@ -274,6 +306,15 @@ def check_example(name):
     topics = [topic["metadata"]["name"] for topic in namespace.get("kafkatopics")]
     for topic in topics:
         namespace.await_ready("kafkatopic", topic)
+    if name == "secure":
+        check_example_users(namespace)
+    else:
+        check_example_topics(namespace, resource)
+    kubectl("delete", "namespace", namespace.name, "--wait=false")
+
+
+def check_example_topics(namespace, resource):
+    cluster = resource["metadata"]["name"]
     names = [topic["status"]["topicName"] for topic in namespace.get("kafkatopics")]
     if not names and resource["spec"].get("config", {}).get("auto.create.topics.enable") == "false":
         namespace.tool(f"{cluster}-broker-0", "kafka-topics", "--create", "--topic", "first")
@@ -288,7 +329,6 @@ def check_example(name):
             {str(n) for n in range(50)},
             set(namespace.consume(topic, 50, f"{cluster}-bootstrap:9092")),
         )
-    kubectl("delete", "namespace", namespace.name, "--wait=false")
 
 
 for file in sorted(os.listdir(EXAMPLES)):

@@ -2,7 +2,9 @@
 
 use super::conditions::Condition;
 use super::grant::Grant;
+use super::listener::{Listener, ListenerStatus};
 use super::rules;
+use super::security::{AuthorityStatus, Authorization, CertificateAuthority, InterBroker};
 use super::setting::{Settings, settings_schema};
 use super::template::Template;
 use k8s_openapi::apimachinery::pkg::api::resource::Quantity;
@@ -84,8 +86,22 @@ pub struct KafkaClusterSpec {
     pub pools: Vec<Pool>,
     /// Listeners that clients connect to. Defaults to one listener named `plain` on port 9092.
     #[serde(default = "default_listeners")]
-    #[schemars(length(min = 1, max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"], "x-kubernetes-validations" = rules::cluster::listeners()))]
+    #[schemars(length(min = 1, max = 8), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"], "x-kubernetes-validations" = rules::listener::all()))]
     pub listeners: Vec<Listener>,
+    /// If set, clients may do only what ACLs allow. If unset, every client may do everything.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub authorization: Option<Authorization>,
+    /// The CA that signs the certificates of TLS listeners. By default, the operator generates and
+    /// rotates it.
+    #[serde(default)]
+    pub cluster_ca: CertificateAuthority,
+    /// The CA that signs the certificates of KafkaUsers, and that listeners with `tls`
+    /// authentication trust. By default, the operator generates and rotates it.
+    #[serde(default)]
+    pub clients_ca: CertificateAuthority,
+    /// Options for the traffic between brokers.
+    #[serde(default)]
+    pub inter_broker: InterBroker,
     /// Broker settings, keyed by their Kafka names, such as `log.retention.hours`. Settings that
     /// the operator manages are rejected. Boolean values must be quoted.
     #[serde(default, skip_serializing_if = "Settings::is_empty")]
@@ -107,8 +123,8 @@ pub struct KafkaClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(schema_with = "namespaces")]
     pub allowed_namespaces: Vec<String>,
-    /// Access for other namespaces, limited to name prefixes. Grants add to each other and to
-    /// `allowedNamespaces`.
+    /// Access for the KafkaTopics and KafkaUsers of other namespaces, limited to name prefixes.
+    /// Grants add to each other.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100))]
     pub grants: Vec<Grant>,
@@ -176,29 +192,6 @@ pub enum VolumeDeletionPolicy {
     Delete,
 }
 
-/// A listener that clients connect to.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct Listener {
-    /// Name of the listener. Also used as the port name in Services.
-    #[schemars(length(max = 15), extend("x-kubernetes-validations" = rules::cluster::listener_name()))]
-    pub name: String,
-    /// Port number of the listener.
-    #[schemars(range(min = 1024, max = 65535))]
-    pub port: i32,
-    /// How the listener is exposed. Only `internal` is supported.
-    #[serde(default, rename = "type")]
-    pub kind: ListenerType,
-}
-
-/// How a listener is exposed.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub enum ListenerType {
-    /// Reachable only from within the Kubernetes cluster.
-    #[default]
-    Internal,
-}
-
 /// Compute resources for the broker container.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::resources()))]
@@ -227,7 +220,7 @@ pub struct Rack {
 #[serde(rename_all = "camelCase")]
 pub struct Monitoring {
     /// Whether to create a PodMonitor, if that kind exists. Defaults to true.
-    #[serde(default = "default_true")]
+    #[serde(default = "super::default_true")]
     pub pod_monitor: bool,
     /// Labels to add to the PodMonitor, so that a Prometheus selects it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
@@ -237,9 +230,9 @@ pub struct Monitoring {
 /// NetworkPolicy options.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NetworkPolicy {
-    /// Whether to restrict all but the listener and metrics ports to the brokers and the operator.
-    /// Defaults to true.
-    #[serde(default = "default_true")]
+    /// Whether to create a NetworkPolicy, which applies each listener's `networkPolicyPeers` and
+    /// restricts the internal ports to the brokers and the operator. Defaults to true.
+    #[serde(default = "super::default_true")]
     pub enabled: bool,
 }
 
@@ -257,9 +250,12 @@ pub struct KafkaClusterStatus {
     /// Kafka cluster ID. Assigned once and never changed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster_id: Option<String>,
-    /// Bootstrap address of each listener.
+    /// Addresses and certificates of each listener.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub listeners: Vec<ListenerStatus>,
+    /// State of each certificate authority.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub certificate_authorities: Vec<AuthorityStatus>,
     /// Status and broker ID range of each pool.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub pools: Vec<PoolStatus>,
@@ -275,16 +271,6 @@ pub struct KafkaClusterStatus {
     /// Label selector for the broker pods.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub selector: Option<String>,
-}
-
-/// Address of a listener.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-#[serde(rename_all = "camelCase")]
-pub struct ListenerStatus {
-    /// Name of the listener.
-    pub name: String,
-    /// Value for the clients' `bootstrap.servers` setting.
-    pub bootstrap_servers: String,
 }
 
 /// Status of a pool of brokers.
@@ -376,10 +362,17 @@ impl KafkaClusterSpec {
     }
 
     /// Returns `grants` and the grants that `allowedNamespaces` stands for.
-    pub fn effective_grants(&self) -> Vec<Grant> {
+    pub fn topic_grants(&self) -> Vec<Grant> {
         let allowed = self.allowed_namespaces.iter();
         let allowed = allowed.map(|namespace| Grant::for_any_name(namespace));
         allowed.chain(self.grants.iter().cloned()).collect()
+    }
+}
+
+impl KafkaCluster {
+    pub fn listener_status(&self, name: &str) -> Option<&ListenerStatus> {
+        let mut all = self.status.as_ref()?.listeners.iter();
+        all.find(|status| status.name == name)
     }
 }
 
@@ -424,12 +417,8 @@ fn default_listeners() -> Vec<Listener> {
     vec![Listener {
         name: "plain".to_owned(),
         port: 9092,
-        kind: ListenerType::Internal,
+        ..Listener::default()
     }]
-}
-
-fn default_true() -> bool {
-    true
 }
 
 fn config(_: &mut SchemaGenerator) -> Schema {

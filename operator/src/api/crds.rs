@@ -1,6 +1,6 @@
 //! Generates the CustomResourceDefinitions that are committed in `crds/`.
 
-use super::{KafkaCluster, KafkaTopic, rules};
+use super::{KafkaCluster, KafkaTopic, KafkaUser, rules};
 use kube::CustomResourceExt as _;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -12,7 +12,7 @@ pub struct Definition {
 }
 
 pub fn all() -> Vec<Definition> {
-    vec![clusters(), topics()]
+    vec![clusters(), topics(), users()]
 }
 
 pub fn clusters() -> Definition {
@@ -26,6 +26,13 @@ pub fn topics() -> Definition {
     Definition {
         file: "kafkatopics.yaml",
         definition: finalize(&KafkaTopic::crd(), rules::topic::object()),
+    }
+}
+
+pub fn users() -> Definition {
+    Definition {
+        file: "kafkausers.yaml",
+        definition: finalize(&KafkaUser::crd(), rules::user::object()),
     }
 }
 

@@ -4,19 +4,20 @@ use super::rules;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// Access to the cluster for the KafkaTopics of another namespace.
+/// Access to the cluster for the KafkaTopics and KafkaUsers of another namespace.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Grant {
     /// Name of the namespace, or `*` for all namespaces.
     #[schemars(length(max = 63), extend("x-kubernetes-validations" = rules::cluster::allowed_namespace()))]
     pub namespace: String,
-    /// Prefixes of the topic names that the namespace may use, such as `shop.`. They are matched
-    /// literally. The empty string matches every name.
+    /// Prefixes of the names that the namespace may use, such as `shop.`. They apply to topics, to
+    /// users, and to the topics, groups and transactional IDs in ACLs. They are matched literally.
+    /// The empty string matches every name.
     #[schemars(schema_with = "prefixes")]
     pub prefixes: Vec<String>,
-    /// Whether the namespace may take over existing topics with these prefixes, and so reconfigure
-    /// or delete them. Defaults to false.
+    /// Whether the namespace may take over existing topics and users with these prefixes, and so
+    /// reconfigure or delete them. Defaults to false.
     #[serde(default)]
     pub adopt_existing: bool,
 }
@@ -36,12 +37,12 @@ impl Grant {
     }
 }
 
-/// What a namespace may do with one topic.
+/// What a namespace may do with one topic or user.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Access {
-    /// Create the topic, and then manage it.
+    /// Create it, and then manage it.
     Create,
-    /// Also manage the topic if it already exists.
+    /// Also manage it if it already exists.
     Adopt,
 }
 

@@ -5,17 +5,35 @@
 //! their doc comments become the descriptions that `kubectl explain` shows.
 
 pub mod cluster;
+pub mod cluster_ref;
 pub mod conditions;
 pub mod crds;
 pub mod grant;
+pub mod listener;
 mod rules;
+pub mod security;
 pub mod setting;
 pub mod template;
 pub mod topic;
+pub mod user;
 pub mod validation;
 
 pub use cluster::{KafkaCluster, KafkaClusterSpec, KafkaClusterStatus};
 pub use topic::{KafkaTopic, KafkaTopicSpec, KafkaTopicStatus};
+pub use user::{KafkaUser, KafkaUserSpec, KafkaUserStatus};
 
 /// The API group of all Millrace resources.
 pub const GROUP: &str = "millrace.dev";
+
+fn default_true() -> bool {
+    true
+}
+
+/// Returns the schema for the name of a Secret, which becomes part of a URL path.
+fn secret_name(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+    schemars::json_schema!({
+        "type": "string",
+        "maxLength": 253,
+        "pattern": "^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$",
+    })
+}

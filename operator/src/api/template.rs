@@ -58,7 +58,7 @@ pub struct PodTemplate {
     pub termination_grace_period_seconds: Option<i64>,
 }
 
-/// Labels and annotations to add to the pods.
+/// Labels and annotations to add to an object.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 pub struct Metadata {
     /// Labels to add, for example for your own selectors.
@@ -71,7 +71,7 @@ pub struct Metadata {
 
 /// Strips the descriptions of nested fields. `kubectl explain pod.spec` already documents them, and
 /// since they are repeated for pools they would make up half of the CRD.
-fn strip_nested_descriptions(schema: &mut schemars::Schema) {
+pub(super) fn strip_nested_descriptions(schema: &mut schemars::Schema) {
     schemars::transform::transform_subschemas(&mut strip_description, schema);
 }
 

@@ -1,5 +1,6 @@
 //! The `KafkaTopic` resource.
 
+use super::cluster_ref::ClusterRef;
 use super::conditions::Condition;
 use super::rules;
 use super::setting::{Settings, settings_schema};
@@ -79,19 +80,6 @@ pub struct KafkaTopicSpec {
     /// Defaults to `Retain`.
     #[serde(default)]
     pub deletion_policy: TopicDeletionPolicy,
-}
-
-/// Reference to a KafkaCluster.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
-pub struct ClusterRef {
-    /// Name of the KafkaCluster.
-    #[schemars(length(max = 63), extend("x-kubernetes-validations" = rules::topic::cluster_name()))]
-    pub name: String,
-    /// Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
-    /// namespace must list this object's namespace in its `grants` or `allowedNamespaces`.
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    #[schemars(length(max = 63))]
-    pub namespace: Option<String>,
 }
 
 /// Whether a topic is retained or deleted with its KafkaTopic.

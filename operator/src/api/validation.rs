@@ -3,7 +3,7 @@
 //! An object may predate the installed schema, and the installed schema may predate the operator.
 //! Validating again ensures that the operator acts only on objects that it supports.
 
-use super::{KafkaCluster, KafkaTopic, crds};
+use super::{KafkaCluster, KafkaTopic, KafkaUser, crds};
 use kube::core::cel::{CompiledSchema, Validator, compile_schema};
 use regex::Regex;
 use serde::Serialize;
@@ -37,8 +37,13 @@ pub fn topic(topic: &KafkaTopic) -> Vec<ValidationError> {
     TOPICS.check(&to_json(topic), None)
 }
 
+pub fn user(user: &KafkaUser) -> Vec<ValidationError> {
+    USERS.check(&to_json(user), None)
+}
+
 pub static CLUSTERS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::clusters().schema()));
 pub static TOPICS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::topics().schema()));
+pub static USERS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::users().schema()));
 
 fn to_json(object: &impl Serialize) -> Value {
     // Our resources always serialize. If one did not, `null` would fail validation.

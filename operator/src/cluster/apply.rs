@@ -197,7 +197,7 @@ async fn check_ownership(
         Some(other) if other.uid == owner => Ok(()),
         Some(_) => Err(pending_deletion(manifest)),
         None => Err(Error::NotOwned {
-            kind: manifest.kind,
+            kind: manifest.kind.name(),
             name: manifest.name.clone(),
         }),
     }
@@ -205,7 +205,7 @@ async fn check_ownership(
 
 fn pending_deletion(manifest: &Manifest) -> Error {
     Error::PendingDeletion {
-        kind: manifest.kind,
+        kind: manifest.kind.name(),
         name: manifest.name.clone(),
     }
 }

@@ -20,8 +20,14 @@ pub struct ClusterReconciler {
     pub clients: Arc<KafkaClients>,
     pub reporter: StatusReporter,
     pub settings: ClusterSettings,
-    /// Receives the clusters whose topics must be reconciled.
-    pub topic_triggers: TriggerQueue,
+    pub dependents: DependentTriggers,
+}
+
+/// Receives the clusters whose topics or users must be reconciled.
+#[derive(Clone, Debug, Default)]
+pub struct DependentTriggers {
+    pub topics: TriggerQueue,
+    pub users: TriggerQueue,
 }
 
 impl ClusterReconciler {
@@ -29,7 +35,7 @@ impl ClusterReconciler {
         runtime: &ControllerRuntime,
         observed: Arc<ObjectCache>,
         settings: ClusterSettings,
-        topic_triggers: TriggerQueue,
+        dependents: DependentTriggers,
     ) -> ClusterReconciler {
         let client = runtime.scope.client.clone();
         ClusterReconciler {
@@ -41,7 +47,7 @@ impl ClusterReconciler {
             clients: runtime.clients.clone(),
             reporter: runtime.reporter.clone(),
             settings,
-            topic_triggers,
+            dependents,
         }
     }
 }

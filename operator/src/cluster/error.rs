@@ -1,6 +1,6 @@
 //! Errors that interrupt a KafkaCluster reconcile.
 
-use crate::objects::Kind;
+use crate::{pki, secrets};
 use kube::core::Status;
 
 #[derive(Debug, thiserror::Error)]
@@ -18,13 +18,26 @@ pub enum Error {
         reason: String,
     },
     #[error(
-        "{kind:?} {name} already exists and does not belong to this cluster; delete or rename it, \
+        "{kind} {name} already exists and does not belong to this cluster; delete or rename it, \
          or give the cluster another name"
     )]
-    NotOwned { kind: Kind, name: String },
+    NotOwned { kind: &'static str, name: String },
     /// Kubernetes garbage-collects a deleted cluster's objects only after some delay.
-    #[error("waiting for {kind:?} {name} of an earlier cluster with the same name to be deleted")]
-    PendingDeletion { kind: Kind, name: String },
+    #[error("waiting for {kind} {name} of an earlier cluster with the same name to be deleted")]
+    PendingDeletion { kind: &'static str, name: String },
+    #[error(transparent)]
+    Certificate(#[from] pki::Error),
+}
+
+impl From<secrets::Error> for Error {
+    fn from(error: secrets::Error) -> Error {
+        let kind = "Secret";
+        match error {
+            secrets::Error::Api { name, source } => Error::for_object(kind, &name, source),
+            secrets::Error::NotOwned { name } => Error::NotOwned { kind, name },
+            secrets::Error::PendingDeletion { name } => Error::PendingDeletion { kind, name },
+        }
+    }
 }
 
 impl From<kube::Error> for Error {
@@ -68,7 +81,10 @@ impl Error {
     /// status.
     pub fn needs_user_action(&self) -> bool {
         match self {
-            Error::Api(_) | Error::NamespaceTerminating | Error::PendingDeletion { .. } => false,
+            Error::Api(_)
+            | Error::NamespaceTerminating
+            | Error::PendingDeletion { .. }
+            | Error::Certificate(_) => false,
             Error::Rejected { .. } | Error::NotOwned { .. } => true,
         }
     }

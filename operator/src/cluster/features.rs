@@ -1,10 +1,11 @@
-//! Finalizes `millrace.version` once a rolling upgrade is complete.
+//! Finalizes `millrace.version` and `transaction.version` once a rolling upgrade is complete.
 
 use super::roll::PodStates;
 use crate::clients::{ClusterEndpoint, KafkaClients};
 use millrace_client::admin::{Features, UpgradeType};
-use millrace_client::wire::features::MILLRACE_VERSION;
+use millrace_client::wire::features::{MILLRACE_VERSION, TRANSACTION_VERSION};
 use millrace_client::{Client, Error};
+use std::collections::BTreeMap;
 
 /// Returns true if every broker is ready and runs the desired revision.
 pub fn is_rolled_out(pods: &PodStates) -> bool {
@@ -13,8 +14,8 @@ pub fn is_rolled_out(pods: &PodStates) -> bool {
 
 /// Returns the level to finalize, if any. It comes from the brokers, which may run another release
 /// than the operator.
-fn pending_level(features: &Features) -> Option<i16> {
-    let feature = features.by_name.get(MILLRACE_VERSION.name)?;
+fn pending_level(features: &Features, name: &str) -> Option<i16> {
+    let feature = features.by_name.get(name)?;
     let (_, highest) = feature.supported?;
     (highest > feature.finalized.unwrap_or(0)).then_some(highest)
 }
@@ -22,15 +23,19 @@ fn pending_level(features: &Features) -> Option<i16> {
 /// Raises the level to the highest that the brokers support. Only reads if it is already there.
 pub async fn finalize(clients: &KafkaClients, cluster: &ClusterEndpoint) -> Result<(), Error> {
     let operation = async move |client: Client| {
-        let Some(level) = pending_level(&client.describe_features().await?) else {
+        let features = client.describe_features().await?;
+        let Some(level) = pending_level(&features, MILLRACE_VERSION.name) else {
             return Ok(());
         };
-        let levels = [(MILLRACE_VERSION.name.to_owned(), level)].into();
+        let mut levels = BTreeMap::from([(MILLRACE_VERSION.name.to_owned(), level)]);
+        // Raised only during an upgrade, so that a deliberate downgrade lasts.
+        let transactions = pending_level(&features, TRANSACTION_VERSION.name);
+        levels.extend(transactions.map(|level| (TRANSACTION_VERSION.name.to_owned(), level)));
         let results = client
             .update_features(&levels, UpgradeType::Upgrade, false)
             .await?;
         results.into_values().try_for_each(|result| result)?;
-        tracing::info!(level, "finalized millrace.version");
+        tracing::info!(?levels, "finalized the feature levels");
         Ok(())
     };
     clients.call(cluster, operation).await
@@ -48,16 +53,19 @@ mod tests {
                 supported,
                 finalized,
             };
-            pending_level(&Features {
-                by_name: [(MILLRACE_VERSION.name.to_owned(), feature)].into(),
-                epoch: None,
-            })
+            pending_level(
+                &Features {
+                    by_name: [(MILLRACE_VERSION.name.to_owned(), feature)].into(),
+                    epoch: None,
+                },
+                MILLRACE_VERSION.name,
+            )
         };
         assert_eq!(pending(Some((0, 1)), None), Some(1));
         assert_eq!(pending(Some((0, 9)), Some(1)), Some(9));
         assert_eq!(pending(Some((0, 9)), Some(9)), None);
         assert_eq!(
-            pending_level(&Features::default()),
+            pending_level(&Features::default(), MILLRACE_VERSION.name),
             None,
             "an older release"
         );

@@ -1,34 +1,40 @@
 //! The KafkaCluster controller. `reconcile.rs` reconciles one cluster.
 //!
-//! The modules that make decisions (`pools.rs`, `roll.rs`, `status.rs`, `identity.rs` and
-//! `crate::objects`) do no I/O, and the modules that do I/O make no decisions.
+//! The modules that make decisions (`pools.rs`, `roll.rs`, `status.rs`, `identity.rs`,
+//! `addresses.rs`, `keystores.rs` and `crate::objects`) do no I/O.
 
+mod addresses;
 mod apply;
 mod broker_admin;
+mod changes;
 mod context;
+mod credentials;
 mod dynamic_config;
 mod error;
 mod evictions;
 mod features;
 mod identity;
 mod kafka_sync;
+mod keystores;
+mod pod_annotations;
 mod pools;
 mod racks;
 mod reconcile;
 mod restart;
 mod roll;
-mod secret;
 mod state_cache;
 mod status;
 mod volumes;
 
+pub use context::DependentTriggers;
 pub use error::Error;
 
 use crate::api::KafkaCluster;
 use crate::controller::run_controller;
-use crate::objects::Kind;
+use crate::objects::{Kind, names};
 use crate::observed::{self, ObjectCache, TriggerQueue};
 use crate::runtime::ControllerRuntime;
+use crate::secrets;
 use crate::settings::ClusterSettings;
 use kube::api::{Api, ListParams};
 use kube::core::{DeserializeGuard, DynamicObject, PartialObjectMeta};
@@ -49,19 +55,19 @@ async fn available_kinds(runtime: &ControllerRuntime) -> Vec<Kind> {
 /// watch for the others.
 pub type GuardedCluster = DeserializeGuard<KafkaCluster>;
 
-/// Runs the controller until shutdown. `writer` shares the watched clusters with the topic
-/// controller, and `topic_triggers` receives the clusters whose topics must be reconciled.
+/// Runs the controller until shutdown. `writer` shares the watched clusters with the other
+/// controllers.
 pub async fn run(
     runtime: ControllerRuntime,
     writer: Writer<GuardedCluster>,
-    topic_triggers: TriggerQueue,
+    dependents: DependentTriggers,
     settings: ClusterSettings,
 ) {
     let observed = Arc::new(ObjectCache::new(available_kinds(&runtime).await));
     let triggers = TriggerQueue::default();
     observed::watch(&runtime, &observed, &triggers);
-    let context =
-        context::ClusterReconciler::new(&runtime, observed.clone(), settings, topic_triggers);
+    secrets::watch(&runtime, names::BROKER_COMPONENT, triggers.clone());
+    let context = context::ClusterReconciler::new(&runtime, observed.clone(), settings, dependents);
     // Until the initial lists complete, every object would appear to be missing.
     tokio::select! {
         () = observed.wait_until_synced() => {}

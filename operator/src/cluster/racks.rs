@@ -4,15 +4,14 @@
 //! formatted first. If no operator was running at that time, the broker starts without a rack and
 //! is restarted once, as if its settings had changed.
 
-use super::Error;
+use super::{Error, pod_annotations};
 use crate::clients::{ClusterEndpoint, KafkaClients, brokers};
-use crate::objects::{RACK_ANNOTATION, names};
+use crate::objects::RACK_ANNOTATION;
 use crate::observed::{ClusterSnapshot, ObservedPod};
-use k8s_openapi::api::core::v1::{Node, Pod};
-use kube::api::{Api, Patch, PatchParams};
+use k8s_openapi::api::core::v1::Node;
+use kube::api::Api;
 use kube::core::PartialObjectMeta;
 use kube::{Client, ResourceExt as _};
-use serde_json::json;
 use std::collections::BTreeSet;
 
 /// Adds the rack annotation to scheduled pods that lack it. The annotation is empty if the node has
@@ -24,11 +23,6 @@ pub async fn annotate_pods(
     snapshot: &ClusterSnapshot,
 ) -> Result<(), Error> {
     let nodes: Api<PartialObjectMeta<Node>> = Api::all(client.clone());
-    let pods: Api<PartialObjectMeta<Pod>> = Api::namespaced(client.clone(), namespace);
-    let parameters = PatchParams {
-        field_manager: Some(names::MANAGER.to_owned()),
-        ..PatchParams::default()
-    };
     let unannotated = snapshot
         .pods
         .iter()
@@ -49,15 +43,8 @@ pub async fn annotate_pods(
                 "the node lacks the topology label; the broker has no rack"
             );
         }
-        let patch = json!({ "metadata": {
-            "uid": pod.uid,
-            "annotations": { (RACK_ANNOTATION): rack.unwrap_or_default() },
-        }});
-        match pods.patch(name, &parameters, &Patch::Merge(&patch)).await {
-            Ok(_) => {}
-            Err(kube::Error::Api(status)) if status.is_not_found() || status.is_conflict() => {}
-            Err(error) => return Err(error.into()),
-        }
+        let annotations = [(RACK_ANNOTATION.to_owned(), rack.unwrap_or_default())];
+        pod_annotations::annotate(client, namespace, name, pod, annotations.into()).await?;
     }
     Ok(())
 }

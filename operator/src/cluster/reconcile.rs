@@ -4,18 +4,22 @@
 //! A reconcile takes at most one step. Its writes come back through the watches and are seen by the
 //! next reconcile.
 
+use super::addresses::Addresses;
+use super::changes::{ClusterState, Progress};
 use super::context::ClusterReconciler;
 use super::identity::{self, ClusterId};
-use super::roll::{self, PodStates, RollAction};
-use super::state_cache::TopicInputs;
+use super::roll::{self, PodStates};
+use super::state_cache::{TopicInputs, UserInputs};
 use super::status::{self, StatusInputs};
-use super::{Error, evictions, pools, racks, restart, secret, volumes};
+use super::{Error, credentials, evictions, pod_annotations, pools, restart};
+use crate::api::listener::ListenerStatus;
 use crate::api::{KafkaCluster, validation};
 use crate::clients::ClusterEndpoint;
 use crate::controller::{Reconciler, is_stale_write};
 use crate::object_key::ObjectKey;
-use crate::objects::{ClusterPlan, Kind, Manifest, PlannedPool};
+use crate::objects::{ClusterPlan, Kind, PlannedPool, TlsMode};
 use crate::observed::ClusterSnapshot;
+use crate::pki::Certificate;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
@@ -26,25 +30,10 @@ use std::time::Duration;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(2);
 /// The requeue interval while waiting for something that no watch reports.
 const POLL_INTERVAL: Duration = Duration::from_secs(15);
-/// The periodic resync interval. The watches should catch every change, so this is only a safety
-/// net and normally writes nothing.
+/// The requeue interval of a cluster that uses Secrets of the user's, which are not watched.
+const SECRET_POLL_INTERVAL: Duration = Duration::from_secs(30);
+/// The periodic resync interval. It renews certificates that are due, and normally writes nothing.
 const RESYNC_INTERVAL: Duration = Duration::from_secs(600);
-
-/// What a reconcile did.
-#[derive(Debug, Default)]
-struct Progress {
-    roll_action: RollAction,
-    has_written: bool,
-    /// A temporary condition that must clear before the reconcile can continue.
-    waiting_for: Option<String>,
-}
-
-impl Progress {
-    fn is_in_progress(&self) -> bool {
-        let is_blocked = matches!(self.roll_action, RollAction::Blocked(_));
-        is_blocked || self.has_written || self.waiting_for.is_some()
-    }
-}
 
 impl Reconciler<KafkaCluster> for ClusterReconciler {
     type Error = Error;
@@ -55,7 +44,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             return Ok(Action::await_change());
         }
         let key = ObjectKey::of(cluster);
-        self.trigger_topics(cluster, &key);
+        self.trigger_dependents(cluster, &key);
         let mut snapshot = self.observed.snapshot(&key);
         self.state.mark_deleted_pods(&key, &mut snapshot);
         let (cluster_id, is_new) = match identity::resolve(cluster, &snapshot) {
@@ -65,15 +54,20 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         let status = cluster.status.as_ref();
         let pool_statuses = status.map_or(&[][..], |status| &status.pools);
         let pools = pools::plan(cluster.spec.effective_pools(), pool_statuses, &snapshot);
+        let tls_modes = snapshot.pods.values().map(|pod| pod.inter_broker_tls);
         let mut plan = ClusterPlan {
             cluster,
             cluster_id,
             default_image: &self.settings.broker_image,
             has_pod_monitors: self.observed.is_watched(Kind::PodMonitor),
             pools: pools.planned,
+            inter_broker_tls: TlsMode::next(cluster.spec.inter_broker.tls, tls_modes),
             eviction_blocker: None,
         };
-        let pod_states = self.classify_pods(&plan, &snapshot);
+        let assignments =
+            pod_annotations::fetch_assignments(&self.client, &plan, &snapshot).await?;
+        let addresses = Addresses::resolve(&plan, &assignments);
+        let pod_states = self.classify_pods(&plan, &snapshot, &addresses);
         let generation = cluster.metadata.generation;
         let check = || self.validate(&plan);
         let validation_error = self.validation.validation_error(&key, generation, check);
@@ -87,20 +81,35 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             .collect();
         rejections.extend(self.state.config_rejection(&key, &plan.dynamic_settings()));
         let progress = match is_read_only {
-            true => Progress::default(),
+            true => {
+                // A recreated pod cannot start without its addresses.
+                pod_annotations::update(&self.client, &key.namespace, &snapshot, &addresses, None)
+                    .await?;
+                Progress::default()
+            }
             false => {
                 let brokers = plan.pools.iter().flat_map(PlannedPool::ids).collect();
                 let fetch_impact = |brokers| restart::fetch_restart_impact(brokers, &snapshot);
                 plan.eviction_blocker =
                     evictions::blocker(brokers, &pod_states, fetch_impact).await;
-                self.make_changes(&plan, &pod_states, &snapshot, &mut rejections)
-                    .await?
+                let state = ClusterState {
+                    plan: &plan,
+                    snapshot: &snapshot,
+                    pod_states: &pod_states,
+                    addresses: &addresses,
+                };
+                self.make_changes(&state, &mut rejections).await?
             }
         };
         let status_inputs = StatusInputs {
             cluster,
             cluster_id: &plan.cluster_id,
             pools: &plan.pools,
+            listeners: listener_statuses(&plan, &addresses, &progress),
+            authorities: progress
+                .credentials
+                .as_ref()
+                .map(|it| it.authorities.clone()),
             rejections: &rejections,
             waiting_for: progress.waiting_for.as_deref(),
             snapshot: &snapshot,
@@ -122,6 +131,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             match progress.is_in_progress() || !is_synced || is_catching_up {
                 true => PROGRESS_INTERVAL,
                 false if is_waiting => POLL_INTERVAL,
+                false if credentials::needs_polling(&plan) => SECRET_POLL_INTERVAL,
                 false => RESYNC_INTERVAL,
             },
         ))
@@ -149,7 +159,8 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         self.state.forget(key);
         self.validation.forget(key);
         self.clients.forget(key);
-        self.topic_triggers.add(key.clone());
+        self.dependents.topics.add(key.clone());
+        self.dependents.users.add(key.clone());
     }
 }
 
@@ -169,20 +180,42 @@ impl ClusterReconciler {
         errors
     }
 
-    fn trigger_topics(&self, cluster: &KafkaCluster, key: &ObjectKey) {
+    fn trigger_dependents(&self, cluster: &KafkaCluster, key: &ObjectKey) {
+        let is_reachable = ClusterEndpoint::of(cluster).is_some();
+        let status = cluster.status.clone().unwrap_or_default();
         let inputs = TopicInputs {
-            grants: cluster.spec.effective_grants(),
-            brokers: cluster.status.as_ref().map_or(0, |status| status.replicas),
-            is_reachable: ClusterEndpoint::of(cluster).is_some(),
+            grants: cluster.spec.topic_grants(),
+            brokers: status.replicas,
+            is_reachable,
         };
         if self.state.update_topic_inputs(key, inputs) {
-            self.topic_triggers.add(key.clone());
+            self.dependents.topics.add(key.clone());
+        }
+        let inputs = UserInputs {
+            generation: cluster.metadata.generation,
+            listeners: status.listeners,
+            authorities: status.certificate_authorities,
+            is_reachable,
+        };
+        if self.state.update_user_inputs(key, inputs) {
+            self.dependents.users.add(key.clone());
         }
     }
 
     /// Classifies the cluster's pods. No pod counts as outdated while the cluster is paused.
-    fn classify_pods(&self, plan: &ClusterPlan<'_>, snapshot: &ClusterSnapshot) -> PodStates {
-        let revisions = plan.revisions();
+    fn classify_pods(
+        &self,
+        plan: &ClusterPlan<'_>,
+        snapshot: &ClusterSnapshot,
+        addresses: &Addresses,
+    ) -> PodStates {
+        let mut revisions = plan.revisions();
+        // A broker with a changed address is treated like one with another revision.
+        for id in addresses.outdated_brokers(snapshot) {
+            revisions
+                .entry(id)
+                .and_modify(|revision| revision.push_str("+address"));
+        }
         let desired = revisions
             .iter()
             .map(|(id, revision)| (*id, revision.as_str()));
@@ -197,97 +230,25 @@ impl ClusterReconciler {
         }
         pod_states
     }
+}
 
-    /// Makes the needed changes. Problems that need user action are added to `rejections`, and the
-    /// remaining work continues.
-    async fn make_changes(
-        &self,
-        plan: &ClusterPlan<'_>,
-        pod_states: &PodStates,
-        snapshot: &ClusterSnapshot,
-        rejections: &mut Vec<String>,
-    ) -> Result<Progress, Error> {
-        let mut progress = Progress::default();
-        // Annotate racks first, because the brokers are already starting.
-        if let Some(rack) = &plan.cluster.spec.rack {
-            let namespace = ObjectKey::of(plan.cluster).namespace;
-            match racks::annotate_pods(&self.client, &namespace, &rack.topology_key, snapshot).await
-            {
-                Err(error) if error.needs_user_action() => rejections.push(error.to_string()),
-                result => result?,
+fn listener_statuses(
+    plan: &ClusterPlan<'_>,
+    addresses: &Addresses,
+    progress: &Progress,
+) -> Vec<ListenerStatus> {
+    let listeners = plan.cluster.spec.listeners.iter().map(|listener| {
+        let before = plan.cluster.listener_status(&listener.name);
+        let mut status = addresses.status(plan, listener, before);
+        let credentials = progress.credentials.as_ref();
+        match credentials.and_then(|it| it.keystores.trusted.get(&listener.name)) {
+            Some(trusted) => {
+                status.certificates = trusted.chunks(1).map(Certificate::to_pem).collect()
             }
+            None if !listener.tls => status.certificates.clear(),
+            None => {}
         }
-        match self
-            .apply_objects(plan, pod_states, snapshot, rejections)
-            .await
-        {
-            Ok(true) => progress.has_written = true,
-            // Until the StatefulSet update is in effect, recreated pods would use the old template.
-            Ok(false)
-                if snapshot
-                    .sets
-                    .values()
-                    .any(|set| !set.is_generation_observed) => {}
-            Ok(false) => {
-                progress.roll_action = self.roll(plan.cluster, pod_states, snapshot).await?
-            }
-            Err(error @ (Error::PendingDeletion { .. } | Error::NamespaceTerminating)) => {
-                progress.waiting_for = Some(error.to_string());
-            }
-            Err(error) if error.needs_user_action() => rejections.push(error.to_string()),
-            Err(error) => return Err(error),
-        }
-        Ok(progress)
-    }
-
-    /// Expands volumes, and then applies and prunes the cluster's objects. Returns whether it
-    /// expanded or applied anything.
-    async fn apply_objects(
-        &self,
-        plan: &ClusterPlan<'_>,
-        pod_states: &PodStates,
-        snapshot: &ClusterSnapshot,
-        rejections: &mut Vec<String>,
-    ) -> Result<bool, Error> {
-        let key = ObjectKey::of(plan.cluster);
-        let owner = plan.cluster.uid().unwrap_or_default();
-        let mut pools = plan.pools.clone();
-        for pool in &mut pools {
-            match volumes::expand(&self.client, &key.namespace, pool, snapshot).await {
-                Ok(true) => return Ok(true),
-                // Continue with the current volume size.
-                Err(error) if error.needs_user_action() => {
-                    rejections.push(error.to_string());
-                    volumes::keep_current_size(pool, snapshot);
-                }
-                result => _ = result?,
-            }
-        }
-        let cluster_id = plan.cluster_id.clone();
-        let plan = ClusterPlan {
-            pools,
-            cluster_id,
-            ..*plan
-        };
-        let manifests = plan.manifests();
-        let (sets, others): (Vec<Manifest>, Vec<Manifest>) = manifests
-            .iter()
-            .cloned()
-            .partition(|manifest| manifest.kind == Kind::StatefulSet);
-        let applier = &self.applier;
-        let namespace = &key.namespace;
-        let mut has_written = applier.apply(namespace, &owner, &others, snapshot).await?;
-        if self
-            .state
-            .is_secret_check_due(&key, !pod_states.unavailable.is_empty())
-        {
-            secret::ensure(&self.client, plan.cluster).await?;
-            self.state.record_secret_check(&key);
-        }
-        has_written |= applier.apply(namespace, &owner, &sets, snapshot).await?;
-        applier
-            .prune(namespace, &owner, &manifests, snapshot)
-            .await?;
-        Ok(has_written)
-    }
+        status
+    });
+    listeners.collect()
 }

@@ -2,15 +2,14 @@
 //! some requests to be repeated.
 
 use crate::api::grant::Grant;
+use crate::api::listener::ListenerStatus;
+use crate::api::security::AuthorityStatus;
 use crate::kafka_settings::Properties;
 use crate::object_key::ObjectKey;
 use crate::observed::{ClusterSnapshot, ObservedPod};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
-
-/// How often to check that the Secret still exists while brokers are unavailable.
-const SECRET_CHECK_INTERVAL: Duration = Duration::from_secs(15);
 
 /// How often to reapply the dynamic settings, which reverts manual changes.
 const CONFIG_RESYNC_INTERVAL: Duration = Duration::from_secs(590);
@@ -24,7 +23,6 @@ pub struct StateCache {
 struct ClusterState {
     /// UIDs of pods that the operator has deleted. The watch may still show them as running.
     deleted_pods: HashSet<String>,
-    secret_checked_at: Option<Instant>,
     applied_config: Option<AppliedConfig>,
     /// The pod UIDs at the last rack check, and the brokers found to be running without their rack.
     rack_check: Option<(BTreeSet<String>, BTreeSet<i32>)>,
@@ -33,6 +31,7 @@ struct ClusterState {
     /// The pod UIDs at the last attempt to finalize the feature level, and its error.
     finalization: Option<(BTreeSet<String>, Option<String>)>,
     topic_inputs: Option<TopicInputs>,
+    user_inputs: Option<UserInputs>,
 }
 
 /// The properties of a cluster that affect how its topics are reconciled.
@@ -40,6 +39,15 @@ struct ClusterState {
 pub struct TopicInputs {
     pub grants: Vec<Grant>,
     pub brokers: i32,
+    pub is_reachable: bool,
+}
+
+/// The properties of a cluster that affect how its users are reconciled.
+#[derive(Debug, PartialEq)]
+pub struct UserInputs {
+    pub generation: Option<i64>,
+    pub listeners: Vec<ListenerStatus>,
+    pub authorities: Vec<AuthorityStatus>,
     pub is_reachable: bool,
 }
 
@@ -90,22 +98,13 @@ impl StateCache {
         before != state.topic_inputs
     }
 
-    pub fn is_secret_check_due(&self, cluster: &ObjectKey, any_unavailable: bool) -> bool {
-        let clusters = self.lock();
-        let checked_at = clusters
-            .get(cluster)
-            .and_then(|state| state.secret_checked_at);
-        checked_at.is_none_or(|checked_at| {
-            any_unavailable && checked_at.elapsed() >= SECRET_CHECK_INTERVAL
-        })
-    }
-
-    pub fn record_secret_check(&self, cluster: &ObjectKey) {
+    /// Stores `inputs` and returns whether they have changed, in which case the cluster's users must
+    /// be reconciled.
+    pub fn update_user_inputs(&self, cluster: &ObjectKey, inputs: UserInputs) -> bool {
         let mut clusters = self.lock();
-        clusters
-            .entry(cluster.clone())
-            .or_default()
-            .secret_checked_at = Some(Instant::now());
+        let state = clusters.entry(cluster.clone()).or_default();
+        let before = state.user_inputs.replace(inputs);
+        before != state.user_inputs
     }
 
     pub fn is_config_applied(&self, cluster: &ObjectKey, desired: &Properties) -> bool {

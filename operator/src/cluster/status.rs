@@ -5,10 +5,11 @@ use super::Error;
 use super::roll::{PodStates, RollAction};
 use crate::api::KafkaCluster;
 use crate::api::cluster::{
-    BrokerStatus, KafkaClusterStatus, ListenerStatus, PoolStatus, RollBlocker, RollPhase,
-    RollStatus,
+    BrokerStatus, KafkaClusterStatus, PoolStatus, RollBlocker, RollPhase, RollStatus,
 };
 use crate::api::conditions::{self, Condition, READY, RECONCILING, STALLED};
+use crate::api::listener::ListenerStatus;
+use crate::api::security::AuthorityStatus;
 use crate::objects::{PlannedPool, names};
 use crate::observed::{ClusterSnapshot, ObservedPod};
 use crate::report::HasConditions;
@@ -22,6 +23,9 @@ pub struct StatusInputs<'a> {
     pub cluster: &'a KafkaCluster,
     pub cluster_id: &'a str,
     pub pools: &'a [PlannedPool],
+    pub listeners: Vec<ListenerStatus>,
+    /// `None` if the Secrets were not read.
+    pub authorities: Option<Vec<AuthorityStatus>>,
     /// Problems that need user action.
     pub rejections: &'a [String],
     /// A temporary condition that must clear before the reconcile can continue.
@@ -78,7 +82,9 @@ impl StatusInputs<'_> {
             conditions: before.conditions,
             observed_generation: self.cluster.metadata.generation,
             cluster_id: Some(self.cluster_id.to_owned()),
-            listeners: self.listeners(),
+            listeners: self.listeners.clone(),
+            certificate_authorities: (self.authorities.clone())
+                .unwrap_or(before.certificate_authorities),
             pools: self.pools.iter().map(|pool| self.pool(pool)).collect(),
             brokers: self.brokers(),
             roll: self.roll(before.roll.as_ref(), at),
@@ -251,17 +257,6 @@ impl StatusInputs<'_> {
         brokers
     }
 
-    fn listeners(&self) -> Vec<ListenerStatus> {
-        let namespace = self.cluster.namespace().unwrap_or_default();
-        let service = names::bootstrap_service(&self.cluster.name_any());
-        let listeners = self.cluster.spec.listeners.iter();
-        let statuses = listeners.map(|listener| ListenerStatus {
-            name: listener.name.clone(),
-            bootstrap_servers: format!("{service}.{namespace}.svc:{}", listener.port),
-        });
-        statuses.collect()
-    }
-
     fn pool(&self, pool: &PlannedPool) -> PoolStatus {
         let pods = self.snapshot.pods.values();
         let ready = pods.filter(|pod| pod.is_ready && pod.pool == pool.spec.name);
@@ -354,6 +349,8 @@ mod tests {
                 .iter()
                 .map(|text| (*text).to_owned())
                 .collect::<Vec<_>>(),
+            listeners: Vec::new(),
+            authorities: None,
             waiting_for: None,
             snapshot: &snapshot,
             pod_states: &PodStates {

@@ -1,9 +1,12 @@
 //! A pool's ConfigMap: the broker settings, and the inputs for formatting the log directories.
 
-use super::{ClusterPlan, Kind, Manifest, PlannedPool, initial_controllers, names, settings};
+use super::{
+    ClusterPlan, Kind, Manifest, PlannedPool, initial_controllers, names, security, settings,
+};
 use serde_json::{Map, Value, json};
 
 pub const SETTINGS_FILE: &str = "server.properties";
+const ADMIN_CLIENT_FILE: &str = "admin.properties";
 pub const INITIAL_CONTROLLERS_KEY: &str = "founders";
 
 pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
@@ -15,6 +18,10 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
         (
             INITIAL_CONTROLLERS_KEY.to_owned(),
             Value::from(initial_controllers::list(plan)),
+        ),
+        (
+            ADMIN_CLIENT_FILE.to_owned(),
+            Value::from(settings::render(&security::admin_client_settings())),
         ),
     ]);
     for id in pool.ids() {

@@ -20,18 +20,12 @@ pub fn list(plan: &ClusterPlan<'_>) -> String {
         let ids = pool.ids().enumerate().take(MAX_INITIAL_CONTROLLERS);
         ids.map(|(_, id)| {
             let set = names::pool(&plan.name(), &pool.spec.name);
-            let host = host(plan, &format!("{set}-{id}"));
+            let host = plan.pod_host(&format!("{set}-{id}"));
             let directory = directory_id(&plan.cluster_id, id);
             format!("{id}@{host}:{}:{directory}", names::PEER_PORT)
         })
     });
     controllers.collect::<Vec<_>>().join(",")
-}
-
-/// Returns a pod's DNS name within the Kubernetes cluster.
-pub fn host(plan: &ClusterPlan<'_>, pod: &str) -> String {
-    let service = names::headless_service(&plan.name());
-    format!("{pod}.{service}.{}.svc", plan.namespace())
 }
 
 /// Derives a directory ID that is deterministic and unique for each broker and cluster.

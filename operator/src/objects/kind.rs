@@ -6,8 +6,8 @@ use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
 use kube::core::{ApiResource, GroupVersionKind};
 
-/// A kind of object that the operator applies and watches. Secrets are not included, because they
-/// are created once and never listed or read.
+/// A kind of object that the operator applies and watches. Secrets are not included, because their
+/// contents depend on what they already hold; see `crate::secrets`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Kind {
     ServiceAccount,

@@ -7,6 +7,7 @@
 mod config_map;
 mod disruption_budget;
 mod initial_controllers;
+mod inter_broker;
 mod kind;
 mod merge;
 pub mod names;
@@ -15,19 +16,25 @@ mod pod;
 mod pod_monitor;
 mod privileges;
 mod revision;
+mod security;
 mod service_account;
 mod services;
 mod settings;
 mod stateful_set;
 #[cfg(test)]
+pub mod test_util;
+#[cfg(test)]
 mod tests;
 
+pub use inter_broker::{TLS_MODE_ANNOTATION, TlsMode};
 pub use kind::Kind;
-pub use pod::{BROKER_CONTAINER, RACK_ANNOTATION};
+pub use pod::{ADDRESS_ANNOTATION_PREFIX, BROKER_CONTAINER, RACK_ANNOTATION, SECRETS_ANNOTATION};
+pub use settings::render as render_properties;
 pub use stateful_set::{CLUSTER_ID_ANNOTATION, REVISION_ANNOTATION};
 
 use crate::api::KafkaCluster;
 use crate::api::cluster::Pool;
+use crate::api::listener::Listener;
 use kube::{Resource as _, ResourceExt as _};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,6 +50,7 @@ pub struct ClusterPlan<'a> {
     /// Whether the PodMonitor CRD is installed.
     pub has_pod_monitors: bool,
     pub pools: Vec<PlannedPool>,
+    pub inter_broker_tls: TlsMode,
     /// Why no broker may be evicted at the moment.
     pub eviction_blocker: Option<&'static str>,
 }
@@ -108,11 +116,35 @@ impl ClusterPlan<'_> {
         settings::dynamic_settings(self)
     }
 
-    fn name(&self) -> String {
+    /// Returns the ID and the pod name of each broker.
+    pub fn brokers(&self) -> impl Iterator<Item = (i32, String)> {
+        self.pools.iter().flat_map(|pool| {
+            let set = names::pool(&self.name(), &pool.spec.name);
+            pool.ids().map(move |id| (id, format!("{set}-{id}")))
+        })
+    }
+
+    /// Returns the listeners for which the operator assigns each broker's address.
+    pub fn assigned_listeners(&self) -> impl Iterator<Item = &Listener> {
+        let listeners = self.cluster.spec.listeners.iter();
+        listeners.filter(|listener| listener.has_assigned_addresses())
+    }
+
+    /// Returns a pod's DNS name within the Kubernetes cluster.
+    pub fn pod_host(&self, pod: &str) -> String {
+        self.service_host(&format!("{pod}.{}", names::headless_service(&self.name())))
+    }
+
+    /// Returns a Service's DNS name within the Kubernetes cluster.
+    pub fn service_host(&self, service: &str) -> String {
+        format!("{service}.{}.svc", self.namespace())
+    }
+
+    pub fn name(&self) -> String {
         self.cluster.name_any()
     }
 
-    fn namespace(&self) -> String {
+    pub fn namespace(&self) -> String {
         self.cluster.namespace().unwrap_or_default()
     }
 

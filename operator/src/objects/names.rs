@@ -4,6 +4,10 @@ use crate::observed::CLUSTER_LABEL;
 use std::collections::BTreeMap;
 
 pub const MANAGER: &str = "millrace-operator";
+pub const MANAGED_BY_LABEL: &str = "app.kubernetes.io/managed-by";
+pub const COMPONENT_LABEL: &str = "app.kubernetes.io/component";
+pub const BROKER_COMPONENT: &str = "broker";
+pub const USER_COMPONENT: &str = "user";
 pub const POOL_LABEL: &str = "millrace.dev/pool";
 
 /// The listener for inter-broker traffic, named as in Kafka's sample configurations.
@@ -11,6 +15,13 @@ pub const PEER_LISTENER: &str = "CONTROLLER";
 pub const PEER_PORT: i32 = 9093;
 /// Serves metrics, probes and the restart impact endpoint.
 pub const ADMIN_PORT: u16 = 9644;
+
+/// The listener for the operator, and for tools in a broker's pod.
+pub const OPERATOR_LISTENER: &str = "OPERATOR";
+pub const OPERATOR_PORT: u16 = 9646;
+/// The common names in the certificates from the internal CA.
+pub const OPERATOR_COMMON_NAME: &str = "operator";
+pub const BROKER_COMMON_NAME: &str = "broker";
 
 /// Returns the name of the headless Service, which gives each broker its own DNS name.
 pub fn headless_service(cluster: &str) -> String {
@@ -20,6 +31,16 @@ pub fn headless_service(cluster: &str) -> String {
 /// Returns the name of the Service that clients use as their bootstrap server.
 pub fn bootstrap_service(cluster: &str) -> String {
     format!("{cluster}-bootstrap")
+}
+
+/// Returns the name of a listener's own bootstrap Service.
+pub fn listener_service(cluster: &str, listener: &str) -> String {
+    format!("{cluster}-{listener}-bootstrap")
+}
+
+/// Returns the name of a listener's Service for one broker.
+pub fn broker_service(cluster: &str, listener: &str, id: i32) -> String {
+    format!("{cluster}-{listener}-{id}")
 }
 
 /// Returns the name of a pool's StatefulSet and ConfigMap.
@@ -35,10 +56,33 @@ pub fn peers_secret(cluster: &str) -> String {
 /// The key within the shared Secret, which is also the name of the mounted file.
 pub const PEERS_FILE: &str = "secret";
 
+/// Returns the name of the Secret with a generated CA. `role` is `cluster`, `clients` or `internal`.
+pub fn authority_secret(cluster: &str, role: &str) -> String {
+    format!("{cluster}-{role}-ca")
+}
+
+/// Returns the name of the Secret with the keystores and truststores that the brokers mount.
+pub fn certificates_secret(cluster: &str) -> String {
+    format!("{cluster}-broker-certs")
+}
+
+/// The files in that Secret.
+pub const INTERNAL_KEYSTORE: &str = "internal.pem";
+pub const INTERNAL_TRUSTSTORE: &str = "internal-ca.crt";
+pub const CLIENTS_TRUSTSTORE: &str = "clients-ca.crt";
+
+pub fn listener_keystore(listener: &str) -> String {
+    format!("listener-{listener}.pem")
+}
+
+pub fn oauth_truststore(listener: &str) -> String {
+    format!("oauth-{listener}.crt")
+}
+
 /// Returns the labels that select a cluster's pods.
 pub fn selector(cluster: &str) -> BTreeMap<String, String> {
     [
-        ("app.kubernetes.io/component", "broker"),
+        (COMPONENT_LABEL, BROKER_COMPONENT),
         (CLUSTER_LABEL, cluster),
     ]
     .map(to_owned_pair)
@@ -58,9 +102,19 @@ pub fn labels(cluster: &str) -> BTreeMap<String, String> {
     [
         ("app.kubernetes.io/name", "millrace"),
         ("app.kubernetes.io/instance", cluster),
-        ("app.kubernetes.io/managed-by", MANAGER),
-        ("app.kubernetes.io/component", "broker"),
+        (MANAGED_BY_LABEL, MANAGER),
+        (COMPONENT_LABEL, BROKER_COMPONENT),
         (CLUSTER_LABEL, cluster),
+    ]
+    .map(to_owned_pair)
+    .into()
+}
+
+/// Returns the labels of a KafkaUser's Secret.
+pub fn user_labels() -> BTreeMap<String, String> {
+    [
+        (MANAGED_BY_LABEL, MANAGER),
+        (COMPONENT_LABEL, USER_COMPONENT),
     ]
     .map(to_owned_pair)
     .into()

@@ -1,5 +1,5 @@
-//! The NetworkPolicy. The listener and admin ports are open to all sources, and the inter-broker
-//! port only to the cluster's own brokers.
+//! The NetworkPolicy. A listener's port is open to its `networkPolicyPeers`, or else to all sources
+//! like the admin port. The internal ports are open only to the brokers and the operator.
 
 use super::{ClusterPlan, Kind, Manifest, names};
 use serde_json::{Value, json};
@@ -11,21 +11,30 @@ pub fn build(plan: &ClusterPlan<'_>) -> Option<Manifest> {
     }
     let name = plan.name();
     let selector = names::selector(&name);
-    let listeners = spec.listeners.iter().map(|listener| listener.port);
-    let open_ports: Vec<Value> = listeners
-        .chain([i32::from(names::ADMIN_PORT)])
-        .map(|port| json!({ "protocol": "TCP", "port": port }))
-        .collect();
+    let port = |port: i32| json!({ "protocol": "TCP", "port": port });
+    let listeners = spec.listeners.iter();
+    let (open, restricted): (Vec<_>, Vec<_>) =
+        listeners.partition(|listener| listener.network_policy_peers.is_empty());
+    let open = open.iter().map(|listener| listener.port);
+    let open: Vec<Value> = open.chain([names::ADMIN_PORT.into()]).map(port).collect();
+    let brokers = json!({ "podSelector": { "matchLabels": selector } });
+    // Any pod could take this label. The port's certificates are what protects it.
+    let operator = json!({
+        "namespaceSelector": {},
+        "podSelector": { "matchLabels": { "app.kubernetes.io/name": names::MANAGER } },
+    });
+    let mut ingress = vec![
+        json!({ "ports": open }),
+        json!({ "from": [brokers], "ports": [port(names::PEER_PORT)] }),
+        json!({ "from": [brokers, operator], "ports": [port(names::OPERATOR_PORT.into())] }),
+    ];
+    ingress.extend(restricted.iter().map(
+        |listener| json!({ "from": listener.network_policy_peers, "ports": [port(listener.port)] }),
+    ));
     let fields = json!({ "spec": {
         "podSelector": { "matchLabels": selector },
         "policyTypes": ["Ingress"],
-        "ingress": [
-            { "ports": open_ports },
-            {
-                "from": [{ "podSelector": { "matchLabels": selector } }],
-                "ports": [{ "protocol": "TCP", "port": names::PEER_PORT }],
-            },
-        ],
+        "ingress": ingress,
     }});
     Some(plan.manifest(Kind::NetworkPolicy, name, fields))
 }

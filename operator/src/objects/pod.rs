@@ -2,7 +2,9 @@
 //! restricted with a read-only root file system, and each broker derives its identity from its pod.
 
 use super::config_map::{INITIAL_CONTROLLERS_KEY, SETTINGS_FILE, format_file_name};
-use super::{ClusterPlan, PlannedPool, merge, names, settings};
+use super::{
+    ClusterPlan, PlannedPool, TLS_MODE_ANNOTATION, merge, names, security, services, settings,
+};
 use crate::api::template::{PodTemplate, Template};
 use serde_json::{Value, json};
 
@@ -14,6 +16,13 @@ pub const BROKER_CONTAINER: &str = "broker";
 
 /// The pod annotation that holds the broker's rack, set once the pod is scheduled.
 pub const RACK_ANNOTATION: &str = "millrace.dev/rack";
+
+/// Followed by a listener's name, the pod annotation that holds the address to advertise for it.
+pub const ADDRESS_ANNOTATION_PREFIX: &str = "millrace.dev/address-";
+/// The pod annotation that changes with the mounted Secrets. Any change to a pod makes the kubelet
+/// refresh its volumes, which it otherwise does only about once a minute.
+pub const SECRETS_ANNOTATION: &str = "millrace.dev/secrets-version";
+const ADDRESSES_VOLUME: &str = "addresses";
 
 /// The default time for a broker to transfer its leaderships and close its log directories.
 const DEFAULT_GRACE_PERIOD_SECONDS: i64 = 60;
@@ -40,11 +49,20 @@ fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTempl
     let mut labels = custom.labels;
     labels.extend(names::labels(&plan.name()));
     labels.insert(names::POOL_LABEL.to_owned(), pool.spec.name.clone());
+    labels.extend(
+        plan.cluster
+            .spec
+            .listeners
+            .iter()
+            .filter_map(services::listener_label),
+    );
     let mut annotations = custom.annotations;
     // Lets `kubectl logs` and `kubectl exec` pick the broker container without `-c` or a notice.
     annotations
         .entry("kubectl.kubernetes.io/default-container".to_owned())
         .or_insert_with(|| BROKER_CONTAINER.to_owned());
+    let tls_mode = plan.inter_broker_tls.name().to_owned();
+    annotations.insert(TLS_MODE_ANNOTATION.to_owned(), tls_mode);
     json!({ "labels": labels, "annotations": annotations })
 }
 
@@ -66,18 +84,24 @@ fn pod_spec(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTempl
         },
         "initContainers": [format_container(plan, pool)],
         "containers": [broker_container(plan, pool)],
-        "volumes": [
-            {
-                "name": "config",
-                "configMap": { "name": names::pool(&name, &pool.spec.name) },
-            },
-            {
-                "name": "peers",
-                "secret": { "secretName": names::peers_secret(&name), "defaultMode": 0o440 },
-            },
-        ],
+        "volumes": volumes(plan, pool),
     });
     merge::merge_json(base, placement(plan, custom))
+}
+
+fn volumes(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<Value> {
+    let name = plan.name();
+    let secret = |volume: &str, secret: String| json!({ "name": volume, "secret": { "secretName": secret, "defaultMode": 0o440 } });
+    let mut volumes = vec![
+        json!({ "name": "config", "configMap": { "name": names::pool(&name, &pool.spec.name) } }),
+        secret("peers", names::peers_secret(&name)),
+        secret("broker-certs", names::certificates_secret(&name)),
+    ];
+    if plan.assigned_listeners().next().is_some() {
+        // Not an `emptyDir`, which `kubectl drain` and autoscalers treat as data.
+        volumes.push(json!({ "name": ADDRESSES_VOLUME, "downwardAPI": {} }));
+    }
+    volumes
 }
 
 fn placement(plan: &ClusterPlan<'_>, custom: Option<&PodTemplate>) -> Value {
@@ -183,10 +207,32 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
         .collect();
     ports.push(json!({ "name": "peers", "containerPort": names::PEER_PORT, "protocol": "TCP" }));
     ports.push(json!({ "name": "admin", "containerPort": names::ADMIN_PORT, "protocol": "TCP" }));
+    ports.push(
+        json!({ "name": "operator", "containerPort": names::OPERATOR_PORT, "protocol": "TCP" }),
+    );
     let mut env = vec![broker_id_env(), env_from_field("POD_NAME", "metadata.name")];
     if spec.rack.is_some() {
         let annotation = format!("metadata.annotations['{RACK_ANNOTATION}']");
         env.push(env_from_field("RACK", &annotation));
+    }
+    let mut mounts = vec![
+        json!({ "name": DATA_VOLUME, "mountPath": settings::DATA_DIR }),
+        json!({ "name": "config", "mountPath": CONFIG_DIR, "readOnly": true }),
+        json!({ "name": "peers", "mountPath": settings::PEER_SECRET_DIR, "readOnly": true }),
+        json!({ "name": "broker-certs", "mountPath": security::CERTIFICATES_DIR, "readOnly": true }),
+    ];
+    for name in plan.assigned_listeners().map(|listener| &listener.name) {
+        let variable = address_variable(name);
+        let annotation = format!("metadata.annotations['{ADDRESS_ANNOTATION_PREFIX}{name}']");
+        env.push(env_from_field(&variable, &annotation));
+        // The kubelet does not start a container while a variable in `subPathExpr` is empty. This
+        // mount exists only to make the broker wait for its address.
+        mounts.push(json!({
+            "name": ADDRESSES_VOLUME,
+            "mountPath": format!("/etc/millrace/addresses/{name}"),
+            "subPathExpr": format!("$({variable})"),
+            "readOnly": true,
+        }));
     }
     json!({
         "name": BROKER_CONTAINER,
@@ -212,12 +258,14 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
         "resources": resources(plan, pool),
         "securityContext": restricted_security_context(),
         "terminationMessagePolicy": "FallbackToLogsOnError",
-        "volumeMounts": [
-            { "name": DATA_VOLUME, "mountPath": settings::DATA_DIR },
-            { "name": "config", "mountPath": CONFIG_DIR, "readOnly": true },
-            { "name": "peers", "mountPath": settings::PEER_SECRET_DIR, "readOnly": true },
-        ],
+        "volumeMounts": mounts,
     })
+}
+
+/// Returns the name of the variable with a listener's assigned address. The name appears in the
+/// pod's status while the broker waits for it.
+pub fn address_variable(listener: &str) -> String {
+    format!("OPERATOR_ASSIGNED_ADDRESS_{}", listener.to_uppercase())
 }
 
 /// Returns the resources of both containers. A ResourceQuota requires them on the init container

@@ -1,17 +1,28 @@
-//! The Services: a headless one that gives each broker a DNS name, and a bootstrap one for clients.
+//! The Services: a headless one that gives each broker a DNS name, a bootstrap one for clients in
+//! the Kubernetes cluster, and for each other listener a bootstrap Service and one per broker.
 
 use super::{ClusterPlan, Kind, Manifest, names};
+use crate::api::listener::{Listener, ListenerType, ServiceConfiguration};
 use serde_json::{Value, json};
 
-pub fn build(plan: &ClusterPlan<'_>) -> [Manifest; 2] {
-    [headless(plan), bootstrap(plan)]
+/// Kubernetes sets this label on each pod of a StatefulSet.
+const POD_NAME_LABEL: &str = "statefulset.kubernetes.io/pod-name";
+
+pub fn build(plan: &ClusterPlan<'_>) -> Vec<Manifest> {
+    let mut all = vec![headless(plan), bootstrap(plan)];
+    for listener in &plan.cluster.spec.listeners {
+        if listener.kind != ListenerType::Internal {
+            all.extend(listener_services(plan, listener));
+        }
+    }
+    all
 }
 
 /// Publishes the brokers' addresses before they are ready, because they must reach each other to
 /// become ready.
 fn headless(plan: &ClusterPlan<'_>) -> Manifest {
     let name = plan.name();
-    let mut ports = listeners(plan);
+    let mut ports = internal_ports(plan);
     ports.push(port("peers", names::PEER_PORT));
     ports.push(port("admin", i32::from(names::ADMIN_PORT)));
     let fields = json!({ "spec": {
@@ -28,15 +39,92 @@ fn bootstrap(plan: &ClusterPlan<'_>) -> Manifest {
     let fields = json!({ "spec": {
         "type": "ClusterIP",
         "selector": names::selector(&name),
-        "ports": listeners(plan),
+        "ports": internal_ports(plan),
     }});
     plan.manifest(Kind::Service, names::bootstrap_service(&name), fields)
 }
 
-fn listeners(plan: &ClusterPlan<'_>) -> Vec<Value> {
+/// Returns the pod label that a listener's own Services select. It names the port and its security,
+/// so that during a rolling restart no Service exposes a broker that still serves that port without
+/// authentication.
+pub fn listener_label(listener: &Listener) -> Option<(String, String)> {
+    let method = json!(listener.authentication_type());
+    let method = method.as_str().unwrap_or("anonymous");
+    let value = format!(
+        "{}.{}.{method}",
+        listener.port,
+        listener.security_protocol()
+    );
+    let key = format!("millrace.dev/listener-{}", listener.name);
+    (listener.kind != ListenerType::Internal).then_some((key, value))
+}
+
+fn listener_services(plan: &ClusterPlan<'_>, listener: &Listener) -> Vec<Manifest> {
+    let cluster = plan.name();
+    let options = listener.configuration.bootstrap.as_ref();
+    let fields = service_fields(plan, listener, options.map(|it| &it.service));
+    let name = names::listener_service(&cluster, &listener.name);
+    let mut all = vec![plan.manifest(Kind::Service, name, fields)];
+    for (id, pod) in plan.brokers() {
+        let mut fields = service_fields(plan, listener, listener.broker(id).map(|it| &it.service));
+        fields["spec"]["selector"][POD_NAME_LABEL] = json!(pod);
+        // A broker may lead partitions before its pod is ready, and while it shuts down.
+        fields["spec"]["publishNotReadyAddresses"] = json!(true);
+        let name = names::broker_service(&cluster, &listener.name, id);
+        all.push(plan.manifest(Kind::Service, name, fields));
+    }
+    all
+}
+
+fn service_fields(
+    plan: &ClusterPlan<'_>,
+    listener: &Listener,
+    options: Option<&ServiceConfiguration>,
+) -> Value {
+    let configuration = &listener.configuration;
+    let options = options.cloned().unwrap_or_default();
+    let mut metadata = configuration.service_metadata.clone().unwrap_or_default();
+    metadata.annotations.extend(options.metadata.annotations);
+    metadata.labels.extend(options.metadata.labels);
+    metadata.labels.extend(names::labels(&plan.name()));
+    let mut port = port(&listener.name, listener.port);
+    if let Some(node_port) = options.node_port {
+        port["nodePort"] = json!(node_port);
+    }
+    let mut selector = names::selector(&plan.name());
+    selector.extend(listener_label(listener));
+    let mut spec = json!({
+        "type": match listener.kind {
+            ListenerType::NodePort => "NodePort",
+            ListenerType::LoadBalancer => "LoadBalancer",
+            ListenerType::ClusterIp | ListenerType::Internal => "ClusterIP",
+        },
+        "selector": selector,
+        "ports": [port],
+    });
+    let ranges = Some(&configuration.load_balancer_source_ranges).filter(|it| !it.is_empty());
+    for (name, value) in [
+        (
+            "externalTrafficPolicy",
+            json!(configuration.external_traffic_policy),
+        ),
+        ("loadBalancerClass", json!(configuration.class)),
+        ("loadBalancerIP", json!(options.load_balancer_ip)),
+        ("loadBalancerSourceRanges", json!(ranges)),
+    ] {
+        if !value.is_null() {
+            spec[name] = value;
+        }
+    }
+    json!({ "metadata": metadata, "spec": spec })
+}
+
+fn internal_ports(plan: &ClusterPlan<'_>) -> Vec<Value> {
     let listeners = plan.cluster.spec.listeners.iter();
     listeners
+        .filter(|listener| listener.kind == ListenerType::Internal)
         .map(|listener| port(&listener.name, listener.port))
+        .chain([port("operator", i32::from(names::OPERATOR_PORT))])
         .collect()
 }
 

@@ -1,7 +1,7 @@
 //! Generates the brokers' settings file. In increasing precedence, it contains defaults for the
 //! cluster's size, the user's settings, and the settings that the operator manages.
 
-use super::{ClusterPlan, initial_controllers, names};
+use super::{ClusterPlan, names, pod, security};
 use millrace_settings::{Scope, Support, table};
 use std::collections::BTreeMap;
 
@@ -68,8 +68,14 @@ pub fn format_settings(plan: &ClusterPlan<'_>, id: i32) -> Properties {
 /// Returns the `--override` arguments for the settings that depend on the pod's name, ordinal or
 /// rack.
 pub fn overrides(plan: &ClusterPlan<'_>) -> Vec<String> {
-    let host = initial_controllers::host(plan, "$(POD_NAME)");
-    let advertised = listeners(plan).map(|(name, port)| format!("{name}://{host}:{port}"));
+    let host = plan.pod_host("$(POD_NAME)");
+    let advertised = security::listeners(plan).into_iter().map(|listener| {
+        let name = listener.name;
+        match plan.assigned_listeners().any(|it| it.port == listener.port) {
+            true => format!("{name}://$({})", pod::address_variable(&name)),
+            false => format!("{name}://{host}:{}", listener.port),
+        }
+    });
     let advertised = advertised.collect::<Vec<_>>().join(",");
     let mut all = vec![
         "node.id=$(BROKER_ID)".to_owned(),
@@ -100,21 +106,12 @@ fn replication_defaults(brokers: i32) -> Properties {
 }
 
 fn managed_settings(plan: &ClusterPlan<'_>) -> Properties {
-    let join = |render_listener: &dyn Fn(&str, i32) -> String| {
-        let all = listeners(plan).map(|(name, port)| render_listener(&name, port));
-        all.collect::<Vec<_>>().join(",")
-    };
     let service = names::headless_service(&plan.name());
     let peers = format!("{service}.{}.svc:{}", plan.namespace(), names::PEER_PORT);
     let all = [
         ("process.roles", "broker,controller".to_owned()),
         ("controller.quorum.bootstrap.servers", peers),
         ("controller.listener.names", names::PEER_LISTENER.to_owned()),
-        ("listeners", join(&|name, port| format!("{name}://:{port}"))),
-        (
-            "listener.security.protocol.map",
-            join(&|name, _| format!("{name}:PLAINTEXT")),
-        ),
         ("log.dirs", LOG_DIRECTORY.to_owned()),
         (
             "millrace.peer.secret.files",
@@ -125,14 +122,8 @@ fn managed_settings(plan: &ClusterPlan<'_>) -> Properties {
             format!(":{}", names::ADMIN_PORT),
         ),
     ];
-    all.map(|(name, value)| (name.to_owned(), value)).into()
-}
-
-/// Returns each listener's name and port. Kafka's listener names are uppercase.
-fn listeners(plan: &ClusterPlan<'_>) -> impl Iterator<Item = (String, i32)> {
-    let spec = plan.cluster.spec.listeners.iter();
-    let client_listeners = spec.map(|listener| (listener.name.to_uppercase(), listener.port));
-    client_listeners.chain([(names::PEER_LISTENER.to_owned(), names::PEER_PORT)])
+    let all = all.map(|(name, value)| (name.to_owned(), value));
+    all.into_iter().chain(security::settings(plan)).collect()
 }
 
 /// Renders a Java properties file. Unlike Java, it leaves colons unescaped for readability.

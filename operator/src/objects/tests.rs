@@ -1,50 +1,15 @@
 //! Compares the manifests of whole clusters with the files in `golden/`. Regenerate them with
 //! `UPDATE_EXPECT=1 cargo test -p millrace-operator`, and review the diff.
 
+use super::test_util::{cluster, plan};
 use super::*;
-use crate::api::KafkaClusterSpec;
 use expect_test::{ExpectFile, expect_file};
 use k8s_openapi::api::apps::v1::StatefulSet;
 use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
-use kube::core::ObjectMeta;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-
-fn cluster(spec: Value) -> KafkaCluster {
-    let spec: KafkaClusterSpec = serde_json::from_value(spec).expect("a specification");
-    KafkaCluster {
-        metadata: ObjectMeta {
-            name: Some("events".to_owned()),
-            namespace: Some("kafka".to_owned()),
-            uid: Some("8f1cf2c1".to_owned()),
-            ..ObjectMeta::default()
-        },
-        spec,
-        status: None,
-    }
-}
-
-fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
-    let pools = cluster.spec.effective_pools().into_iter();
-    let pools = pools.zip((0..).step_by(1000)).map(|(spec, first_id)| {
-        let replicas = spec.replicas;
-        PlannedPool {
-            spec,
-            first_id,
-            replicas,
-        }
-    });
-    ClusterPlan {
-        pools: pools.collect(),
-        cluster,
-        cluster_id: "MkU3OEVBNTcwNTJENDM2Qg".to_owned(),
-        default_image: "millrace/broker:0.1.0",
-        has_pod_monitors: true,
-        eviction_blocker: None,
-    }
-}
 
 /// Round-trips a manifest through its Kubernetes type, which drops misspelled or misplaced fields.
 fn round_trip<K: DeserializeOwned + Serialize>(body: &Value) -> Value {
@@ -104,6 +69,38 @@ fn full_spec_is_reflected_in_the_manifests() {
 }
 
 #[test]
+fn secured_and_external_listeners_are_reflected_in_the_manifests() {
+    let oauth = json!({
+        "type": "oauth",
+        "jwksEndpointUri": "https://login.example.com/keys",
+        "validIssuerUri": "https://login.example.com",
+        "audiences": ["kafka"],
+        "tlsTrustedCertificates": [{ "secretName": "login-ca" }],
+        "maxSecondsWithoutReauthentication": 3600,
+    });
+    let spec = json!({
+        "replicas": 1,
+        "authorization": { "superUsers": ["CN=admin"] },
+        "listeners": [
+            {
+                "name": "apps", "port": 9094, "tls": true, "authentication": { "type": "tls" },
+                "networkPolicyPeers": [{ "podSelector": { "matchLabels": { "app": "shop" } } }],
+            },
+            {
+                "name": "outside", "port": 9095, "type": "loadBalancer", "tls": true, "authentication": oauth,
+                "configuration": {
+                    "class": "example.com/fast",
+                    "maxConnections": 1000,
+                    "serviceMetadata": { "annotations": { "scheme": "internal" } },
+                    "brokers": [{ "broker": 0, "nodePort": 30000, "annotations": { "dns": "k0.example.com" } }],
+                },
+            },
+        ],
+    });
+    check(spec, expect_file!["golden/secure.yaml"]);
+}
+
+#[test]
 fn only_startup_configuration_changes_the_revision() {
     let revision = |spec: Value| plan(&cluster(spec)).revisions()[&0].clone();
     let base = revision(json!({ "replicas": 3 }));
@@ -116,6 +113,7 @@ fn only_startup_configuration_changes_the_revision() {
         base,
         revision(json!({ "config": { "log.retention.ms": 3000 } }))
     );
+    assert_eq!(base, revision(json!({ "clusterCa": { "rotation": 1 } })));
     assert_ne!(base, revision(json!({ "config": { "num.partitions": 3 } })));
     assert_ne!(base, revision(json!({ "image": "other" })));
 }

@@ -1,7 +1,7 @@
 //! A compact cache of the clusters' Kubernetes objects, and the watches that keep it current.
 //!
 //! Only objects with the operator's label are watched, so unrelated objects cost nothing. For most
-//! kinds only the metadata is read, and Secrets are not read at all.
+//! kinds only the metadata is read. Secrets are not cached; see `crate::secrets`.
 
 mod index;
 mod objects;

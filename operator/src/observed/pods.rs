@@ -1,11 +1,15 @@
 //! Summaries of the broker pods.
 
 use super::objects::label;
-use crate::objects::{BROKER_CONTAINER, RACK_ANNOTATION, REVISION_ANNOTATION, names};
+use crate::objects::{
+    ADDRESS_ANNOTATION_PREFIX, BROKER_CONTAINER, RACK_ANNOTATION, REVISION_ANNOTATION,
+    SECRETS_ANNOTATION, TLS_MODE_ANNOTATION, TlsMode, names,
+};
 use k8s_openapi::api::core::v1::{ContainerStatus, PodCondition};
 use kube::ResourceExt as _;
 use kube::core::ObjectMeta;
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
 /// The maximum length of a container message that is quoted in the status.
 const MAX_MESSAGE_CHARS: usize = 300;
@@ -51,6 +55,10 @@ pub struct ObservedPod {
     pub node: Option<String>,
     /// The rack annotation. Empty if the node has no topology label.
     pub rack: Option<String>,
+    /// The assigned `host:port` for each listener name.
+    pub addresses: BTreeMap<String, String>,
+    pub secrets_version: Option<String>,
+    pub inter_broker_tls: TlsMode,
     pub ip: Option<String>,
     pub is_ready: bool,
     /// Whether the broker container is running.
@@ -78,7 +86,17 @@ impl From<Pod> for ObservedPod {
         };
         let is_terminating = pod.metadata.deletion_timestamp.is_some();
         let broker = broker(&pod.status);
+        let addresses = pod.annotations().iter().filter_map(|(key, address)| {
+            let listener = key.strip_prefix(ADDRESS_ANNOTATION_PREFIX)?;
+            Some((listener.to_owned(), address.clone()))
+        });
+        let tls_mode = pod.annotations().get(TLS_MODE_ANNOTATION);
         ObservedPod {
+            addresses: addresses.collect(),
+            secrets_version: pod.annotations().get(SECRETS_ANNOTATION).cloned(),
+            inter_broker_tls: tls_mode
+                .and_then(|name| TlsMode::from_name(name))
+                .unwrap_or_default(),
             pool: label(&pod, names::POOL_LABEL),
             id: ordinal.unwrap_or(-1),
             revision: pod

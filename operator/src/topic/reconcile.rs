@@ -3,21 +3,21 @@
 use super::GuardedTopic;
 use super::decide::{self, AvailableBrokers, Decision, TopicAction, TopicState};
 use super::ownership::{self, ADOPTION_NOT_ALLOWED, CreatedTopics};
-use super::status::{self, TopicOutcome};
-use super::{finalizer, kafka};
+use super::{kafka, status};
 use crate::api::grant::{self, Access, Denial};
 use crate::api::topic::TopicDeletionPolicy;
 use crate::api::{KafkaCluster, KafkaTopic, validation};
 use crate::clients::{ClusterEndpoint, KafkaClients};
 use crate::cluster;
 use crate::controller::{Reconciler, is_stale_write};
+use crate::dependent::{self, Dependent as _, Outcome, finalizer};
 use crate::object_key::ObjectKey;
 use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
 use crate::validation_cache::ValidationCache;
 use jiff::Timestamp;
 use kube::runtime::controller::Action;
-use kube::runtime::reflector::{ObjectRef, Store};
+use kube::runtime::reflector::Store;
 use kube::{Client, ResourceExt as _};
 use millrace_client::wire::ErrorCode;
 use std::sync::Arc;
@@ -25,10 +25,6 @@ use std::time::Duration;
 
 /// The delay before the next step, after the cluster has accepted a change.
 const NEXT_STEP_DELAY: Duration = Duration::from_millis(50);
-/// The requeue interval while waiting for the cluster or for a reassignment.
-const POLL_INTERVAL: Duration = Duration::from_secs(3);
-/// The periodic resync interval, after which manual changes in Kafka are reverted.
-const RESYNC_INTERVAL: Duration = Duration::from_secs(120);
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -70,10 +66,11 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
     type Error = Error;
 
     async fn reconcile(&self, topic: &KafkaTopic) -> Result<Action, Error> {
-        let cluster_key = cluster_of(topic);
-        let cluster = self.cluster(&cluster_key);
+        let cluster_key = topic.cluster_key();
+        let cluster = dependent::find_cluster(&self.clusters, &cluster_key);
+        let cluster = dependent::parsed(&cluster);
         if topic.metadata.deletion_timestamp.is_some() {
-            return self.finalize(topic, &cluster_key, cluster.as_deref()).await;
+            return self.finalize(topic, &cluster_key, cluster).await;
         }
         self.sync_finalizer(topic).await?;
         let check = || validation::topic(topic);
@@ -83,10 +80,10 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                 .validation_error(&ObjectKey::of(topic), generation, check)
         {
             let reason = "Invalid";
-            let outcome = TopicOutcome::Rejected { reason, message };
+            let outcome = Outcome::Rejected { reason, message };
             return self.report(topic, None, &outcome).await;
         }
-        let (endpoint, access) = match self.resolve(topic, &cluster_key, cluster.as_deref()) {
+        let (endpoint, access) = match self.resolve(topic, &cluster_key, cluster) {
             Ok(resolved) => resolved,
             Err(outcome) => return self.report(topic, None, &outcome).await,
         };
@@ -102,10 +99,10 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                  in spec.grants"
             );
             let reason = ADOPTION_NOT_ALLOWED;
-            let outcome = TopicOutcome::Rejected { reason, message };
+            let outcome = Outcome::Rejected { reason, message };
             return self.report(topic, None, &outcome).await;
         }
-        let status = cluster.as_ref().and_then(|cluster| cluster.status.as_ref());
+        let status = cluster.and_then(|cluster| cluster.status.as_ref());
         let available = AvailableBrokers {
             brokers: &brokers,
             expected: status.map_or(0, |status| status.replicas),
@@ -113,12 +110,12 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
         let Decision { action, rejections } = decide::decide(topic, state.as_ref(), available);
         let state = state.filter(|_| !matches!(action, TopicAction::SkipAdoption));
         let outcome = match &action {
-            TopicAction::Idle if rejections.is_empty() => TopicOutcome::Ready,
-            TopicAction::Idle | TopicAction::SkipAdoption => TopicOutcome::Rejected {
+            TopicAction::Idle if rejections.is_empty() => Outcome::Ready,
+            TopicAction::Idle | TopicAction::SkipAdoption => Outcome::Rejected {
                 reason: "Refused",
                 message: rejections.join("; "),
             },
-            TopicAction::Wait { reason, message } => TopicOutcome::Waiting {
+            TopicAction::Wait { reason, message } => Outcome::Waiting {
                 reason,
                 message: message.clone(),
             },
@@ -146,12 +143,12 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                     if error.code() == Some(ErrorCode::InvalidReplicationFactor)
                         && available.any_down() =>
                 {
-                    TopicOutcome::Waiting {
+                    Outcome::Waiting {
                         reason: "BrokersAway",
                         message: error.to_string(),
                     }
                 }
-                Err(error) => TopicOutcome::Rejected {
+                Err(error) => Outcome::Rejected {
                     reason: "RefusedByCluster",
                     message: error.to_string(),
                 },
@@ -173,10 +170,10 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
         let Error::Kafka(error) = error else {
             return;
         };
-        let cluster_key = cluster_of(topic);
+        let cluster_key = topic.cluster_key();
         let message = format!("requests to the brokers of {cluster_key} keep failing: {error}");
         let reason = "ClusterDoesNotAnswer";
-        let outcome = TopicOutcome::Waiting {
+        let outcome = Outcome::Waiting {
             reason,
             message: with_retain_hint(topic, message),
         };
@@ -203,15 +200,9 @@ impl TopicReconciler {
         topic: &KafkaTopic,
         cluster_key: &ObjectKey,
         cluster: Option<&KafkaCluster>,
-    ) -> Result<(ClusterEndpoint, Access), TopicOutcome> {
-        let waiting = |reason, message| Err(TopicOutcome::Waiting { reason, message });
-        let rejected = |reason, message| Err(TopicOutcome::Rejected { reason, message });
-        let Some(cluster) = cluster else {
-            return waiting(
-                "NoCluster",
-                format!("KafkaCluster {cluster_key} does not exist"),
-            );
-        };
+    ) -> Result<(ClusterEndpoint, Access), Outcome> {
+        let rejected = |reason, message| Err(Outcome::Rejected { reason, message });
+        let cluster = cluster.ok_or_else(|| Outcome::no_cluster(cluster_key))?;
         let namespace = topic.namespace().unwrap_or_default();
         let access = match access(topic, cluster_key, cluster) {
             Ok(access) => access,
@@ -241,10 +232,7 @@ impl TopicReconciler {
         }
         match ClusterEndpoint::of(cluster) {
             Some(endpoint) => Ok((endpoint, access)),
-            None => waiting(
-                "ClusterNotReady",
-                format!("no broker of {cluster_key} is ready"),
-            ),
+            None => Err(Outcome::cluster_not_ready(cluster_key)),
         }
     }
 
@@ -262,7 +250,7 @@ impl TopicReconciler {
             };
             other.topic_name() == topic.topic_name()
                 && other.uid() != topic.uid()
-                && cluster_of(other) == *cluster_key
+                && other.cluster_key() == *cluster_key
                 && access(other, cluster_key, cluster).is_ok()
                 && !ownership::is_adoption_denied(other)
                 && age(other) < age(topic)
@@ -275,23 +263,20 @@ impl TopicReconciler {
         &self,
         topic: &KafkaTopic,
         state: Option<&TopicState>,
-        outcome: &TopicOutcome,
+        outcome: &Outcome,
     ) -> Result<Action, Error> {
         let status = status::build(topic, state, outcome, Timestamp::now());
         self.reporter
             .report(topic, topic.status.as_ref(), &status, None)
             .await?;
-        Ok(Action::requeue(match outcome {
-            TopicOutcome::Waiting { .. } => POLL_INTERVAL,
-            TopicOutcome::Ready | TopicOutcome::Rejected { .. } => RESYNC_INTERVAL,
-        }))
+        Ok(outcome.requeue())
     }
 
     /// Ensures that the finalizer is present exactly if `deletionPolicy` is `Delete`.
     async fn sync_finalizer(&self, topic: &KafkaTopic) -> Result<(), Error> {
         let needs_finalizer = topic.spec.deletion_policy == TopicDeletionPolicy::Delete;
-        if finalizer::is_present(topic) != needs_finalizer {
-            finalizer::set_present(&self.client, topic, needs_finalizer).await?;
+        if finalizer::is_present::<KafkaTopic>(topic) != needs_finalizer {
+            finalizer::set_present::<KafkaTopic>(&self.client, topic, needs_finalizer).await?;
         }
         Ok(())
     }
@@ -304,7 +289,7 @@ impl TopicReconciler {
         cluster_key: &ObjectKey,
         cluster: Option<&KafkaCluster>,
     ) -> Result<Action, Error> {
-        if !finalizer::is_present(topic) {
+        if !finalizer::is_present::<KafkaTopic>(topic) {
             return Ok(Action::await_change());
         }
         let should_delete = topic.spec.deletion_policy == TopicDeletionPolicy::Delete;
@@ -325,22 +310,22 @@ impl TopicReconciler {
                     Err(error) => {
                         let reason = "RefusedByCluster";
                         let message = format!("cannot delete the topic: {error}");
-                        let outcome = TopicOutcome::Rejected {
+                        let outcome = Outcome::Rejected {
                             reason,
                             message: with_retain_hint(topic, message),
                         };
                         return self.report(topic, None, &outcome).await;
                     }
                 },
-                Err(TopicOutcome::Rejected { .. } | TopicOutcome::Ready) => {}
-                Err(TopicOutcome::Waiting { reason, message }) => {
+                Err(Outcome::Rejected { .. } | Outcome::Ready) => {}
+                Err(Outcome::Waiting { reason, message }) => {
                     let message = with_retain_hint(topic, message);
-                    let outcome = TopicOutcome::Waiting { reason, message };
+                    let outcome = Outcome::Waiting { reason, message };
                     return self.report(topic, None, &outcome).await;
                 }
             }
         }
-        finalizer::set_present(&self.client, topic, false).await?;
+        finalizer::set_present::<KafkaTopic>(&self.client, topic, false).await?;
         Ok(Action::await_change())
     }
 
@@ -352,17 +337,11 @@ impl TopicReconciler {
         endpoint: &ClusterEndpoint,
         id: &str,
     ) -> Result<bool, Error> {
-        if topic.namespace() == Some(cluster_of(topic).namespace) {
+        if topic.namespace() == Some(topic.cluster_key().namespace) {
             return Ok(true);
         }
         let (state, _) = kafka::fetch_state(&self.clients, endpoint, topic.topic_name()).await?;
         Ok(state.is_some_and(|state| state.id == id))
-    }
-
-    fn cluster(&self, cluster_key: &ObjectKey) -> Option<Arc<KafkaCluster>> {
-        let name = ObjectRef::new(&cluster_key.name).within(&cluster_key.namespace);
-        let cluster = self.clusters.get(&name)?;
-        cluster.0.as_ref().ok().cloned().map(Arc::new)
     }
 }
 
@@ -386,18 +365,5 @@ fn access(
     if namespace == cluster_key.namespace {
         return Ok(Access::Adopt);
     }
-    grant::access(
-        &cluster.spec.effective_grants(),
-        &namespace,
-        topic.topic_name(),
-    )
-}
-
-pub fn cluster_of(topic: &KafkaTopic) -> ObjectKey {
-    let cluster = &topic.spec.cluster_ref;
-    let namespace = cluster.namespace.clone().or_else(|| topic.namespace());
-    ObjectKey {
-        namespace: namespace.unwrap_or_default(),
-        name: cluster.name.clone(),
-    }
+    grant::access(&cluster.spec.topic_grants(), &namespace, topic.topic_name())
 }

@@ -1,5 +1,5 @@
 # Valid manifests. `becomes` is a subset of the `spec` after defaulting, where `null` means absent. See ../refused.rs.
-# becomes: {"replicas": null, "paused": false, "listeners": [{"name": "plain", "port": 9092, "type": "internal"}], "monitoring": {"podMonitor": true}, "networkPolicy": {"enabled": true}}
+# becomes: {"replicas": null, "paused": false, "listeners": [{"name": "plain", "port": 9092, "type": "internal", "tls": false, "configuration": {}}], "authorization": null, "interBroker": {"tls": true}, "monitoring": {"podMonitor": true}, "networkPolicy": {"enabled": true}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
 ---
 # becomes: {"paused": false}
@@ -13,7 +13,7 @@
 ---
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {log.retention.hours: 48, num.partitions: "6", auto.create.topics.enable: "false", log.flush.interval.messages: "9223372036854775807", log.cleaner.min.cleanable.ratio: "0.5", min.insync.replicas: 2, log.cleanup.policy: "compact,delete"}}}
 ---
-# becomes: {"listeners": [{"name": "plain", "port": 9092, "type": "internal"}, {"name": "batch", "port": 9094, "type": "internal"}]}
+# becomes: {"listeners": [{"name": "plain", "port": 9092, "type": "internal"}, {"name": "batch", "port": 9094, "type": "internal", "tls": false, "configuration": {}}]}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: plain, port: 9092, type: internal}, {name: batch, port: 9094}]}}
 ---
 # becomes: {"paused": true}
@@ -42,3 +42,29 @@
 {apiVersion: millrace.dev/v1, kind: KafkaTopic, metadata: {name: orders}, spec: {clusterRef: {name: events}, topicName: orders}}
 ---
 {apiVersion: millrace.dev/v1, kind: KafkaTopic, metadata: {name: orders}, spec: {clusterRef: {name: events, namespace: kafka}}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, type: nodePort, tls: true, authentication: {type: scram-sha-512, maxSecondsWithoutReauthentication: 3600}, configuration: {preferredNodePortAddressType: InternalIP, externalTrafficPolicy: Local, bootstrap: {nodePort: 30000, alternativeNames: ["*.example.com"]}, brokers: [{broker: 0, nodePort: 30001, advertisedHost: "2001:db8::1", advertisedPort: 443}]}}]}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, type: loadBalancer, tls: true, authentication: {type: tls}, configuration: {class: example.com/balancer, loadBalancerSourceRanges: [192.0.2.0/24], serviceMetadata: {labels: {team: data}}, bootstrap: {loadBalancerIP: 192.0.2.1, annotations: {team: data}}, brokerCertChainAndKey: {secretName: public}}}]}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, type: clusterIP, configuration: {advertisedHostTemplate: "kafka-{nodeId}.example.com", advertisedPort: 443}, networkPolicyPeers: [{podSelector: {matchLabels: {app: proxy}}}]}]}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: a, port: 9094, type: nodeport, configuration: {preferredNodePortAddressType: Hostname}}, {name: b, port: 9095, type: loadbalancer, configuration: {class: example.com/balancer}}, {name: c, port: 9096, type: cluster-ip}]}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, tls: true, authentication: {type: oauth, validIssuerUri: "https://login.example.com", audiences: [kafka], jwksEndpointUri: "https://login.example.com/keys", userNameClaim: email, tlsTrustedCertificates: [{secretName: company-ca}]}}]}}
+---
+# becomes: {"authorization": {"type": "simple"}, "interBroker": {"tls": false}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {authorization: {superUsers: [admin, "CN=admin,O=Example"]}, clusterCa: {secretName: company-ca}, clientsCa: {validityDays: 30, renewalDays: 15, rotation: 2, trustPrevious: false}, interBroker: {tls: false}}}
+---
+# becomes: {"authentication": {"type": "scram-sha-512"}, "authorization": null}
+{apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa}, spec: {clusterRef: {name: events}, userName: billing@example.com, listener: external, authentication: {password: {valueFrom: {secretKeyRef: {name: passwords, key: billing}}}}, quotas: {producerByteRate: 1048576, requestPercentage: 50, controllerMutationRate: 0.5}, template: {secret: {metadata: {labels: {team: data}}}}}}
+---
+# becomes: {"authorization": {"type": "simple", "acls": [{"type": "allow", "resource": {"patternType": "literal"}}]}}
+{apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}, authorization: {acls: [{resource: {type: topic, name: "*"}, operations: [Read, Describe]}]}}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}, authentication: {type: tls, rotation: 1}, authorization: {acls: [{resource: {type: cluster}, operations: [IdempotentWrite]}, {resource: {type: transactionalId, name: billing., patternType: prefix}, operations: [All]}, {resource: {type: group, name: audit}, operations: [Read], type: deny, host: 192.0.2.1}]}}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}}}
+{apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}, userName: billing, authentication: {type: oauth}}}

@@ -54,23 +54,23 @@
 # says: spec.listeners[1]: Duplicate value: {"name":"plain"}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: plain, port: 9092}, {name: plain, port: 9094}]}}
 ---
-# says: ports 9093, 9644 and 9645 are reserved; use another port, such as 9092 or 9094
+# says: ports 9093 and 9644 to 9646 are reserved; use another port, such as 9092 or 9094
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: plain, port: 9093}]}}
 ---
 # says: spec.listeners[0].port in body should be greater than or equal to 1024
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: plain, port: 80}]}}
 ---
-# says: the names admin, controller and peers are reserved; use another name, such as `plain`
+# says: the names admin, controller, operator and peers are reserved; use another name, such as `plain`
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: controller, port: 9092}]}}
 ---
 # says: must consist of lowercase letters and digits and start with a letter, such as `plain`
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: PLAIN, port: 9092}]}}
 ---
-# says: spec.listeners[0].type: Unsupported value: "loadbalancer": supported values: "internal"
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: plain, port: 9092, type: loadbalancer}]}}
+# says: spec.listeners[0].type: Unsupported value: "ingress": supported values: "internal", "nodePort", "loadBalancer", "clusterIP"
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: plain, port: 9092, type: ingress}]}}
 ---
-# says: unknown field "spec.listeners[0].tls"
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: plain, port: 9092, tls: true}]}}
+# says: unknown field "spec.listeners[0].ssl"
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: plain, port: 9092, ssl: true}]}}
 ---
 # says: ["node.id"]: the operator assigns broker IDs and roles; remove this setting
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {node.id: 1}}}
@@ -93,7 +93,7 @@
 # says: ["retention.ms"]: is a topic-level setting; use log.retention.ms to set the default for all topics
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {retention.ms: 1000}}}
 ---
-# says: ["authorizer.class.name"]: the operator cannot authenticate to brokers yet
+# says: ["authorizer.class.name"]: configure ACLs in spec.authorization instead
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {authorizer.class.name: org.apache.kafka.metadata.authorizer.StandardAuthorizer}}}
 ---
 # says: ["num.partitions"]: must be an integer of at least 1
@@ -135,7 +135,7 @@
 # says: must be the name of a namespace, or "*" for all
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {allowedNamespaces: ["team-*"]}}
 ---
-# says: must be the literal start of a topic name, without wildcards
+# says: must be the literal start of a name, without wildcards
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {grants: [{namespace: shop, prefixes: ["shop.*"]}]}}
 ---
 # says: spec.grants[0].prefixes: Required value
@@ -172,3 +172,96 @@
 # says: spec.storage.storageClass: Forbidden: cannot be changed for existing volumes
 # before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {storageClass: fast}}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {storageClass: slow}}}
+---
+# says: ports 9093 and 9644 to 9646 are reserved
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: plain, port: 9646}]}}
+---
+# says: the names admin, controller, operator and peers are reserved
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: operator, port: 9092}]}}
+---
+# says: client certificates need an encrypted listener; set tls: true
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: tls}}]}}
+---
+# says: spec.listeners[0].authentication.type: Unsupported value: "plain"
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: plain}}]}}
+---
+# says: brokerCertChainAndKey needs an encrypted listener; set tls: true
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {brokerCertChainAndKey: {secretName: public}}}]}}
+---
+# says: preferredNodePortAddressType needs type: nodePort
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, type: loadBalancer, configuration: {preferredNodePortAddressType: InternalIP}}]}}
+---
+# says: class, loadBalancerSourceRanges and loadBalancerIP need type: loadBalancer
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, type: nodePort, configuration: {class: example.com/balancer}}]}}
+---
+# says: class, loadBalancerSourceRanges and loadBalancerIP need type: loadBalancer
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {loadBalancerSourceRanges: [192.0.2.0/24]}}]}}
+---
+# says: class, loadBalancerSourceRanges and loadBalancerIP need type: loadBalancer
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, type: nodePort, configuration: {brokers: [{broker: 0, loadBalancerIP: 192.0.2.1}]}}]}}
+---
+# says: externalTrafficPolicy and nodePort need type: nodePort or loadBalancer
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {externalTrafficPolicy: Local}}]}}
+---
+# says: externalTrafficPolicy and nodePort need type: nodePort or loadBalancer
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, type: clusterIP, configuration: {bootstrap: {nodePort: 30000}}}]}}
+---
+# says: an internal listener has no Services of its own to label or annotate
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {serviceMetadata: {labels: {team: data}}}}]}}
+---
+# says: an internal listener has no Services of its own to label or annotate
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, type: internal, configuration: {brokers: [{broker: 0, annotations: {team: data}}]}}]}}
+---
+# says: an internal listener has no Services of its own to label or annotate
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {bootstrap: {labels: {team: data}}}}]}}
+---
+# says: spec.listeners[0].configuration.brokers[1]: Duplicate value: {"broker":0}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {brokers: [{broker: 0}, {broker: 0}]}}]}}
+---
+# says: spec.listeners[0].configuration.brokers[0].advertisedHost in body should match
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {brokers: [{broker: 0, advertisedHost: "kafka.example.com:443"}]}}]}}
+---
+# says: must be a host name that contains {nodeId}, such as kafka-{nodeId}.example.com
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, configuration: {advertisedHostTemplate: kafka.example.com}}]}}
+---
+# says: oauth needs jwksEndpointUri, validIssuerUri and audiences
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: oauth, jwksEndpointUri: "https://login.example.com/keys"}}]}}
+---
+# says: must be a URL, such as https://login.example.com/keys
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: oauth, validIssuerUri: "https://login.example.com", audiences: [kafka], jwksEndpointUri: login.example.com/keys}}]}}
+---
+# says: jwksEndpointUri, validIssuerUri, audiences, userNameClaim and tlsTrustedCertificates need type: oauth
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, authentication: {type: scram-sha-512, userNameClaim: email}}]}}
+---
+# says: maxSecondsWithoutReauthentication: Forbidden: needs type: scram-sha-512 or oauth
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {listeners: [{name: clients, port: 9094, tls: true, authentication: {type: tls, maxSecondsWithoutReauthentication: 3600}}]}}
+---
+# says: networkPolicyPeers has no effect without a NetworkPolicy
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {networkPolicy: {enabled: false}, listeners: [{name: plain, port: 9092, networkPolicyPeers: [{podSelector: {}}]}]}}
+---
+# says: must be user names without `User:` and without semicolons
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {authorization: {superUsers: ["User:admin"]}}}
+---
+# says: must be user names without `User:` and without semicolons
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {authorization: {superUsers: ["admin;root"]}}}
+---
+# says: spec.authorization.type: Unsupported value: "opa": supported values: "simple"
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {authorization: {type: opa}}}
+---
+# says: spec.clusterCa.secretName: Forbidden: the other fields apply only to a generated CA
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {clusterCa: {secretName: company-ca, rotation: 1}}}
+---
+# says: must be at most half of validityDays, which defaults to 1825
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {clientsCa: {validityDays: 30, renewalDays: 16}}}
+---
+# says: must be at most half of validityDays, which defaults to 1825
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {clusterCa: {renewalDays: 1000}}}
+---
+# says: ["super.users"]: configure ACLs in spec.authorization instead
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {super.users: "User:admin"}}}
+---
+# says: ["ssl.client.auth"]: configure TLS and authentication in spec.listeners instead
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {ssl.client.auth: required}}}
+---
+# says: ["millrace.peer.allow.plaintext"]: use spec.interBroker.tls instead
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {millrace.peer.allow.plaintext: "true"}}}

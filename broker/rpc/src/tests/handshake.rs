@@ -116,7 +116,7 @@ async fn broker_id_in_use_is_rejected() {
 #[tokio::test]
 async fn brokers_connect_during_secret_rotation() {
     let with = |id, known: &[u8]| PeerSettings {
-        secrets: secrets(known),
+        secrets: secrets(known).into(),
         ..settings(id)
     };
     pair_of(with(1, &[1, 2]), with(2, &[1])).await;

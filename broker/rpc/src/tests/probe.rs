@@ -47,7 +47,7 @@ async fn failed_probe_reports_the_reason() {
         ..settings(2)
     };
     let stranger = PeerSettings {
-        secrets: secrets(&[2]),
+        secrets: secrets(&[2]).into(),
         ..settings(2)
     };
     for (other, expected) in [

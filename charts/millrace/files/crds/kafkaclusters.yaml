@@ -58,6 +58,126 @@ spec:
                 maxItems: 100
                 type: array
                 x-kubernetes-list-type: set
+              authorization:
+                description: If set, clients may do only what ACLs allow. If unset, every client may do everything.
+                properties:
+                  superUsers:
+                    description: |-
+                      Users who may do everything, without the `User:` prefix: `admin` for SCRAM or OAuth, and
+                      `CN=admin` for a certificate.
+                    items:
+                      maxLength: 500
+                      minLength: 1
+                      type: string
+                    maxItems: 100
+                    type: array
+                    x-kubernetes-validations:
+                    - message: must be user names without `User:` and without semicolons, such as admin or CN=admin
+                      reason: FieldValueInvalid
+                      rule: self.all(u, !u.startsWith('User:') && !u.contains(';'))
+                  type:
+                    default: simple
+                    description: Only `simple` exists, which means Kafka's ACLs.
+                    enum:
+                    - simple
+                    type: string
+                type: object
+              clientsCa:
+                default: {}
+                description: |-
+                  The CA that signs the certificates of KafkaUsers, and that listeners with `tls`
+                  authentication trust. By default, the operator generates and rotates it.
+                properties:
+                  renewalDays:
+                    description: |-
+                      How many days before its expiry a generated CA is replaced, and how long it remains trusted
+                      after any rotation. Clients must load the new `ca.crt` in this time. Defaults to a fifth of
+                      `validityDays`.
+                    format: int32
+                    minimum: 1.0
+                    type: integer
+                  rotation:
+                    description: Increase this number to replace the generated CA now.
+                    format: int32
+                    minimum: 0.0
+                    type: integer
+                  secretName:
+                    description: |-
+                      Name of a Secret with your own CA, such as one from cert-manager. The operator signs with
+                      `tls.crt` and `tls.key`, and `ca.crt` holds the certificates to trust. If unset, the
+                      operator generates a CA.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  trustPrevious:
+                    description: |-
+                      Whether replaced CAs remain trusted for `renewalDays`. Defaults to true. Set it to false if
+                      a key was stolen, which locks out the clients that have not loaded the new certificates.
+                    type: boolean
+                  validityDays:
+                    description: Lifetime of each generated CA. Defaults to 1825. A change applies from the next rotation.
+                    format: int32
+                    maximum: 36500.0
+                    minimum: 5.0
+                    type: integer
+                type: object
+                x-kubernetes-validations:
+                - fieldPath: .secretName
+                  message: the other fields apply only to a generated CA; remove them, and rotate your own CA by updating its Secret
+                  reason: FieldValueForbidden
+                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays) || has(self.rotation) || has(self.trustPrevious))'
+                - fieldPath: .renewalDays
+                  message: must be at most half of validityDays, which defaults to 1825
+                  reason: FieldValueInvalid
+                  rule: '!has(self.renewalDays) || self.renewalDays * 2 <= (has(self.validityDays) ? self.validityDays : 1825)'
+              clusterCa:
+                default: {}
+                description: |-
+                  The CA that signs the certificates of TLS listeners. By default, the operator generates and
+                  rotates it.
+                properties:
+                  renewalDays:
+                    description: |-
+                      How many days before its expiry a generated CA is replaced, and how long it remains trusted
+                      after any rotation. Clients must load the new `ca.crt` in this time. Defaults to a fifth of
+                      `validityDays`.
+                    format: int32
+                    minimum: 1.0
+                    type: integer
+                  rotation:
+                    description: Increase this number to replace the generated CA now.
+                    format: int32
+                    minimum: 0.0
+                    type: integer
+                  secretName:
+                    description: |-
+                      Name of a Secret with your own CA, such as one from cert-manager. The operator signs with
+                      `tls.crt` and `tls.key`, and `ca.crt` holds the certificates to trust. If unset, the
+                      operator generates a CA.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                  trustPrevious:
+                    description: |-
+                      Whether replaced CAs remain trusted for `renewalDays`. Defaults to true. Set it to false if
+                      a key was stolen, which locks out the clients that have not loaded the new certificates.
+                    type: boolean
+                  validityDays:
+                    description: Lifetime of each generated CA. Defaults to 1825. A change applies from the next rotation.
+                    format: int32
+                    maximum: 36500.0
+                    minimum: 5.0
+                    type: integer
+                type: object
+                x-kubernetes-validations:
+                - fieldPath: .secretName
+                  message: the other fields apply only to a generated CA; remove them, and rotate your own CA by updating its Secret
+                  reason: FieldValueForbidden
+                  rule: '!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays) || has(self.rotation) || has(self.trustPrevious))'
+                - fieldPath: .renewalDays
+                  message: must be at most half of validityDays, which defaults to 1825
+                  reason: FieldValueInvalid
+                  rule: '!has(self.renewalDays) || self.renewalDays * 2 <= (has(self.validityDays) ? self.validityDays : 1825)'
               config:
                 additionalProperties:
                   maxLength: 1000
@@ -92,10 +212,18 @@ spec:
                   messageExpression: '''%s: the operator configures the brokers\'' internal connections; remove this setting''.format([[''controller.quorum.voters'',''controller.quorum.bootstrap.servers'',''millrace.peer.secret.files'',''millrace.metrics.listener'',''millrace.control.listener''].filter(n, n in self)])'
                   reason: FieldValueForbidden
                   rule: '![''controller.quorum.voters'',''controller.quorum.bootstrap.servers'',''millrace.peer.secret.files'',''millrace.metrics.listener'',''millrace.control.listener''].exists(n, n in self)'
-                - message: the operator cannot authenticate to brokers yet, so ACLs would lock it out
-                  messageExpression: '''%s: the operator cannot authenticate to brokers yet, so ACLs would lock it out''.format([[''authorizer.class.name''].filter(n, n in self)])'
+                - message: configure ACLs in spec.authorization instead
+                  messageExpression: '''%s: configure ACLs in spec.authorization instead''.format([[''authorizer.class.name'',''super.users''].filter(n, n in self)])'
                   reason: FieldValueForbidden
-                  rule: '![''authorizer.class.name''].exists(n, n in self)'
+                  rule: '![''authorizer.class.name'',''super.users''].exists(n, n in self)'
+                - message: configure TLS and authentication in spec.listeners instead
+                  messageExpression: '''%s: configure TLS and authentication in spec.listeners instead''.format([[''sasl.enabled.mechanisms'',''ssl.client.auth'',''ssl.keystore.location'',''ssl.keystore.key'',''ssl.keystore.certificate.chain'',''ssl.truststore.location'',''ssl.truststore.certificates''].filter(n, n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''sasl.enabled.mechanisms'',''ssl.client.auth'',''ssl.keystore.location'',''ssl.keystore.key'',''ssl.keystore.certificate.chain'',''ssl.truststore.location'',''ssl.truststore.certificates''].exists(n, n in self)'
+                - message: use spec.interBroker.tls instead
+                  messageExpression: '''%s: use spec.interBroker.tls instead''.format([[''millrace.peer.allow.plaintext''].filter(n, n in self)])'
+                  reason: FieldValueForbidden
+                  rule: '![''millrace.peer.allow.plaintext''].exists(n, n in self)'
                 - message: is a topic-level setting; use log.cleanup.policy to set the default for all topics
                   messageExpression: '''%s: is a topic-level setting; use log.cleanup.policy to set the default for all topics''.format([[''cleanup.policy''].filter(n, n in self)])'
                   reason: FieldValueForbidden
@@ -456,14 +584,10 @@ spec:
                   messageExpression: '''%s: must be one of org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler, org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler, org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler, org.apache.kafka.common.security.scram.internals.ScramServerCallbackHandler''.format([[''sasl.server.callback.handler.class''].filter(n, n in self && !(self[n] in [''org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler'',''org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler'',''org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler'',''org.apache.kafka.common.security.scram.internals.ScramServerCallbackHandler'']))])'
                   reason: FieldValueInvalid
                   rule: '[''sasl.server.callback.handler.class''].all(n, !(n in self) || (self[n] in [''org.apache.kafka.common.security.oauthbearer.OAuthBearerValidatorCallbackHandler'',''org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerValidatorCallbackHandler'',''org.apache.kafka.common.security.plain.internals.PlainServerCallbackHandler'',''org.apache.kafka.common.security.scram.internals.ScramServerCallbackHandler'']))'
-                - message: must be one of required, requested, none
-                  messageExpression: '''%s: must be one of required, requested, none''.format([[''ssl.client.auth''].filter(n, n in self && !(self[n] in [''required'',''requested'',''none'']))])'
-                  reason: FieldValueInvalid
-                  rule: '[''ssl.client.auth''].all(n, !(n in self) || (self[n] in [''required'',''requested'',''none'']))'
                 - message: must be "true" or "false", in quotes
-                  messageExpression: '''%s: must be "true" or "false", in quotes''.format([[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.plaintext'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''allow.everyone.if.no.acl.found'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].filter(n, n in self && !(self[n] in [''true'',''false'',''True'',''False'',''TRUE'',''FALSE'']))])'
+                  messageExpression: '''%s: must be "true" or "false", in quotes''.format([[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''allow.everyone.if.no.acl.found'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].filter(n, n in self && !(self[n] in [''true'',''false'',''True'',''False'',''TRUE'',''FALSE'']))])'
                   reason: FieldValueInvalid
-                  rule: '[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.plaintext'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''allow.everyone.if.no.acl.found'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].all(n, !(n in self) || (self[n] in [''true'',''false'',''True'',''False'',''TRUE'',''FALSE'']))'
+                  rule: '[''controlled.shutdown.enable'',''auto.create.topics.enable'',''delete.topic.enable'',''unstable.api.versions.enable'',''unstable.feature.versions.enable'',''log.preallocate'',''log.cleaner.enable'',''millrace.ignore.dynamic.connection.limits'',''millrace.peer.allow.unauthenticated'',''unclean.leader.election.enable'',''auto.leader.rebalance.enable'',''transaction.partition.verification.enable'',''transaction.two.phase.commit.enable'',''errors.deadletterqueue.auto.create.topics.enable'',''controller.quorum.auto.join.enable'',''remote.log.storage.system.enable'',''follower.fetch.last.tiered.offset.enable'',''allow.everyone.if.no.acl.found'',''ssl.allow.dn.changes'',''ssl.allow.san.changes'',''sasl.oauthbearer.assertion.claim.jti.include'',''zookeeper.set.acl'',''zookeeper.ssl.client.enable'',''zookeeper.metadata.migration.enable'',''broker.id.generation.enable'',''log.message.downconversion.enable'',''auto.include.jmx.reporter'',''group.coordinator.new.enable''].all(n, !(n in self) || (self[n] in [''true'',''false'',''True'',''False'',''TRUE'',''FALSE'']))'
                 - message: must be one of uncompressed, zstd, lz4, snappy, gzip, producer
                   messageExpression: '''%s: must be one of uncompressed, zstd, lz4, snappy, gzip, producer''.format([[''compression.type''].filter(n, n in self && !(self[n] in [''uncompressed'',''zstd'',''lz4'',''snappy'',''gzip'',''producer'']))])'
                   reason: FieldValueInvalid
@@ -478,16 +602,16 @@ spec:
                   rule: '[''millrace.memory.bytes''].all(n, !(n in self) || (self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 67108864 && int(self[n]) <= 1099511627776)))'
               grants:
                 description: |-
-                  Access for other namespaces, limited to name prefixes. Grants add to each other and to
-                  `allowedNamespaces`.
+                  Access for the KafkaTopics and KafkaUsers of other namespaces, limited to name prefixes.
+                  Grants add to each other.
                 items:
-                  description: Access to the cluster for the KafkaTopics of another namespace.
+                  description: Access to the cluster for the KafkaTopics and KafkaUsers of another namespace.
                   properties:
                     adoptExisting:
                       default: false
                       description: |-
-                        Whether the namespace may take over existing topics with these prefixes, and so reconfigure
-                        or delete them. Defaults to false.
+                        Whether the namespace may take over existing topics and users with these prefixes, and so
+                        reconfigure or delete them. Defaults to false.
                       type: boolean
                     namespace:
                       description: Name of the namespace, or `*` for all namespaces.
@@ -499,13 +623,14 @@ spec:
                         rule: self.matches('^([*]|[a-z0-9]([-a-z0-9]*[a-z0-9])?)$')
                     prefixes:
                       description: |-
-                        Prefixes of the topic names that the namespace may use, such as `shop.`. They are matched
-                        literally. The empty string matches every name.
+                        Prefixes of the names that the namespace may use, such as `shop.`. They apply to topics, to
+                        users, and to the topics, groups and transactional IDs in ACLs. They are matched literally.
+                        The empty string matches every name.
                       items:
                         maxLength: 249
                         type: string
                         x-kubernetes-validations:
-                        - message: must be the literal start of a topic name, without wildcards, such as shop.
+                        - message: must be the literal start of a name, without wildcards, such as shop.
                           reason: FieldValueInvalid
                           rule: self.matches('^[a-zA-Z0-9._-]*$')
                       maxItems: 20
@@ -525,15 +650,288 @@ spec:
                 - message: must be an image name, such as registry.example/millrace/broker:0.1.0; omit it to use the operator's default
                   reason: FieldValueInvalid
                   rule: self.matches('^[^ ]+$')
+              interBroker:
+                default:
+                  tls: true
+                description: Options for the traffic between brokers.
+                properties:
+                  tls:
+                    default: true
+                    description: |-
+                      Whether brokers use mutual TLS with each other. Defaults to true. A change causes two
+                      rolling restarts.
+                    type: boolean
+                type: object
               listeners:
                 default:
-                - name: plain
+                - configuration: {}
+                  name: plain
                   port: 9092
+                  tls: false
                   type: internal
                 description: Listeners that clients connect to. Defaults to one listener named `plain` on port 9092.
                 items:
                   description: A listener that clients connect to.
                   properties:
+                    authentication:
+                      description: How clients authenticate. If unset, every client is `User:ANONYMOUS`.
+                      properties:
+                        audiences:
+                          description: 'For `oauth`: a token''s `aud` claim must contain one of these values.'
+                          items:
+                            maxLength: 253
+                            pattern: ^[^,]+$
+                            type: string
+                          maxItems: 10
+                          minItems: 1
+                          type: array
+                        jwksEndpointUri:
+                          description: 'For `oauth`: the URL of the provider''s signing keys.'
+                          maxLength: 500
+                          type: string
+                        maxSecondsWithoutReauthentication:
+                          description: |-
+                            For `scram-sha-512` and `oauth`: the longest time before a client must authenticate again.
+                            By default, a session lasts until its token expires or its connection is closed.
+                          format: int32
+                          minimum: 1.0
+                          type: integer
+                        tlsTrustedCertificates:
+                          description: 'For `oauth`: the CAs of the provider''s HTTPS endpoint. Defaults to the public CAs.'
+                          items:
+                            description: PEM certificates in a Secret in the cluster's namespace.
+                            properties:
+                              certificate:
+                                description: Key of the certificates in the Secret. Defaults to `ca.crt`.
+                                type: string
+                              secretName:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                type: string
+                            required:
+                            - secretName
+                            type: object
+                          maxItems: 5
+                          type: array
+                        type:
+                          description: '`tls` for client certificates, `scram-sha-512` for passwords, or `oauth` for signed tokens.'
+                          enum:
+                          - tls
+                          - scram-sha-512
+                          - oauth
+                          type: string
+                        userNameClaim:
+                          description: 'For `oauth`: the claim that holds the user name. Defaults to `sub`.'
+                          maxLength: 253
+                          minLength: 1
+                          type: string
+                        validIssuerUri:
+                          description: 'For `oauth`: the value that a token''s `iss` claim must have.'
+                          maxLength: 500
+                          minLength: 1
+                          type: string
+                      required:
+                      - type
+                      type: object
+                      x-kubernetes-validations:
+                      - message: oauth needs jwksEndpointUri, validIssuerUri and audiences, so that only tokens for this cluster are accepted
+                        reason: FieldValueInvalid
+                        rule: self.type != 'oauth' || (has(self.jwksEndpointUri) && has(self.validIssuerUri) && has(self.audiences))
+                      - fieldPath: .jwksEndpointUri
+                        message: must be a URL, such as https://login.example.com/keys
+                        reason: FieldValueInvalid
+                        rule: '!has(self.jwksEndpointUri) || self.jwksEndpointUri.matches(''^https?://[^ ]+$'')'
+                      - message: 'jwksEndpointUri, validIssuerUri, audiences, userNameClaim and tlsTrustedCertificates need type: oauth'
+                        reason: FieldValueForbidden
+                        rule: self.type == 'oauth' || !(has(self.jwksEndpointUri) || has(self.validIssuerUri) || has(self.audiences) || has(self.userNameClaim) || has(self.tlsTrustedCertificates))
+                      - fieldPath: .maxSecondsWithoutReauthentication
+                        message: 'needs type: scram-sha-512 or oauth'
+                        reason: FieldValueForbidden
+                        rule: self.type != 'tls' || !has(self.maxSecondsWithoutReauthentication)
+                    configuration:
+                      default: {}
+                      description: Addresses, Services, certificate and limits of the listener.
+                      properties:
+                        advertisedHostTemplate:
+                          description: |-
+                            The host that each broker advertises, in which `{nodeId}` stands for the broker's ID, such
+                            as `kafka-{nodeId}.example.com`.
+                          maxLength: 200
+                          type: string
+                          x-kubernetes-validations:
+                          - message: must be a host name that contains {nodeId}, such as kafka-{nodeId}.example.com
+                            reason: FieldValueInvalid
+                            rule: self.matches('^[-A-Za-z0-9.]*([{]nodeId[}][-A-Za-z0-9.]*)+$')
+                        advertisedPort:
+                          description: The port that each broker advertises, such as 443 behind a proxy that routes by host name.
+                          format: int32
+                          maximum: 65535.0
+                          minimum: 1.0
+                          type: integer
+                        bootstrap:
+                          description: The address that clients connect to first.
+                          properties:
+                            advertisedHost:
+                              description: |-
+                                The bootstrap host for the status, the certificate and the Secrets of KafkaUsers. Set it if
+                                a DNS record or a proxy is in front of the bootstrap Service.
+                              maxLength: 253
+                              pattern: ^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?|[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:]*)$
+                              type: string
+                            advertisedPort:
+                              description: The bootstrap port for the status and the Secrets of KafkaUsers.
+                              format: int32
+                              maximum: 65535.0
+                              minimum: 1.0
+                              type: integer
+                            alternativeNames:
+                              description: More host names or IP addresses for the listener's certificate.
+                              items:
+                                maxLength: 253
+                                pattern: ^([*][.])?[-A-Za-z0-9.:]+$
+                                type: string
+                              maxItems: 50
+                              type: array
+                            annotations:
+                              additionalProperties:
+                                type: string
+                              description: Annotations to add.
+                              type: object
+                            labels:
+                              additionalProperties:
+                                type: string
+                              description: Labels to add, for example for your own selectors.
+                              type: object
+                            loadBalancerIP:
+                              description: 'For `loadBalancer`: the address to request.'
+                              type: string
+                            nodePort:
+                              description: 'For `nodePort` and `loadBalancer`: the Service''s node port. By default, Kubernetes chooses.'
+                              format: int32
+                              maximum: 65535.0
+                              minimum: 1.0
+                              type: integer
+                          type: object
+                        brokerCertChainAndKey:
+                          description: |-
+                            Your own certificate for this listener, in place of one from the cluster CA. Brokers load a
+                            renewed certificate without a restart.
+                          properties:
+                            certificate:
+                              description: Key of the certificate chain in the Secret. Defaults to `tls.crt`.
+                              type: string
+                            key:
+                              description: Key of the private key in the Secret. Defaults to `tls.key`.
+                              type: string
+                            secretName:
+                              description: Name of the Secret. If it has a `ca.crt`, that is passed on to the Secrets of KafkaUsers.
+                              maxLength: 253
+                              pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                              type: string
+                          required:
+                          - secretName
+                          type: object
+                        brokers:
+                          description: Overrides for single brokers.
+                          items:
+                            description: The address of one broker on a listener.
+                            properties:
+                              advertisedHost:
+                                description: The host that the broker tells clients to connect to. It is added to the certificate.
+                                maxLength: 253
+                                pattern: ^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?|[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:]*)$
+                                type: string
+                              advertisedPort:
+                                description: The port that the broker tells clients to connect to.
+                                format: int32
+                                maximum: 65535.0
+                                minimum: 1.0
+                                type: integer
+                              annotations:
+                                additionalProperties:
+                                  type: string
+                                description: Annotations to add.
+                                type: object
+                              broker:
+                                description: ID of the broker.
+                                format: int32
+                                minimum: 0.0
+                                type: integer
+                              labels:
+                                additionalProperties:
+                                  type: string
+                                description: Labels to add, for example for your own selectors.
+                                type: object
+                              loadBalancerIP:
+                                description: 'For `loadBalancer`: the address to request.'
+                                type: string
+                              nodePort:
+                                description: 'For `nodePort` and `loadBalancer`: the Service''s node port. By default, Kubernetes chooses.'
+                                format: int32
+                                maximum: 65535.0
+                                minimum: 1.0
+                                type: integer
+                            required:
+                            - broker
+                            type: object
+                          maxItems: 1000
+                          type: array
+                          x-kubernetes-list-map-keys:
+                          - broker
+                          x-kubernetes-list-type: map
+                        class:
+                          description: 'For `loadBalancer`: the Services'' `loadBalancerClass`.'
+                          type: string
+                        externalTrafficPolicy:
+                          description: |-
+                            For `nodePort` and `loadBalancer`: the Services' `externalTrafficPolicy`. `Local` preserves
+                            the clients' addresses.
+                          enum:
+                          - Cluster
+                          - Local
+                          type: string
+                        loadBalancerSourceRanges:
+                          description: 'For `loadBalancer`: the CIDR ranges from which clients may connect.'
+                          items:
+                            type: string
+                          type: array
+                        maxConnectionCreationRate:
+                          description: The maximum number of new connections per second to each broker on this listener.
+                          format: int32
+                          minimum: 1.0
+                          type: integer
+                        maxConnections:
+                          description: The maximum number of connections to each broker on this listener.
+                          format: int32
+                          minimum: 1.0
+                          type: integer
+                        preferredNodePortAddressType:
+                          description: |-
+                            For `nodePort`: the type of node address to advertise. By default, it is the first that
+                            exists of `ExternalDNS`, `ExternalIP`, `InternalDNS`, `InternalIP` and `Hostname`.
+                          enum:
+                          - ExternalDNS
+                          - ExternalIP
+                          - InternalDNS
+                          - InternalIP
+                          - Hostname
+                          type: string
+                        serviceMetadata:
+                          description: Labels and annotations for all Services of the listener.
+                          properties:
+                            annotations:
+                              additionalProperties:
+                                type: string
+                              description: Annotations to add.
+                              type: object
+                            labels:
+                              additionalProperties:
+                                type: string
+                              description: Labels to add, for example for your own selectors.
+                              type: object
+                          type: object
+                      type: object
                     name:
                       description: Name of the listener. Also used as the port name in Services.
                       maxLength: 15
@@ -542,22 +940,124 @@ spec:
                       - message: must consist of lowercase letters and digits and start with a letter, such as `plain`
                         reason: FieldValueInvalid
                         rule: self.matches('^[a-z][a-z0-9]*$')
+                    networkPolicyPeers:
+                      description: The sources that may connect, as in the `from` field of a NetworkPolicy. Defaults to all.
+                      items:
+                        properties:
+                          ipBlock:
+                            properties:
+                              cidr:
+                                type: string
+                              except:
+                                items:
+                                  type: string
+                                type: array
+                            required:
+                            - cidr
+                            type: object
+                          namespaceSelector:
+                            properties:
+                              matchExpressions:
+                                items:
+                                  properties:
+                                    key:
+                                      type: string
+                                    operator:
+                                      type: string
+                                    values:
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                type: object
+                            type: object
+                          podSelector:
+                            properties:
+                              matchExpressions:
+                                items:
+                                  properties:
+                                    key:
+                                      type: string
+                                    operator:
+                                      type: string
+                                    values:
+                                      items:
+                                        type: string
+                                      type: array
+                                  required:
+                                  - key
+                                  - operator
+                                  type: object
+                                type: array
+                              matchLabels:
+                                additionalProperties:
+                                  type: string
+                                type: object
+                            type: object
+                        type: object
+                      maxItems: 50
+                      type: array
                     port:
                       description: Port number of the listener.
                       format: int32
                       maximum: 65535.0
                       minimum: 1024.0
                       type: integer
+                    tls:
+                      default: false
+                      description: Whether connections are encrypted with TLS. Defaults to false.
+                      type: boolean
                     type:
                       default: internal
-                      description: How the listener is exposed. Only `internal` is supported.
+                      description: |-
+                        How the listener is exposed. `internal`, the default, is for clients in the Kubernetes
+                        cluster. `nodePort`, `loadBalancer` and `clusterIP` create a Service of that type for each
+                        broker, and one for bootstrapping. Strimzi's spellings are accepted too.
                       enum:
                       - internal
+                      - nodePort
+                      - loadBalancer
+                      - clusterIP
+                      - nodeport
+                      - loadbalancer
+                      - cluster-ip
                       type: string
                   required:
                   - name
                   - port
                   type: object
+                  x-kubernetes-validations:
+                  - fieldPath: .authentication
+                    message: 'client certificates need an encrypted listener; set tls: true'
+                    reason: FieldValueInvalid
+                    rule: '!has(self.authentication) || self.authentication.type != ''tls'' || (has(self.tls) && self.tls)'
+                  - fieldPath: .configuration
+                    message: 'brokerCertChainAndKey needs an encrypted listener; set tls: true'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.tls) && self.tls) || !(has(self.configuration.brokerCertChainAndKey))'
+                  - fieldPath: .configuration
+                    message: 'preferredNodePortAddressType needs type: nodePort'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type in [''nodePort'', ''nodeport'']) || !(has(self.configuration.preferredNodePortAddressType))'
+                  - fieldPath: .configuration
+                    message: 'class, loadBalancerSourceRanges and loadBalancerIP need type: loadBalancer'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type in [''loadBalancer'', ''loadbalancer'']) || !(has(self.configuration.class) || has(self.configuration.loadBalancerSourceRanges) || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.loadBalancerIP)) || (has(self.configuration.brokers) && self.configuration.brokers.exists(b, has(b.loadBalancerIP))))'
+                  - fieldPath: .configuration
+                    message: 'externalTrafficPolicy and nodePort need type: nodePort or loadBalancer'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type in [''nodePort'', ''nodeport'']) || (has(self.type) && self.type in [''loadBalancer'', ''loadbalancer'']) || !(has(self.configuration.externalTrafficPolicy) || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.nodePort)) || (has(self.configuration.brokers) && self.configuration.brokers.exists(b, has(b.nodePort))))'
+                  - fieldPath: .configuration
+                    message: 'an internal listener has no Services of its own to label or annotate; use type: clusterIP, nodePort or loadBalancer'
+                    reason: FieldValueForbidden
+                    rule: '!has(self.configuration) || (has(self.type) && self.type != ''internal'') || !(has(self.configuration.serviceMetadata) || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.annotations)) || (has(self.configuration.brokers) && self.configuration.brokers.exists(b, has(b.annotations))) || (has(self.configuration.bootstrap) && has(self.configuration.bootstrap.labels)) || (has(self.configuration.brokers) && self.configuration.brokers.exists(b, has(b.labels))))'
                 maxItems: 8
                 minItems: 1
                 type: array
@@ -568,12 +1068,12 @@ spec:
                 - message: each listener must have a unique port
                   reason: FieldValueInvalid
                   rule: self.all(l, self.exists_one(o, o.port == l.port))
-                - message: ports 9093, 9644 and 9645 are reserved; use another port, such as 9092 or 9094
+                - message: ports 9093 and 9644 to 9646 are reserved; use another port, such as 9092 or 9094
                   reason: FieldValueInvalid
-                  rule: '!self.exists(l, l.port in [9093, 9644, 9645])'
-                - message: the names admin, controller and peers are reserved; use another name, such as `plain`
+                  rule: '!self.exists(l, l.port in [9093, 9644, 9645, 9646])'
+                - message: the names admin, controller, operator and peers are reserved; use another name, such as `plain`
                   reason: FieldValueInvalid
-                  rule: '!self.exists(l, l.name in [''admin'', ''controller'', ''peers''])'
+                  rule: '!self.exists(l, l.name in [''admin'', ''controller'', ''operator'', ''peers''])'
               monitoring:
                 default:
                   podMonitor: true
@@ -597,8 +1097,8 @@ spec:
                   enabled:
                     default: true
                     description: |-
-                      Whether to restrict all but the listener and metrics ports to the brokers and the operator.
-                      Defaults to true.
+                      Whether to create a NetworkPolicy, which applies each listener's `networkPolicyPeers` and
+                      restricts the internal ports to the brokers and the operator. Defaults to true.
                     type: boolean
                 type: object
               paused:
@@ -1836,6 +2336,10 @@ spec:
               message: cannot be set together with spec.pools; set spec.pools[].replicas instead
               reason: FieldValueForbidden
               rule: '!has(self.pools) || !has(self.replicas)'
+            - fieldPath: .listeners
+              message: networkPolicyPeers has no effect without a NetworkPolicy; remove it, or set networkPolicy.enabled to true
+              reason: FieldValueInvalid
+              rule: '!has(self.networkPolicy) || !has(self.networkPolicy.enabled) || self.networkPolicy.enabled || !has(self.listeners) || !self.listeners.exists(l, has(l.networkPolicyPeers))'
             - fieldPath: .storage
               message: cannot be set together with spec.pools; set spec.pools[].storage instead
               reason: FieldValueForbidden
@@ -1893,6 +2397,39 @@ spec:
                   - ready
                   type: object
                 type: array
+              certificateAuthorities:
+                description: State of each certificate authority.
+                items:
+                  description: The current state of a CA.
+                  properties:
+                    fingerprint:
+                      description: SHA-256 fingerprint of the CA's certificate.
+                      type: string
+                    name:
+                      description: '`cluster`, `clients`, or `internal` for the CA that only brokers and the operator use.'
+                      enum:
+                      - cluster
+                      - clients
+                      - internal
+                      type: string
+                    notAfter:
+                      description: When the CA's certificate expires.
+                      format: date-time
+                      type: string
+                    previousTrustedUntil:
+                      description: Until when the most recently replaced CA remains trusted.
+                      format: date-time
+                      type: string
+                    rotation:
+                      description: The value of `rotation` for which the CA was generated. Unset for your own CA.
+                      format: int32
+                      type: integer
+                  required:
+                  - fingerprint
+                  - name
+                  - notAfter
+                  type: object
+                type: array
               clusterId:
                 description: Kafka cluster ID. Assigned once and never changed.
                 type: string
@@ -1932,18 +2469,39 @@ spec:
                   type: object
                 type: array
               listeners:
-                description: Bootstrap address of each listener.
+                description: Addresses and certificates of each listener.
                 items:
-                  description: Address of a listener.
+                  description: Addresses and certificates of a listener.
                   properties:
                     bootstrapServers:
-                      description: Value for the clients' `bootstrap.servers` setting.
+                      description: Value for the clients' `bootstrap.servers` setting. Unset until the address is assigned.
                       type: string
+                    brokers:
+                      description: The address that each broker advertises, unless it is the pod's own DNS name.
+                      items:
+                        description: The address that a broker advertises.
+                        properties:
+                          address:
+                            description: Host and port.
+                            type: string
+                          broker:
+                            description: ID of the broker.
+                            format: int32
+                            type: integer
+                        required:
+                        - address
+                        - broker
+                        type: object
+                      type: array
+                    certificates:
+                      description: The CAs that clients must trust, in PEM format.
+                      items:
+                        type: string
+                      type: array
                     name:
                       description: Name of the listener.
                       type: string
                   required:
-                  - bootstrapServers
                   - name
                   type: object
                 type: array

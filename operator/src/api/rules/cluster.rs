@@ -2,11 +2,9 @@
 
 use super::{Rule, is_integer, is_number, list, rule_set, settings};
 use crate::api::cluster::{DEFAULT_POOL, DEFAULT_REPLICAS, DEFAULT_SIZE};
+use crate::api::security::DEFAULT_VALIDITY_DAYS;
 use millrace_settings::table;
 use serde_json::Value;
-
-/// Ports reserved for inter-broker traffic, metrics and the control API.
-const RESERVED_PORTS: &str = "[9093, 9644, 9645]";
 
 /// Settings that the operator manages, each group with a message that says what to do instead.
 const OPERATOR_MANAGED: &[(&[&str], &str)] = &[
@@ -41,8 +39,24 @@ const OPERATOR_MANAGED: &[(&[&str], &str)] = &[
         "the operator configures the brokers' internal connections; remove this setting",
     ),
     (
-        &["authorizer.class.name"],
-        "the operator cannot authenticate to brokers yet, so ACLs would lock it out",
+        &["authorizer.class.name", "super.users"],
+        "configure ACLs in spec.authorization instead",
+    ),
+    (
+        &[
+            "sasl.enabled.mechanisms",
+            "ssl.client.auth",
+            "ssl.keystore.location",
+            "ssl.keystore.key",
+            "ssl.keystore.certificate.chain",
+            "ssl.truststore.location",
+            "ssl.truststore.certificates",
+        ],
+        "configure TLS and authentication in spec.listeners instead",
+    ),
+    (
+        &["millrace.peer.allow.plaintext"],
+        "use spec.interBroker.tls instead",
     ),
 ];
 
@@ -96,6 +110,14 @@ pub fn spec() -> Value {
             "cannot be set together with spec.pools; set spec.pools[].replicas instead",
         )
         .at(".replicas"),
+        Rule::invalid(
+            "!has(self.networkPolicy) || !has(self.networkPolicy.enabled) || \
+             self.networkPolicy.enabled || !has(self.listeners) || \
+             !self.listeners.exists(l, has(l.networkPolicyPeers))",
+            "networkPolicyPeers has no effect without a NetworkPolicy; remove it, or set \
+             networkPolicy.enabled to true",
+        )
+        .at(".listeners"),
         Rule::forbidden(
             "!has(self.pools) || !has(self.storage)",
             "cannot be set together with spec.pools; set spec.pools[].storage instead",
@@ -223,28 +245,33 @@ pub fn storage() -> Value {
     ])
 }
 
-pub fn listeners() -> Value {
-    rule_set([
-        Rule::invalid(
-            "self.all(l, self.exists_one(o, o.port == l.port))",
-            "each listener must have a unique port",
-        ),
-        Rule::invalid(
-            format!("!self.exists(l, l.port in {RESERVED_PORTS})"),
-            "ports 9093, 9644 and 9645 are reserved; use another port, such as 9092 or 9094",
-        ),
-        Rule::invalid(
-            "!self.exists(l, l.name in ['admin', 'controller', 'peers'])",
-            "the names admin, controller and peers are reserved; use another name, such as `plain`",
-        ),
-    ])
+pub fn super_users() -> Value {
+    rule_set([Rule::invalid(
+        "self.all(u, !u.startsWith('User:') && !u.contains(';'))",
+        "must be user names without `User:` and without semicolons, such as admin or CN=admin",
+    )])
 }
 
-pub fn listener_name() -> Value {
-    rule_set([Rule::invalid(
-        "self.matches('^[a-z][a-z0-9]*$')",
-        "must consist of lowercase letters and digits and start with a letter, such as `plain`",
-    )])
+pub fn authority() -> Value {
+    rule_set([
+        Rule::forbidden(
+            "!has(self.secretName) || !(has(self.validityDays) || has(self.renewalDays) || \
+             has(self.rotation) || has(self.trustPrevious))",
+            "the other fields apply only to a generated CA; remove them, and rotate your own CA by \
+             updating its Secret",
+        )
+        .at(".secretName"),
+        Rule::invalid(
+            format!(
+                "!has(self.renewalDays) || self.renewalDays * 2 <= (has(self.validityDays) ? \
+                 self.validityDays : {DEFAULT_VALIDITY_DAYS})"
+            ),
+            format!(
+                "must be at most half of validityDays, which defaults to {DEFAULT_VALIDITY_DAYS}"
+            ),
+        )
+        .at(".renewalDays"),
+    ])
 }
 
 pub fn resources() -> Value {
@@ -302,7 +329,7 @@ pub fn allowed_namespace() -> Value {
 pub fn name_prefix() -> Value {
     rule_set([Rule::invalid(
         "self.matches('^[a-zA-Z0-9._-]*$')",
-        "must be the literal start of a topic name, without wildcards, such as shop.",
+        "must be the literal start of a name, without wildcards, such as shop.",
     )])
 }
 

@@ -7,8 +7,10 @@
 //! **Invariant:** each message says what is wrong and what would be right.
 
 pub mod cluster;
+pub mod listener;
 mod settings;
 pub mod topic;
+pub mod user;
 
 use serde_json::{Value, json};
 

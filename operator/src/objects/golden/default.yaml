@@ -20,6 +20,12 @@ metadata:
 ---
 apiVersion: v1
 data:
+  admin.properties: |
+    security.protocol=SSL
+    ssl.keystore.location=/etc/millrace/certs/internal.pem
+    ssl.keystore.type=PEM
+    ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
+    ssl.truststore.type=PEM
   format-0.properties: |
     controller.quorum.bootstrap.servers=events-brokers.kafka.svc:9093
     log.dirs=/var/lib/millrace/log
@@ -40,8 +46,20 @@ data:
     controller.listener.names=CONTROLLER
     controller.quorum.bootstrap.servers=events-brokers.kafka.svc:9093
     default.replication.factor=3
-    listener.security.protocol.map=PLAIN:PLAINTEXT,CONTROLLER:PLAINTEXT
-    listeners=PLAIN://:9092,CONTROLLER://:9093
+    listener.name.controller.ssl.client.auth=required
+    listener.name.controller.ssl.keystore.location=/etc/millrace/certs/internal.pem
+    listener.name.controller.ssl.keystore.type=PEM
+    listener.name.controller.ssl.principal.mapping.rules=RULE:^CN=([a-z]+),O=millrace.dev$/millrace:$1:8f1cf2c1/
+    listener.name.controller.ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
+    listener.name.controller.ssl.truststore.type=PEM
+    listener.name.operator.ssl.client.auth=required
+    listener.name.operator.ssl.keystore.location=/etc/millrace/certs/internal.pem
+    listener.name.operator.ssl.keystore.type=PEM
+    listener.name.operator.ssl.principal.mapping.rules=RULE:^CN=([a-z]+),O=millrace.dev$/millrace:$1:8f1cf2c1/
+    listener.name.operator.ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
+    listener.name.operator.ssl.truststore.type=PEM
+    listener.security.protocol.map=PLAIN:PLAINTEXT,OPERATOR:SSL,CONTROLLER:SSL
+    listeners=PLAIN://:9092,OPERATOR://:9646,CONTROLLER://:9093
     log.dirs=/var/lib/millrace/log
     millrace.metrics.listener=:9644
     millrace.peer.secret.files=/etc/millrace/peers/secret
@@ -92,6 +110,10 @@ spec:
     port: 9092
     protocol: TCP
     targetPort: 9092
+  - name: operator
+    port: 9646
+    protocol: TCP
+    targetPort: 9646
   - name: peers
     port: 9093
     protocol: TCP
@@ -128,6 +150,10 @@ spec:
     port: 9092
     protocol: TCP
     targetPort: 9092
+  - name: operator
+    port: 9646
+    protocol: TCP
+    targetPort: 9646
   selector:
     app.kubernetes.io/component: broker
     millrace.dev/cluster: events
@@ -164,6 +190,18 @@ spec:
           millrace.dev/cluster: events
     ports:
     - port: 9093
+      protocol: TCP
+  - from:
+    - podSelector:
+        matchLabels:
+          app.kubernetes.io/component: broker
+          millrace.dev/cluster: events
+    - namespaceSelector: {}
+      podSelector:
+        matchLabels:
+          app.kubernetes.io/name: millrace-operator
+    ports:
+    - port: 9646
       protocol: TCP
   podSelector:
     matchLabels:
@@ -258,7 +296,8 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: broker
-        millrace.dev/revision: a3c9632a9bb9fc7e
+        millrace.dev/inter-broker-tls: required
+        millrace.dev/revision: 5d8163883289540f
       labels:
         app.kubernetes.io/component: broker
         app.kubernetes.io/instance: events
@@ -285,7 +324,7 @@ spec:
         - --override
         - node.id=$(BROKER_ID)
         - --override
-        - advertised.listeners=PLAIN://$(POD_NAME).events-brokers.kafka.svc:9092,CONTROLLER://$(POD_NAME).events-brokers.kafka.svc:9093
+        - advertised.listeners=PLAIN://$(POD_NAME).events-brokers.kafka.svc:9092,OPERATOR://$(POD_NAME).events-brokers.kafka.svc:9646,CONTROLLER://$(POD_NAME).events-brokers.kafka.svc:9093
         command:
         - /opt/millrace/bin/millrace
         env:
@@ -316,6 +355,9 @@ spec:
         - containerPort: 9644
           name: admin
           protocol: TCP
+        - containerPort: 9646
+          name: operator
+          protocol: TCP
         readinessProbe:
           failureThreshold: 3
           httpGet:
@@ -344,6 +386,9 @@ spec:
           readOnly: true
         - mountPath: /etc/millrace/peers
           name: peers
+          readOnly: true
+        - mountPath: /etc/millrace/certs
+          name: broker-certs
           readOnly: true
       enableServiceLinks: false
       initContainers:
@@ -407,6 +452,10 @@ spec:
         secret:
           defaultMode: 288
           secretName: events-peers
+      - name: broker-certs
+        secret:
+          defaultMode: 288
+          secretName: events-broker-certs
   updateStrategy:
     type: OnDelete
   volumeClaimTemplates:

@@ -20,6 +20,12 @@ metadata:
 ---
 apiVersion: v1
 data:
+  admin.properties: |
+    security.protocol=SSL
+    ssl.keystore.location=/etc/millrace/certs/internal.pem
+    ssl.keystore.type=PEM
+    ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
+    ssl.truststore.type=PEM
   format-0.properties: |
     controller.quorum.bootstrap.servers=events-brokers.kafka.svc:9093
     log.dirs=/var/lib/millrace/log
@@ -36,8 +42,20 @@ data:
     controller.listener.names=CONTROLLER
     controller.quorum.bootstrap.servers=events-brokers.kafka.svc:9093
     default.replication.factor=3
-    listener.security.protocol.map=PLAIN:PLAINTEXT,APPS:PLAINTEXT,CONTROLLER:PLAINTEXT
-    listeners=PLAIN://:9092,APPS://:9094,CONTROLLER://:9093
+    listener.name.controller.ssl.client.auth=required
+    listener.name.controller.ssl.keystore.location=/etc/millrace/certs/internal.pem
+    listener.name.controller.ssl.keystore.type=PEM
+    listener.name.controller.ssl.principal.mapping.rules=RULE:^CN=([a-z]+),O=millrace.dev$/millrace:$1:8f1cf2c1/
+    listener.name.controller.ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
+    listener.name.controller.ssl.truststore.type=PEM
+    listener.name.operator.ssl.client.auth=required
+    listener.name.operator.ssl.keystore.location=/etc/millrace/certs/internal.pem
+    listener.name.operator.ssl.keystore.type=PEM
+    listener.name.operator.ssl.principal.mapping.rules=RULE:^CN=([a-z]+),O=millrace.dev$/millrace:$1:8f1cf2c1/
+    listener.name.operator.ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
+    listener.name.operator.ssl.truststore.type=PEM
+    listener.security.protocol.map=PLAIN:PLAINTEXT,APPS:PLAINTEXT,OPERATOR:SSL,CONTROLLER:SSL
+    listeners=PLAIN://:9092,APPS://:9094,OPERATOR://:9646,CONTROLLER://:9093
     log.dirs=/var/lib/millrace/log
     log.retention.hours=24
     millrace.metrics.listener=:9644
@@ -68,6 +86,12 @@ metadata:
 ---
 apiVersion: v1
 data:
+  admin.properties: |
+    security.protocol=SSL
+    ssl.keystore.location=/etc/millrace/certs/internal.pem
+    ssl.keystore.type=PEM
+    ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
+    ssl.truststore.type=PEM
   format-1000.properties: |
     controller.quorum.bootstrap.servers=events-brokers.kafka.svc:9093
     log.dirs=/var/lib/millrace/log
@@ -79,8 +103,20 @@ data:
     controller.listener.names=CONTROLLER
     controller.quorum.bootstrap.servers=events-brokers.kafka.svc:9093
     default.replication.factor=3
-    listener.security.protocol.map=PLAIN:PLAINTEXT,APPS:PLAINTEXT,CONTROLLER:PLAINTEXT
-    listeners=PLAIN://:9092,APPS://:9094,CONTROLLER://:9093
+    listener.name.controller.ssl.client.auth=required
+    listener.name.controller.ssl.keystore.location=/etc/millrace/certs/internal.pem
+    listener.name.controller.ssl.keystore.type=PEM
+    listener.name.controller.ssl.principal.mapping.rules=RULE:^CN=([a-z]+),O=millrace.dev$/millrace:$1:8f1cf2c1/
+    listener.name.controller.ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
+    listener.name.controller.ssl.truststore.type=PEM
+    listener.name.operator.ssl.client.auth=required
+    listener.name.operator.ssl.keystore.location=/etc/millrace/certs/internal.pem
+    listener.name.operator.ssl.keystore.type=PEM
+    listener.name.operator.ssl.principal.mapping.rules=RULE:^CN=([a-z]+),O=millrace.dev$/millrace:$1:8f1cf2c1/
+    listener.name.operator.ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
+    listener.name.operator.ssl.truststore.type=PEM
+    listener.security.protocol.map=PLAIN:PLAINTEXT,APPS:PLAINTEXT,OPERATOR:SSL,CONTROLLER:SSL
+    listeners=PLAIN://:9092,APPS://:9094,OPERATOR://:9646,CONTROLLER://:9093
     log.dirs=/var/lib/millrace/log
     log.retention.hours=24
     millrace.metrics.listener=:9644
@@ -137,6 +173,10 @@ spec:
     port: 9094
     protocol: TCP
     targetPort: 9094
+  - name: operator
+    port: 9646
+    protocol: TCP
+    targetPort: 9646
   - name: peers
     port: 9093
     protocol: TCP
@@ -177,6 +217,10 @@ spec:
     port: 9094
     protocol: TCP
     targetPort: 9094
+  - name: operator
+    port: 9646
+    protocol: TCP
+    targetPort: 9646
   selector:
     app.kubernetes.io/component: broker
     millrace.dev/cluster: events
@@ -269,7 +313,8 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: broker
-        millrace.dev/revision: baa0f2971aff8374
+        millrace.dev/inter-broker-tls: required
+        millrace.dev/revision: 1b04422d881f51f4
         note: ours
       labels:
         app.kubernetes.io/component: broker
@@ -298,7 +343,7 @@ spec:
         - --override
         - node.id=$(BROKER_ID)
         - --override
-        - advertised.listeners=PLAIN://$(POD_NAME).events-brokers.kafka.svc:9092,APPS://$(POD_NAME).events-brokers.kafka.svc:9094,CONTROLLER://$(POD_NAME).events-brokers.kafka.svc:9093
+        - advertised.listeners=PLAIN://$(POD_NAME).events-brokers.kafka.svc:9092,APPS://$(POD_NAME).events-brokers.kafka.svc:9094,OPERATOR://$(POD_NAME).events-brokers.kafka.svc:9646,CONTROLLER://$(POD_NAME).events-brokers.kafka.svc:9093
         - --override
         - broker.rack=$(RACK)
         command:
@@ -340,6 +385,9 @@ spec:
         - containerPort: 9644
           name: admin
           protocol: TCP
+        - containerPort: 9646
+          name: operator
+          protocol: TCP
         readinessProbe:
           failureThreshold: 3
           httpGet:
@@ -365,6 +413,9 @@ spec:
           readOnly: true
         - mountPath: /etc/millrace/peers
           name: peers
+          readOnly: true
+        - mountPath: /etc/millrace/certs
+          name: broker-certs
           readOnly: true
       enableServiceLinks: false
       initContainers:
@@ -439,6 +490,10 @@ spec:
         secret:
           defaultMode: 288
           secretName: events-peers
+      - name: broker-certs
+        secret:
+          defaultMode: 288
+          secretName: events-broker-certs
   updateStrategy:
     type: OnDelete
   volumeClaimTemplates:
@@ -495,7 +550,8 @@ spec:
     metadata:
       annotations:
         kubectl.kubernetes.io/default-container: broker
-        millrace.dev/revision: d5020ee90737d713
+        millrace.dev/inter-broker-tls: required
+        millrace.dev/revision: c53bb2e82d4c518d
         note: ours
       labels:
         app.kubernetes.io/component: broker
@@ -524,7 +580,7 @@ spec:
         - --override
         - node.id=$(BROKER_ID)
         - --override
-        - advertised.listeners=PLAIN://$(POD_NAME).events-brokers.kafka.svc:9092,APPS://$(POD_NAME).events-brokers.kafka.svc:9094,CONTROLLER://$(POD_NAME).events-brokers.kafka.svc:9093
+        - advertised.listeners=PLAIN://$(POD_NAME).events-brokers.kafka.svc:9092,APPS://$(POD_NAME).events-brokers.kafka.svc:9094,OPERATOR://$(POD_NAME).events-brokers.kafka.svc:9646,CONTROLLER://$(POD_NAME).events-brokers.kafka.svc:9093
         - --override
         - broker.rack=$(RACK)
         command:
@@ -566,6 +622,9 @@ spec:
         - containerPort: 9644
           name: admin
           protocol: TCP
+        - containerPort: 9646
+          name: operator
+          protocol: TCP
         readinessProbe:
           failureThreshold: 3
           httpGet:
@@ -591,6 +650,9 @@ spec:
           readOnly: true
         - mountPath: /etc/millrace/peers
           name: peers
+          readOnly: true
+        - mountPath: /etc/millrace/certs
+          name: broker-certs
           readOnly: true
       enableServiceLinks: false
       initContainers:
@@ -665,6 +727,10 @@ spec:
         secret:
           defaultMode: 288
           secretName: events-peers
+      - name: broker-certs
+        secret:
+          defaultMode: 288
+          secretName: events-broker-certs
   updateStrategy:
     type: OnDelete
   volumeClaimTemplates:

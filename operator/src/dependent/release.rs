@@ -1,32 +1,31 @@
-//! Removes the finalizers when the operator is uninstalled, so that deleting a KafkaTopic or its
-//! namespace does not hang.
+//! Removes the finalizers when the operator is uninstalled, so that deleting a KafkaTopic, a
+//! KafkaUser or their namespace does not hang.
 
-use super::finalizer;
-use crate::api::KafkaTopic;
+use super::{Dependent, finalizer};
 use crate::scope::WatchScope;
 use kube::api::{Api, ListParams};
 
 /// The number of objects per list response.
 const PAGE_SIZE: u32 = 500;
 
-/// Removes the finalizer from all KafkaTopics, and returns how many had it. Their topics remain in
-/// Kafka.
-pub async fn release(scope: &WatchScope) -> Result<usize, kube::Error> {
-    let topics: Api<KafkaTopic> = scope.api();
+/// Removes the finalizer from all objects of a kind, and returns how many had it. Nothing is
+/// deleted in Kafka.
+pub async fn release<K: Dependent>(scope: &WatchScope) -> Result<usize, kube::Error> {
+    let objects: Api<K> = scope.api();
     let mut page = ListParams::default().limit(PAGE_SIZE);
     let mut released = 0;
     loop {
-        let listed = match topics.list_metadata(&page).await {
-            // The CRD has been deleted, and all KafkaTopics with it.
+        let listed = match objects.list_metadata(&page).await {
+            // The CRD has been deleted, and all its objects with it.
             Err(kube::Error::Api(status)) if status.is_not_found() => return Ok(released),
             listed => listed?,
         };
-        for topic in listed
+        for object in listed
             .items
             .iter()
-            .filter(|topic| finalizer::is_present(*topic))
+            .filter(|object| finalizer::is_present::<K>(*object))
         {
-            match finalizer::set_present(&scope.client, topic, false).await {
+            match finalizer::set_present::<K>(&scope.client, object, false).await {
                 Ok(()) => released += 1,
                 Err(kube::Error::Api(status)) if status.is_not_found() => {}
                 Err(error) => return Err(error),

@@ -1,0 +1,123 @@
+# Tests every change, and publishes a release for a tag. See docs/releases.md.
+name: CI
+
+on:
+  push:
+    branches: [main]
+    tags: ["v*"]
+  pull_request:
+
+permissions:
+  contents: read
+
+concurrency:
+  group: ${{ github.workflow }}-${{ github.ref }}
+  cancel-in-progress: ${{ github.event_name == 'pull_request' }}
+
+env:
+  CARGO_INCREMENTAL: "0"
+  REGISTRY: ghcr.io/${{ github.repository_owner }}
+
+jobs:
+  test:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - name: Check that the tag matches the version
+        if: github.ref_type == 'tag'
+        run: tools/release.sh check "$GITHUB_REF_NAME"
+      - uses: ./.github/actions/prepare
+      - run: .ci/run
+
+  kubernetes:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 120
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/prepare
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: e2e/kubernetes/node/go/go.mod
+          cache: false
+      - uses: actions/cache@v5
+        with:
+          path: ~/.cache/millrace/kubernetes/programs-*
+          key: programs-${{ hashFiles('e2e/kubernetes/versions.env', 'e2e/kubernetes/node/**') }}
+      - name: Use the pinned kind, kubectl and helm instead of the runner's
+        run: e2e/kubernetes/node/programs.sh kind kubectl helm >>"$GITHUB_PATH"
+      - run: make kubernetes SUITES="install changes security"
+      - name: Save the logs
+        if: failure()
+        uses: actions/upload-artifact@v6
+        with:
+          name: kubernetes-logs-${{ github.run_attempt }}
+          path: target/kubernetes
+          retention-days: 7
+
+  # Builds without caches, so that a release depends only on the tagged source.
+  build:
+    if: github.ref_type == 'tag'
+    needs: [test, kubernetes]
+    strategy:
+      matrix:
+        runner: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.runner }}
+    timeout-minutes: 120
+    permissions:
+      contents: read
+      packages: write
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - run: tools/release.sh build
+      - name: Push the images
+        env:
+          GH_TOKEN: ${{ github.token }}
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          tools/release.sh push
+      - uses: actions/upload-artifact@v6
+        with:
+          name: archive-${{ matrix.runner }}
+          path: target/artifacts
+          if-no-files-found: error
+          overwrite: true
+          retention-days: 7
+
+  publish:
+    needs: build
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          persist-credentials: false
+      - uses: actions/setup-go@v6
+        with:
+          go-version-file: e2e/kubernetes/node/go/go.mod
+          cache: false
+      - name: Use the pinned helm instead of the runner's
+        run: e2e/kubernetes/node/programs.sh helm >>"$GITHUB_PATH"
+      - uses: actions/download-artifact@v7
+        with:
+          pattern: archive-*
+          merge-multiple: true
+          path: target/artifacts
+      - run: tools/release.sh package
+      - name: Publish the images, the chart and the release
+        env:
+          GH_TOKEN: ${{ github.token }}
+          GH_REPO: ${{ github.repository }}
+        run: |
+          docker login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          helm registry login ghcr.io --username "$GITHUB_ACTOR" --password-stdin <<<"$GH_TOKEN"
+          tools/release.sh publish

@@ -1,0 +1,242 @@
+//! Decides the address of each listener and of each broker on it, from the spec, the Services and
+//! the nodes.
+
+use crate::api::listener::{
+    BrokerAddressStatus, Listener, ListenerStatus, ListenerType, NODE_ADDRESS_TYPES,
+};
+use crate::objects::{ClusterPlan, names};
+use crate::observed::ClusterSnapshot;
+use k8s_openapi::api::core::v1::{NodeAddress, Service};
+use millrace_client::address::Address;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The number of nodes in the bootstrap address of a `nodePort` listener.
+const MAX_BOOTSTRAP_NODES: usize = 3;
+/// The default DNS domain of a Kubernetes cluster. Brokers advertise names without it.
+const CLUSTER_DOMAIN: &str = "cluster.local";
+
+/// What Kubernetes has assigned so far.
+#[derive(Debug, Default)]
+pub struct Assignments {
+    pub services: BTreeMap<String, Service>,
+    /// The addresses of each scheduled broker's node.
+    pub nodes: BTreeMap<i32, Vec<NodeAddress>>,
+}
+
+#[derive(Debug, Default)]
+pub struct Addresses {
+    by_listener: BTreeMap<String, ListenerAddresses>,
+    /// A Service that has no address yet.
+    pub pending_service: Option<String>,
+}
+
+#[derive(Debug, Default)]
+struct ListenerAddresses {
+    /// Empty while it is unknown.
+    bootstrap: Vec<Address>,
+    /// The addresses that the operator assigns, as far as they are known.
+    brokers: BTreeMap<i32, Address>,
+}
+
+impl Addresses {
+    pub fn resolve(plan: &ClusterPlan<'_>, assignments: &Assignments) -> Addresses {
+        let mut all = Addresses::default();
+        for listener in &plan.cluster.spec.listeners {
+            let mut resolver = Resolver {
+                plan,
+                listener,
+                assignments,
+                pending_service: &mut all.pending_service,
+            };
+            let assigned = plan.brokers().filter(|_| listener.has_assigned_addresses());
+            let brokers = assigned.filter_map(|(id, pod)| Some((id, resolver.broker(id, &pod)?)));
+            let addresses = ListenerAddresses {
+                brokers: brokers.collect(),
+                bootstrap: resolver.bootstrap().unwrap_or_default(),
+            };
+            all.by_listener.insert(listener.name.clone(), addresses);
+        }
+        all
+    }
+
+    /// Returns each listener's name and the broker's assigned address on it.
+    pub fn of_broker(&self, id: i32) -> impl Iterator<Item = (&str, String)> {
+        let listeners = self.by_listener.iter();
+        listeners
+            .filter_map(move |(name, it)| Some((name.as_str(), it.brokers.get(&id)?.to_string())))
+    }
+
+    /// Returns the brokers that were started with an address that has since changed.
+    pub fn outdated_brokers(&self, snapshot: &ClusterSnapshot) -> BTreeSet<i32> {
+        let pods = snapshot.pods.values().filter(|pod| {
+            let mut desired = self.of_broker(pod.id);
+            desired.any(|(name, address)| pod.addresses.get(name).is_some_and(|it| *it != address))
+        });
+        pods.map(|pod| pod.id).collect()
+    }
+
+    /// Returns the names that a listener's certificate needs. They include the addresses that
+    /// outdated brokers still advertise.
+    pub fn certificate_hosts(
+        &self,
+        plan: &ClusterPlan<'_>,
+        listener: &Listener,
+        snapshot: &ClusterSnapshot,
+    ) -> BTreeSet<String> {
+        let mut hosts = match listener.kind {
+            ListenerType::Internal => internal_hosts(plan),
+            _ => service_hosts(plan, &names::listener_service(&plan.name(), &listener.name)),
+        };
+        let known = self.by_listener.get(&listener.name).into_iter();
+        let known = known.flat_map(|it| it.bootstrap.iter().chain(it.brokers.values()));
+        hosts.extend(known.map(|address| address.host.clone()));
+        let advertised = snapshot
+            .pods
+            .values()
+            .filter_map(|pod| pod.addresses.get(&listener.name));
+        hosts.extend(advertised.filter_map(|text| Some(Address::parse(text).ok()?.host)));
+        let bootstrap = listener.configuration.bootstrap.iter();
+        hosts.extend(bootstrap.flat_map(|it| it.alternative_names.clone()));
+        hosts
+    }
+
+    /// Returns a listener's status, with the certificates of `before`. Addresses that are unknown
+    /// while a pod is recreated keep their values, so that users' Secrets do not change.
+    pub fn status(
+        &self,
+        plan: &ClusterPlan<'_>,
+        listener: &Listener,
+        before: Option<&ListenerStatus>,
+    ) -> ListenerStatus {
+        let mut status = before.cloned().unwrap_or_default();
+        status.name = listener.name.clone();
+        let Some(known) = self.by_listener.get(&listener.name) else {
+            return status;
+        };
+        if !known.bootstrap.is_empty() {
+            let servers = Vec::from_iter(known.bootstrap.iter().map(ToString::to_string));
+            status.bootstrap_servers = Some(servers.join(","));
+        }
+        let assigned = plan.brokers().filter(|_| listener.has_assigned_addresses());
+        let brokers = assigned.filter_map(|(broker, _)| match known.brokers.get(&broker) {
+            Some(address) => Some(BrokerAddressStatus {
+                broker,
+                address: address.to_string(),
+            }),
+            None => status
+                .brokers
+                .iter()
+                .find(|it| it.broker == broker)
+                .cloned(),
+        });
+        status.brokers = brokers.collect();
+        status
+    }
+}
+
+/// Returns the names under which the brokers are reached within the Kubernetes cluster.
+pub fn internal_hosts(plan: &ClusterPlan<'_>) -> BTreeSet<String> {
+    let mut hosts = service_hosts(plan, &names::bootstrap_service(&plan.name()));
+    hosts.extend(service_hosts(plan, &names::headless_service(&plan.name())));
+    let pods = plan.pod_host("*");
+    hosts.extend([format!("{pods}.{CLUSTER_DOMAIN}"), pods]);
+    hosts
+}
+
+fn service_hosts(plan: &ClusterPlan<'_>, service: &str) -> BTreeSet<String> {
+    let host = plan.service_host(service);
+    BTreeSet::from([
+        service.to_owned(),
+        format!("{service}.{}", plan.namespace()),
+        format!("{host}.{CLUSTER_DOMAIN}"),
+        host,
+    ])
+}
+
+/// Resolves the addresses of one listener. Its methods return `None` for what is not assigned yet.
+struct Resolver<'a> {
+    plan: &'a ClusterPlan<'a>,
+    listener: &'a Listener,
+    assignments: &'a Assignments,
+    pending_service: &'a mut Option<String>,
+}
+
+impl Resolver<'_> {
+    fn broker(&mut self, id: i32, pod: &str) -> Option<Address> {
+        let service = names::broker_service(&self.plan.name(), &self.listener.name, id);
+        let port = self.port(self.listener.configured_port(id), &service)?;
+        let host = match (self.listener.configured_host(id), self.listener.kind) {
+            (Some(host), _) => host,
+            (None, ListenerType::Internal) => self.plan.pod_host(pod),
+            (None, ListenerType::ClusterIp) => self.plan.service_host(&service),
+            (None, ListenerType::LoadBalancer) => self.load_balancer_host(&service)?,
+            (None, ListenerType::NodePort) => self.node_host(id)?,
+        };
+        Some(Address::new(host, port))
+    }
+
+    fn bootstrap(&mut self) -> Option<Vec<Address>> {
+        let (plan, listener) = (self.plan, self.listener);
+        let service = match listener.kind {
+            ListenerType::Internal => names::bootstrap_service(&plan.name()),
+            _ => names::listener_service(&plan.name(), &listener.name),
+        };
+        let configured = listener.configuration.bootstrap.clone().unwrap_or_default();
+        let port = self.port(configured.advertised_port, &service)?;
+        let hosts = match (configured.advertised_host, listener.kind) {
+            (Some(host), _) => BTreeSet::from([host]),
+            (None, ListenerType::Internal | ListenerType::ClusterIp) => {
+                [plan.service_host(&service)].into()
+            }
+            (None, ListenerType::LoadBalancer) => [self.load_balancer_host(&service)?].into(),
+            (None, ListenerType::NodePort) => {
+                let brokers = plan.brokers().take(MAX_BOOTSTRAP_NODES);
+                let hosts =
+                    brokers.map(|(id, _)| listener.configured_host(id).or(self.node_host(id)));
+                hosts.collect::<Option<_>>()?
+            }
+        };
+        Some(Vec::from_iter(
+            hosts.into_iter().map(|host| Address::new(host, port)),
+        ))
+    }
+
+    fn port(&mut self, configured: Option<i32>, service: &str) -> Option<u16> {
+        let port = match (configured, self.listener.kind) {
+            (Some(port), _) => port,
+            (None, ListenerType::NodePort) => self.read_service(service, |it| {
+                it.spec.as_ref()?.ports.as_ref()?.first()?.node_port
+            })?,
+            (None, _) => self.listener.port,
+        };
+        port.try_into().ok()
+    }
+
+    fn load_balancer_host(&mut self, service: &str) -> Option<String> {
+        self.read_service(service, |service| {
+            let load_balancer = service.status.as_ref()?.load_balancer.as_ref()?;
+            let ingress = load_balancer.ingress.as_ref()?.first()?;
+            ingress.hostname.clone().or_else(|| ingress.ip.clone())
+        })
+    }
+
+    fn node_host(&self, broker: i32) -> Option<String> {
+        let addresses = self.assignments.nodes.get(&broker)?;
+        let preferred = &self.listener.configuration.preferred_node_port_address_type;
+        let mut types = preferred.as_deref().into_iter().chain(NODE_ADDRESS_TYPES);
+        let found = types.find_map(|kind| addresses.iter().find(|it| it.type_ == kind));
+        found.map(|it| it.address.clone())
+    }
+
+    /// Records the Service as pending if it lacks the value.
+    fn read_service<T>(&mut self, name: &str, read: impl Fn(&Service) -> Option<T>) -> Option<T> {
+        let value = self.assignments.services.get(name).and_then(read);
+        if value.is_none() {
+            self.pending_service.get_or_insert_with(|| name.to_owned());
+        }
+        value
+    }
+}
+
+#[cfg(test)]
+mod tests;

@@ -1,0 +1,213 @@
+//! Reads and writes a cluster's Secrets: the brokers' shared secret, the three CAs, and the
+//! keystores that the brokers mount.
+
+use super::Error;
+use super::addresses::Addresses;
+use super::keystores::{self, KeystoreInputs, Keystores, Source};
+use crate::api::security::{AuthorityRole, AuthorityStatus};
+use crate::objects::{ClusterPlan, names};
+use crate::observed::ClusterSnapshot;
+use crate::pki::{
+    Authority, CERTIFICATE_KEY, Certificate, GeneratedAuthority, RotationPolicy, client_files,
+};
+use crate::secrets::{SecretData, SecretStore, random_password, short_hash};
+use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
+use kube::Client;
+use std::collections::BTreeMap;
+
+pub struct Credentials {
+    pub authorities: Vec<AuthorityStatus>,
+    pub keystores: Keystores,
+    /// Changes whenever a mounted Secret does.
+    pub version: String,
+}
+
+/// Returns whether the cluster uses Secrets that the operator does not watch.
+pub fn needs_polling(plan: &ClusterPlan<'_>) -> bool {
+    let spec = &plan.cluster.spec;
+    spec.cluster_ca.secret_name.is_some()
+        || spec.clients_ca.secret_name.is_some()
+        || !keystores::referenced_secrets(plan).is_empty()
+}
+
+/// Brings the Secrets up to date. Files of removed listeners are kept until `is_rolled_out`, because
+/// outdated brokers still read them.
+pub async fn sync(
+    client: &Client,
+    plan: &ClusterPlan<'_>,
+    snapshot: &ClusterSnapshot,
+    addresses: &Addresses,
+    is_rolled_out: bool,
+) -> Result<Credentials, Error> {
+    let mut sync = CredentialSync {
+        store: SecretStore::new(client, plan.cluster, names::labels(&plan.name())),
+        plan,
+        now: Timestamp::now(),
+        authorities: Vec::new(),
+        problems: Vec::new(),
+    };
+    let peer_version = sync.peer_secret().await?;
+    let cluster_ca = sync.authority(AuthorityRole::Cluster).await?;
+    let clients_ca = sync.authority(AuthorityRole::Clients).await?;
+    let internal_ca = sync.authority(AuthorityRole::Internal).await?;
+    let store = &sync.store;
+    let mut referenced = BTreeMap::new();
+    for name in keystores::referenced_secrets(plan) {
+        referenced.extend(store.read(name).await?.map(|data| (name.to_owned(), data)));
+    }
+    let current = store
+        .read_owned(&names::certificates_secret(&plan.name()))
+        .await?;
+    let inputs = KeystoreInputs {
+        plan,
+        snapshot,
+        addresses,
+        internal_ca: &internal_ca,
+        cluster_ca: &cluster_ca,
+        clients_ca: &clients_ca,
+        referenced: &referenced,
+        current: &current.data,
+        now: sync.now,
+    };
+    let mut keystores = inputs.build();
+    keystores.problems.extend(sync.problems);
+    let mut files = match is_rolled_out {
+        true => SecretData::new(),
+        false => current.data.clone(),
+    };
+    files.extend(keystores.files.clone());
+    let version = store.write(&current, &files, Default::default()).await?;
+    Ok(Credentials {
+        authorities: sync.authorities,
+        keystores,
+        version: short_hash(&format!("{peer_version}/{version}")),
+    })
+}
+
+struct CredentialSync<'a> {
+    store: SecretStore,
+    plan: &'a ClusterPlan<'a>,
+    now: Timestamp,
+    authorities: Vec<AuthorityStatus>,
+    problems: Vec<String>,
+}
+
+impl CredentialSync<'_> {
+    /// Generates the shared secret if it is missing, and returns its resource version. The user may
+    /// have created the Secret, so its owner matters only if it has to be written.
+    async fn peer_secret(&self) -> Result<String, Error> {
+        let name = names::peers_secret(&self.plan.name());
+        if let Some(secret) = self.store.get(&name).await?
+            && secret.data.contains_key(names::PEERS_FILE)
+        {
+            return Ok(secret.metadata.resource_version.unwrap_or_default());
+        }
+        let current = self.store.read_owned(&name).await?;
+        let data = [(names::PEERS_FILE.to_owned(), random_password().into())];
+        Ok(self
+            .store
+            .write(&current, &data.into(), Default::default())
+            .await?)
+    }
+
+    /// Loads or generates a CA, records its status, and publishes its certificates.
+    async fn authority(&mut self, role: AuthorityRole) -> Result<Source, Error> {
+        let name = self.plan.cluster.authority_secret(role);
+        let (source, status) = match self.plan.cluster.spec.authority(role).secret_name {
+            Some(_) => {
+                let source = Source::new(&name, self.store.read(&name).await?);
+                let status = source
+                    .data
+                    .as_ref()
+                    .ok()
+                    .and_then(|data| own_status(role, data));
+                (source, status)
+            }
+            None => self.generated_authority(role, name).await?,
+        };
+        let before = self.plan.cluster.authority_status(role);
+        self.authorities.extend(status.or_else(|| before.cloned()));
+        if role == AuthorityRole::Internal {
+            return Ok(source);
+        }
+        let name = format!(
+            "{}-cert",
+            names::authority_secret(&self.plan.name(), role.name())
+        );
+        let current = self.store.read_owned(&name).await?;
+        match source
+            .parse(|data| client_files::trust_entries(&Authority::trusted(data)?, &current.data))
+        {
+            Ok(data) => {
+                _ = self
+                    .store
+                    .write(&current, &data, Default::default())
+                    .await?
+            }
+            Err(problem) => self.problems.push(problem),
+        }
+        Ok(source)
+    }
+
+    async fn generated_authority(
+        &self,
+        role: AuthorityRole,
+        name: String,
+    ) -> Result<(Source, Option<AuthorityStatus>), Error> {
+        let cluster = self.plan.cluster;
+        let subject = format!("{} {} CA", self.plan.name(), role.name());
+        let policy = RotationPolicy::new(subject, &cluster.spec.authority(role));
+        let current = self.store.read_owned(&name).await?;
+        let existing = GeneratedAuthority::from_secret(&current.data).ok();
+        let lost_rotation = cluster
+            .authority_status(role)
+            .and_then(|status| status.rotation);
+        if existing.is_none()
+            && cluster.spec.has_clients_of(role)
+            && let Some(rotation) = lost_rotation.filter(|lost| *lost >= policy.rotation)
+        {
+            let data = Err(format!(
+                "Secret {name} is missing or damaged; restore it, or set spec.{}Ca.rotation to {} \
+                 to generate a new CA, which locks out clients until they load its certificates",
+                role.name(),
+                rotation.saturating_add(1)
+            ));
+            return Ok((Source { name, data }, None));
+        }
+        let authority = GeneratedAuthority::advance(existing, &policy, self.now)?;
+        let data = authority.to_secret();
+        self.store
+            .write(&current, &data, Default::default())
+            .await?;
+        let status = AuthorityStatus {
+            rotation: Some(authority.rotation),
+            previous_trusted_until: authority.previous_trusted_until(&policy).map(Time),
+            ..status(role, &authority.certificate)
+        };
+        Ok((
+            Source {
+                name,
+                data: Ok(data),
+            },
+            Some(status),
+        ))
+    }
+}
+
+/// Returns the status of a user's CA. A clients CA may consist of `ca.crt` alone.
+fn own_status(role: AuthorityRole, data: &SecretData) -> Option<AuthorityStatus> {
+    let own = Certificate::from_secret(data, CERTIFICATE_KEY);
+    let certificates = own.or_else(|_| Authority::trusted(data)).ok()?;
+    Some(status(role, certificates.first()?))
+}
+
+fn status(role: AuthorityRole, certificate: &Certificate) -> AuthorityStatus {
+    AuthorityStatus {
+        name: role,
+        fingerprint: certificate.fingerprint(),
+        not_after: Time(certificate.not_after()),
+        rotation: None,
+        previous_trusted_until: None,
+    }
+}

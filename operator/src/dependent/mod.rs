@@ -1,0 +1,81 @@
+//! What the controllers of KafkaTopics and KafkaUsers share. Both kinds depend on a KafkaCluster and
+//! manage something within it.
+
+pub mod finalizer;
+mod outcome;
+pub mod release;
+
+pub use outcome::Outcome;
+
+use crate::api::cluster_ref::ClusterRef;
+use crate::api::{KafkaCluster, KafkaTopic, KafkaUser};
+use crate::cluster::GuardedCluster;
+use crate::object_key::ObjectKey;
+use crate::observed::TriggerQueue;
+use futures_util::{Stream, StreamExt as _, stream};
+use kube::Resource;
+use kube::core::{DeserializeGuard, NamespaceResourceScope};
+use kube::runtime::reflector::{ObjectRef, Store};
+use serde::de::DeserializeOwned;
+use std::fmt::Debug;
+use std::sync::Arc;
+
+pub trait Dependent:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope>
+    + Clone
+    + Debug
+    + DeserializeOwned
+    + Send
+    + Sync
+    + 'static
+{
+    const FINALIZER: &'static str;
+
+    fn cluster_ref(&self) -> &ClusterRef;
+
+    fn cluster_key(&self) -> ObjectKey {
+        self.cluster_ref().key(self)
+    }
+}
+
+impl Dependent for KafkaTopic {
+    const FINALIZER: &'static str = "millrace.dev/topic";
+
+    fn cluster_ref(&self) -> &ClusterRef {
+        &self.spec.cluster_ref
+    }
+}
+
+impl Dependent for KafkaUser {
+    const FINALIZER: &'static str = "millrace.dev/user";
+
+    fn cluster_ref(&self) -> &ClusterRef {
+        &self.spec.cluster_ref
+    }
+}
+
+/// Returns the cluster's entry in the store. Use `parsed` to get at the cluster without a copy.
+pub fn find_cluster(
+    clusters: &Store<GuardedCluster>,
+    key: &ObjectKey,
+) -> Option<Arc<GuardedCluster>> {
+    clusters.get(&ObjectRef::new(&key.name).within(&key.namespace))
+}
+
+/// A cluster that cannot be parsed counts as missing.
+pub fn parsed(cluster: &Option<Arc<GuardedCluster>>) -> Option<&KafkaCluster> {
+    cluster.as_ref()?.0.as_ref().ok()
+}
+
+/// Yields the keys of all objects that depend on each cluster in `clusters`.
+pub fn of_triggered_clusters<K: Dependent>(
+    clusters: TriggerQueue,
+    objects: Store<DeserializeGuard<K>>,
+) -> impl Stream<Item = ObjectKey> + Send + 'static {
+    clusters.stream().flat_map(move |cluster| {
+        let objects = objects.state();
+        let objects = objects.iter().filter_map(|object| object.0.as_ref().ok());
+        let dependents = objects.filter(|object| object.cluster_key() == cluster);
+        stream::iter(Vec::from_iter(dependents.map(ObjectKey::of)))
+    })
+}

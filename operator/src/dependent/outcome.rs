@@ -1,0 +1,82 @@
+//! The outcome of a reconcile, and the conditions and the requeue interval that follow from it.
+
+use crate::api::conditions::{self, Condition, READY, RECONCILING, STALLED};
+use crate::object_key::ObjectKey;
+use jiff::Timestamp;
+use kube::runtime::controller::Action;
+use std::time::Duration;
+
+/// The requeue interval while waiting for a temporary condition to clear.
+const POLL_INTERVAL: Duration = Duration::from_secs(3);
+/// The periodic resync interval, after which manual changes in Kafka are reverted.
+const RESYNC_INTERVAL: Duration = Duration::from_secs(120);
+
+/// The outcome of a reconcile, with a reason and a message for the user.
+#[derive(Debug, PartialEq)]
+pub enum Outcome {
+    Ready,
+    /// Waiting for a temporary condition to clear.
+    Waiting {
+        reason: &'static str,
+        message: String,
+    },
+    /// Needs user action.
+    Rejected {
+        reason: &'static str,
+        message: String,
+    },
+}
+
+impl Outcome {
+    pub fn waiting(reason: &'static str, message: impl Into<String>) -> Outcome {
+        let message = message.into();
+        Outcome::Waiting { reason, message }
+    }
+
+    pub fn rejected(reason: &'static str, message: impl Into<String>) -> Outcome {
+        let message = message.into();
+        Outcome::Rejected { reason, message }
+    }
+
+    pub fn no_cluster(cluster: &ObjectKey) -> Outcome {
+        Outcome::waiting(
+            "NoCluster",
+            format!("KafkaCluster {cluster} does not exist"),
+        )
+    }
+
+    pub fn cluster_not_ready(cluster: &ObjectKey) -> Outcome {
+        Outcome::waiting(
+            "ClusterNotReady",
+            format!("no broker of {cluster} is ready"),
+        )
+    }
+
+    pub fn requeue(&self) -> Action {
+        Action::requeue(match self {
+            Outcome::Waiting { .. } => POLL_INTERVAL,
+            Outcome::Ready | Outcome::Rejected { .. } => RESYNC_INTERVAL,
+        })
+    }
+
+    pub fn set_conditions(
+        &self,
+        all: &mut Vec<Condition>,
+        ready_message: &str,
+        generation: Option<i64>,
+        at: Timestamp,
+    ) {
+        let (kind, reason, message) = match self {
+            Outcome::Ready => (None, "Ready", ready_message),
+            Outcome::Waiting { reason, message } => (Some(RECONCILING), *reason, message.as_str()),
+            Outcome::Rejected { reason, message } => (Some(STALLED), *reason, message.as_str()),
+        };
+        conditions::set(all, READY, kind.is_none(), reason, message, generation, at);
+        for other in [RECONCILING, STALLED] {
+            match kind == Some(other) {
+                true => conditions::set(all, other, true, reason, message, generation, at),
+                false => conditions::clear(all, other),
+            }
+        }
+    }
+}

@@ -1,0 +1,213 @@
+//! The broker settings for listeners, TLS, authentication and authorization.
+
+use super::{ClusterPlan, TlsMode, names};
+use crate::api::listener::{AuthenticationType, Listener, ListenerAuthentication};
+use crate::pki::ORGANIZATION;
+use std::collections::BTreeMap;
+
+/// The directory in which the Secret with the brokers' certificates is mounted.
+pub const CERTIFICATES_DIR: &str = "/etc/millrace/certs";
+
+const AUTHORIZER: &str = "org.apache.kafka.metadata.authorizer.StandardAuthorizer";
+const OAUTH_LOGIN_MODULE: &str =
+    "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule";
+
+type Settings = Vec<(&'static str, String)>;
+
+/// A listener as the broker knows it.
+pub struct BrokerListener {
+    /// In uppercase.
+    pub name: String,
+    pub port: i32,
+    protocol: &'static str,
+    /// Without the `listener.name.<name>.` prefix.
+    settings: Settings,
+}
+
+/// Returns the user's listeners, followed by the two internal ones.
+pub fn listeners(plan: &ClusterPlan<'_>) -> Vec<BrokerListener> {
+    let internal = |name: &str, port, uses_tls| BrokerListener {
+        name: name.to_owned(),
+        port,
+        protocol: if uses_tls { "SSL" } else { "PLAINTEXT" },
+        settings: if uses_tls {
+            internal_tls(plan)
+        } else {
+            Vec::new()
+        },
+    };
+    let mut all = Vec::from_iter(plan.cluster.spec.listeners.iter().map(client_listener));
+    all.push(internal(
+        names::OPERATOR_LISTENER,
+        names::OPERATOR_PORT.into(),
+        true,
+    ));
+    all.push(internal(
+        names::PEER_LISTENER,
+        names::PEER_PORT,
+        plan.inter_broker_tls != TlsMode::Off,
+    ));
+    all
+}
+
+pub fn settings(plan: &ClusterPlan<'_>) -> BTreeMap<String, String> {
+    let listeners = listeners(plan);
+    let join = |render: fn(&BrokerListener) -> String| {
+        Vec::from_iter(listeners.iter().map(render)).join(",")
+    };
+    let mut common = vec![
+        (
+            "listeners",
+            join(|it| format!("{}://:{}", it.name, it.port)),
+        ),
+        (
+            "listener.security.protocol.map",
+            join(|it| format!("{}:{}", it.name, it.protocol)),
+        ),
+    ];
+    if plan.inter_broker_tls == TlsMode::Optional {
+        common.push(("millrace.peer.allow.plaintext", "true".to_owned()));
+    }
+    if let Some(authorization) = &plan.cluster.spec.authorization {
+        let own = [names::OPERATOR_COMMON_NAME, names::BROKER_COMMON_NAME];
+        let own = own.map(|name| internal_principal(plan, name));
+        let users = own.iter().chain(&authorization.super_users);
+        let users = Vec::from_iter(users.map(|user| format!("User:{user}")));
+        common.push(("authorizer.class.name", AUTHORIZER.to_owned()));
+        common.push(("super.users", users.join(";")));
+    }
+    let mut all = to_properties("", common);
+    for listener in listeners {
+        let prefix = format!("listener.name.{}.", listener.name.to_lowercase());
+        all.extend(to_properties(&prefix, listener.settings));
+    }
+    all
+}
+
+/// Returns the client settings with which a tool in a broker's pod connects as a super user.
+pub fn admin_client_settings() -> BTreeMap<String, String> {
+    let mut settings = vec![("security.protocol", "SSL".to_owned())];
+    settings.extend(keystore(names::INTERNAL_KEYSTORE));
+    settings.extend(truststore(names::INTERNAL_TRUSTSTORE));
+    to_properties("", settings)
+}
+
+/// Returns the user name for a certificate from the internal CA. Super users apply on all listeners,
+/// so the name includes the KafkaCluster's UID, which clients can neither see nor guess.
+fn internal_principal(plan: &ClusterPlan<'_>, common_name: &str) -> String {
+    let uid = plan.cluster.metadata.uid.as_deref().unwrap_or_default();
+    format!("millrace:{common_name}:{uid}")
+}
+
+fn internal_tls(plan: &ClusterPlan<'_>) -> Settings {
+    let principal = internal_principal(plan, "$1");
+    let rule = format!("RULE:^CN=([a-z]+),O={ORGANIZATION}$/{principal}/");
+    let mut settings = vec![
+        ("ssl.client.auth", "required".to_owned()),
+        ("ssl.principal.mapping.rules", rule),
+    ];
+    settings.extend(keystore(names::INTERNAL_KEYSTORE));
+    settings.extend(truststore(names::INTERNAL_TRUSTSTORE));
+    settings
+}
+
+fn client_listener(listener: &Listener) -> BrokerListener {
+    let mut settings = Settings::new();
+    if listener.tls {
+        settings.extend(keystore(&names::listener_keystore(&listener.name)));
+    }
+    if let Some(method) = &listener.authentication {
+        settings.extend(authentication(&listener.name, method));
+    }
+    let configuration = &listener.configuration;
+    let limits = [
+        ("max.connections", configuration.max_connections),
+        (
+            "max.connection.creation.rate",
+            configuration.max_connection_creation_rate,
+        ),
+    ];
+    settings.extend(
+        limits
+            .into_iter()
+            .filter_map(|(name, limit)| Some((name, limit?.to_string()))),
+    );
+    BrokerListener {
+        name: listener.name.to_uppercase(),
+        port: listener.port,
+        protocol: listener.security_protocol(),
+        settings,
+    }
+}
+
+fn authentication(listener: &str, method: &ListenerAuthentication) -> Settings {
+    let Some(mechanism) = method.kind.sasl_mechanism() else {
+        let mut settings = vec![("ssl.client.auth", "required".to_owned())];
+        settings.extend(truststore(names::CLIENTS_TRUSTSTORE));
+        return settings;
+    };
+    let seconds = method.max_seconds_without_reauthentication;
+    let mut settings = vec![
+        ("sasl.enabled.mechanisms", Some(mechanism.to_owned())),
+        (
+            "connections.max.reauth.ms",
+            seconds.map(|it| (i64::from(it) * 1000).to_string()),
+        ),
+    ];
+    if method.kind == AuthenticationType::OAuth {
+        let trusted = path(&names::oauth_truststore(listener));
+        let login = format!("{OAUTH_LOGIN_MODULE} required ssl.truststore.location=\"{trusted}\";");
+        let has_own_trust = !method.tls_trusted_certificates.is_empty();
+        settings.extend([
+            (
+                "sasl.oauthbearer.jwks.endpoint.url",
+                method.jwks_endpoint_uri.clone(),
+            ),
+            (
+                "sasl.oauthbearer.expected.issuer",
+                method.valid_issuer_uri.clone(),
+            ),
+            (
+                "sasl.oauthbearer.expected.audience",
+                Some(method.audiences.join(",")),
+            ),
+            (
+                "sasl.oauthbearer.sub.claim.name",
+                method.user_name_claim.clone(),
+            ),
+            (
+                "oauthbearer.sasl.jaas.config",
+                has_own_trust.then_some(login),
+            ),
+        ]);
+    }
+    let settings = settings.into_iter();
+    settings
+        .filter_map(|(name, value)| Some((name, value?)))
+        .collect()
+}
+
+fn keystore(file: &str) -> Settings {
+    vec![
+        ("ssl.keystore.type", "PEM".to_owned()),
+        ("ssl.keystore.location", path(file)),
+    ]
+}
+
+fn truststore(file: &str) -> Settings {
+    vec![
+        ("ssl.truststore.type", "PEM".to_owned()),
+        ("ssl.truststore.location", path(file)),
+    ]
+}
+
+fn path(file: &str) -> String {
+    format!("{CERTIFICATES_DIR}/{file}")
+}
+
+fn to_properties(prefix: &str, settings: Settings) -> BTreeMap<String, String> {
+    let settings = settings.into_iter();
+    settings
+        .map(|(name, value)| (format!("{prefix}{name}"), value))
+        .collect()
+}

@@ -1,0 +1,50 @@
+//! Builds clusters, plans and CAs for unit tests.
+
+use super::{ClusterPlan, PlannedPool, TlsMode};
+use crate::api::{KafkaCluster, KafkaClusterSpec};
+use crate::pki::{GeneratedAuthority, RotationPolicy};
+use crate::secrets::SecretData;
+use jiff::Timestamp;
+use kube::core::ObjectMeta;
+use serde_json::Value;
+
+pub fn cluster(spec: Value) -> KafkaCluster {
+    let spec: KafkaClusterSpec = serde_json::from_value(spec).expect("a specification");
+    KafkaCluster {
+        metadata: ObjectMeta {
+            name: Some("events".to_owned()),
+            namespace: Some("kafka".to_owned()),
+            uid: Some("8f1cf2c1".to_owned()),
+            ..ObjectMeta::default()
+        },
+        spec,
+        status: None,
+    }
+}
+
+pub fn plan(cluster: &KafkaCluster) -> ClusterPlan<'_> {
+    let pools = cluster.spec.effective_pools().into_iter();
+    let pools = pools.zip((0..).step_by(1000)).map(|(spec, first_id)| {
+        let replicas = spec.replicas;
+        PlannedPool {
+            spec,
+            first_id,
+            replicas,
+        }
+    });
+    ClusterPlan {
+        pools: pools.collect(),
+        cluster,
+        cluster_id: "MkU3OEVBNTcwNTJENDM2Qg".to_owned(),
+        default_image: "millrace/broker:0.1.0",
+        has_pod_monitors: true,
+        inter_broker_tls: TlsMode::Required,
+        eviction_blocker: None,
+    }
+}
+
+pub fn generated_ca() -> SecretData {
+    let policy = RotationPolicy::new("test CA".to_owned(), &Default::default());
+    let authority = GeneratedAuthority::advance(None, &policy, Timestamp::now());
+    authority.expect("a CA").to_secret()
+}

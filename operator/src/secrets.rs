@@ -1,0 +1,241 @@
+//! Reads Secrets, and writes those that a KafkaCluster or a KafkaUser owns.
+//!
+//! Secrets are never cached. Each reconcile reads the ones that it needs, so a key is never
+//! replaced on the basis of a stale view. The watch delivers only the metadata of the operator's own
+//! Secrets, to trigger their owners.
+
+use crate::api::template::Metadata;
+use crate::object_key::ObjectKey;
+use crate::objects::names;
+use crate::observed::TriggerQueue;
+use crate::runtime::ControllerRuntime;
+use crate::watch_errors;
+use futures_util::StreamExt as _;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ObjectMeta, OwnerReference};
+use kube::api::{Api, Patch, PatchParams};
+use kube::core::PartialObjectMeta;
+use kube::runtime::{WatchStreamExt as _, watcher};
+use kube::{Client, Resource, ResourceExt as _};
+use millrace_client::uuid;
+use sha2::{Digest as _, Sha256};
+use std::collections::BTreeMap;
+
+pub type SecretData = BTreeMap<String, Vec<u8>>;
+
+/// Holds a hash of the names of the applied keys, labels and annotations, so that the removal of one
+/// causes a write.
+const FIELDS_ANNOTATION: &str = "millrace.dev/fields";
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("Secret {name}: {source}")]
+    Api { name: String, source: kube::Error },
+    #[error("Secret {name} already exists and belongs to something else; delete or rename it")]
+    NotOwned { name: String },
+    /// The Secret belongs to a deleted owner of the same name, and is not yet garbage-collected.
+    #[error("waiting for the earlier Secret {name} to be deleted")]
+    PendingDeletion { name: String },
+}
+
+/// The Secrets in the namespace of one owner.
+pub struct SecretStore {
+    api: Api<Secret>,
+    owner: OwnerReference,
+    /// Identify the owner's Secrets, even if a restore from a backup has removed the reference.
+    labels: BTreeMap<String, String>,
+}
+
+/// A Secret as it was read. If it does not exist yet, it is empty.
+#[derive(Default)]
+pub struct StoredSecret {
+    name: String,
+    pub data: SecretData,
+    pub metadata: ObjectMeta,
+}
+
+impl SecretStore {
+    pub fn new(
+        client: &Client,
+        owner: &impl Resource<DynamicType = ()>,
+        labels: BTreeMap<String, String>,
+    ) -> SecretStore {
+        SecretStore {
+            api: Api::namespaced(client.clone(), &ObjectKey::of(owner).namespace),
+            owner: owner.controller_owner_ref(&()).unwrap_or_default(),
+            labels,
+        }
+    }
+
+    /// Reads a Secret of any owner. Returns `None` if it does not exist.
+    pub async fn read(&self, name: &str) -> Result<Option<SecretData>, Error> {
+        Ok(self.get(name).await?.map(|secret| secret.data))
+    }
+
+    /// Reads a Secret in order to write it, and fails if it belongs to something else.
+    pub async fn read_owned(&self, name: &str) -> Result<StoredSecret, Error> {
+        let name = name.to_owned();
+        let Some(secret) = self.get(&name).await? else {
+            return Ok(StoredSecret {
+                name,
+                ..StoredSecret::default()
+            });
+        };
+        let owner = &self.owner;
+        match controller(&secret.metadata) {
+            Some(other) if other.uid == owner.uid => Ok(secret),
+            Some(other)
+                if (&other.api_version, &other.kind) == (&owner.api_version, &owner.kind)
+                    && other.name == owner.name =>
+            {
+                Err(Error::PendingDeletion { name })
+            }
+            None if contains(secret.metadata.labels.as_ref(), &self.labels) => Ok(secret),
+            _ => Err(Error::NotOwned { name }),
+        }
+    }
+
+    /// Writes the Secret unless it is up to date, and returns its resource version. Fails with a
+    /// conflict if it has changed since it was read.
+    pub async fn write(
+        &self,
+        current: &StoredSecret,
+        data: &SecretData,
+        mut extra: Metadata,
+    ) -> Result<String, Error> {
+        extra.labels.extend(self.labels.clone());
+        let Metadata {
+            labels,
+            mut annotations,
+        } = extra;
+        let fields = format!("{:?}", (data.keys(), labels.keys(), annotations.keys()));
+        annotations.insert(FIELDS_ANNOTATION.to_owned(), short_hash(&fields));
+        let resource_version = current.metadata.resource_version.clone();
+        if contains(Some(&current.data), data)
+            && contains(current.metadata.labels.as_ref(), &labels)
+            && contains(current.metadata.annotations.as_ref(), &annotations)
+            && controller(&current.metadata).is_some()
+        {
+            return Ok(resource_version.unwrap_or_default());
+        }
+        let name = &current.name;
+        let data = data
+            .iter()
+            .map(|(key, value)| (key.clone(), ByteString(value.clone())));
+        let secret = Secret {
+            metadata: ObjectMeta {
+                name: Some(name.clone()),
+                labels: Some(labels),
+                annotations: Some(annotations),
+                owner_references: Some(vec![self.owner.clone()]),
+                resource_version,
+                ..ObjectMeta::default()
+            },
+            data: Some(data.collect()),
+            ..Secret::default()
+        };
+        let parameters = PatchParams::apply(names::MANAGER).force();
+        let written = self
+            .api
+            .patch(name, &parameters, &Patch::Apply(&secret))
+            .await;
+        let written = written.map_err(|source| api_error(name, source))?;
+        tracing::info!(
+            namespace = written.namespace(),
+            kind = "Secret",
+            name,
+            "applied"
+        );
+        Ok(written.resource_version().unwrap_or_default())
+    }
+
+    /// Reads a Secret of any owner, with its metadata.
+    pub async fn get(&self, name: &str) -> Result<Option<StoredSecret>, Error> {
+        get(&self.api, name).await
+    }
+}
+
+/// Reads a Secret in any namespace. Returns `None` if it does not exist.
+pub async fn read(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<Option<SecretData>, Error> {
+    let found = get(&Api::namespaced(client.clone(), namespace), name).await?;
+    Ok(found.map(|secret| secret.data))
+}
+
+async fn get(api: &Api<Secret>, name: &str) -> Result<Option<StoredSecret>, Error> {
+    let found = api.get_opt(name).await;
+    Ok(found
+        .map_err(|source| api_error(name, source))?
+        .map(|secret| {
+            let data = secret.data.into_iter().flatten();
+            StoredSecret {
+                name: name.to_owned(),
+                data: data.map(|(key, value)| (key, value.0)).collect(),
+                metadata: secret.metadata,
+            }
+        }))
+}
+
+/// Spawns a task that adds the owner of a changed or deleted Secret to `triggers`. `component`
+/// selects the Secrets by their label.
+pub fn watch(runtime: &ControllerRuntime, component: &str, triggers: TriggerQueue) {
+    let api: Api<PartialObjectMeta<Secret>> = runtime.scope.api();
+    let watched = api.resource_url().to_owned();
+    let selector = format!(
+        "{}={},{}={component}",
+        names::MANAGED_BY_LABEL,
+        names::MANAGER,
+        names::COMPONENT_LABEL
+    );
+    let events = watcher(api, watcher::Config::default().labels(&selector))
+        .default_backoff()
+        .touched_objects()
+        .take_until(runtime.stop.clone().cancelled_owned());
+    runtime.tasks.spawn(events.for_each(move |event| {
+        match event {
+            Ok(secret) => {
+                if let Some(owner) = controller(&secret.metadata) {
+                    triggers.add(ObjectKey {
+                        namespace: secret.namespace().unwrap_or_default(),
+                        name: owner.name.clone(),
+                    });
+                }
+            }
+            Err(error) => watch_errors::log_watch_error(&watched, &error),
+        }
+        std::future::ready(())
+    }));
+}
+
+/// Returns 64 hexadecimal digits with 244 random bits, which need no quoting in any format.
+pub fn random_password() -> String {
+    let parts = [uuid::random(), uuid::random()];
+    parts.map(|part| part.simple().to_string()).concat()
+}
+
+pub fn short_hash(text: &str) -> String {
+    let digest = Sha256::digest(text);
+    digest[..8]
+        .iter()
+        .map(|byte| format!("{byte:02x}"))
+        .collect()
+}
+
+fn controller(metadata: &ObjectMeta) -> Option<&OwnerReference> {
+    let mut owners = metadata.owner_references.iter().flatten();
+    owners.find(|owner| owner.controller == Some(true))
+}
+
+fn contains<V: PartialEq>(all: Option<&BTreeMap<String, V>>, part: &BTreeMap<String, V>) -> bool {
+    let mut entries = part.iter();
+    entries.all(|(key, value)| all.and_then(|all| all.get(key)) == Some(value))
+}
+
+fn api_error(name: &str, source: kube::Error) -> Error {
+    let name = name.to_owned();
+    Error::Api { name, source }
+}

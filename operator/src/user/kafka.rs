@@ -1,0 +1,135 @@
+//! Reads and changes a user through the Kafka protocol.
+
+use super::rights::{Rights, RightsChanges};
+use millrace_client::admin::{AclFilter, QuotaMatch, ScramChange, ScramIterations};
+use millrace_client::security::{Password, ScramMechanism};
+use millrace_client::wire::ErrorCode;
+use millrace_client::{Client, Error};
+use std::collections::BTreeMap;
+
+/// Kafka reveals only the iteration count of a credential. No tool uses this count by default, so
+/// any other count shows that the password was changed outside the operator.
+const SCRAM_ITERATIONS: u32 = 4100;
+const QUOTA_ENTITY: &str = "user";
+
+/// What Kafka holds for a user.
+#[derive(Debug, Default)]
+pub struct UserState {
+    pub rights: Rights,
+    /// Whether the brokers have an authorizer. Without one, they reject all requests about ACLs.
+    pub has_authorizer: bool,
+    pub credentials: ScramIterations,
+}
+
+impl UserState {
+    pub fn exists(&self) -> bool {
+        self.rights != Rights::default() || !self.credentials.is_empty()
+    }
+
+    /// Returns the changes that leave `password` as the user's only credential. `is_applied` says
+    /// whether the operator has set this password before.
+    pub fn credential_changes(&self, password: Option<&str>, is_applied: bool) -> Vec<ScramChange> {
+        let mechanism = ScramMechanism::Sha512;
+        let is_intact = self.credentials.get(&mechanism) == Some(&SCRAM_ITERATIONS.cast_signed());
+        let set = password
+            .filter(|_| !(is_applied && is_intact))
+            .map(|password| ScramChange::Set {
+                mechanism,
+                iterations: SCRAM_ITERATIONS,
+                password: Password(password.to_owned()),
+            });
+        let others = self
+            .credentials
+            .keys()
+            .filter(|it| password.is_none() || **it != mechanism);
+        others
+            .map(|it| ScramChange::Delete(*it))
+            .chain(set)
+            .collect()
+    }
+}
+
+/// `principals` are those of `KafkaUser::principals`.
+pub async fn describe(client: Client, principals: [String; 2]) -> Result<UserState, Error> {
+    let mut state = UserState::default();
+    for principal in &principals {
+        let acls = unless_disabled(client.describe_acls(&acls_of(principal)).await)?;
+        state.has_authorizer = acls.is_some();
+        state.rights.acls.extend(acls.unwrap_or_default());
+        let filter = [(QUOTA_ENTITY.to_owned(), QuotaMatch::Name(principal.clone()))];
+        for (_, quotas) in client.describe_quotas(&filter.into(), true).await? {
+            let quotas = quotas.into_iter();
+            (state.rights.quotas)
+                .extend(quotas.map(|(name, value)| ((principal.clone(), name), value)));
+        }
+    }
+    let described = client.describe_scram_credentials(&principals[..1]).await?;
+    for credentials in described.into_values() {
+        state.credentials = unless_missing(credentials)?;
+    }
+    Ok(state)
+}
+
+pub async fn change_rights(client: Client, changes: RightsChanges) -> Result<(), Error> {
+    if !changes.create.is_empty() {
+        client.create_acls(&changes.create).await?;
+    }
+    if !changes.delete.is_empty() {
+        let filters = changes
+            .delete
+            .iter()
+            .map(|it| AclFilter::for_entry(&it.pattern, &it.entry));
+        client.delete_acls(&Vec::from_iter(filters)).await?;
+    }
+    for (principal, changes) in changes.quotas {
+        let entity = BTreeMap::from([(QUOTA_ENTITY.to_owned(), Some(principal))]);
+        client.alter_quotas(&entity, &changes, false).await?;
+    }
+    Ok(())
+}
+
+pub async fn change_credentials(
+    client: Client,
+    user: String,
+    changes: Vec<ScramChange>,
+) -> Result<(), Error> {
+    for change in changes {
+        unless_missing(client.alter_scram_credentials(&user, &[change]).await)?;
+    }
+    Ok(())
+}
+
+/// Deletes the user's credentials, ACLs and quotas. The first two are deleted unseen, because the
+/// broker that describes them may not have the latest ones.
+pub async fn revoke(client: Client, principals: [String; 2]) -> Result<(), Error> {
+    let deletions = [ScramMechanism::Sha256, ScramMechanism::Sha512].map(ScramChange::Delete);
+    change_credentials(client.clone(), principals[0].clone(), deletions.into()).await?;
+    unless_disabled(
+        client
+            .delete_acls(&principals.each_ref().map(|it| acls_of(it)))
+            .await,
+    )?;
+    let remaining = describe(client.clone(), principals).await?.rights;
+    change_rights(client, remaining.changes_to(&Rights::default())).await
+}
+
+fn acls_of(principal: &str) -> AclFilter {
+    AclFilter {
+        principal: Some(format!("User:{principal}")),
+        ..AclFilter::ANY
+    }
+}
+
+fn unless_disabled<T>(result: Result<T, Error>) -> Result<Option<T>, Error> {
+    match result {
+        Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
+        result => result.map(Some),
+    }
+}
+
+fn unless_missing<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
+    match result {
+        Err(error) if error.code() == Some(ErrorCode::ResourceNotFound) => Ok(T::default()),
+        result => result,
+    }
+}

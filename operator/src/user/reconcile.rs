@@ -1,0 +1,472 @@
+//! Reconciles one KafkaUser.
+
+use super::access::{self, ADOPTION_NOT_ALLOWED};
+use super::kafka::{self, UserState};
+use super::rights::{Rights, RightsChanges};
+use super::secret::{self, CredentialSource, ROTATION_ANNOTATION, Target, UserSecret};
+use crate::api::conditions::Condition;
+use crate::api::grant::Access;
+use crate::api::security::AuthorityRole;
+use crate::api::user::{SecretKeyRef, UserAuthenticationType};
+use crate::api::{KafkaCluster, KafkaUser, KafkaUserStatus, validation};
+use crate::clients::{ClusterEndpoint, KafkaClients};
+use crate::cluster::GuardedCluster;
+use crate::controller::{Reconciler, is_stale_write};
+use crate::dependent::{self, Dependent as _, Outcome, finalizer};
+use crate::object_key::ObjectKey;
+use crate::objects::names;
+use crate::pki::Authority;
+use crate::report::{HasConditions, StatusReporter};
+use crate::runtime::ControllerRuntime;
+use crate::secrets::{self, SecretStore};
+use crate::validation_cache::ValidationCache;
+use jiff::Timestamp;
+use kube::core::DeserializeGuard;
+use kube::runtime::controller::Action;
+use kube::runtime::reflector::Store;
+use kube::{Client, ResourceExt as _};
+use std::sync::Arc;
+use std::time::Duration;
+
+const INVALID_SECRET: &str = "InvalidSecret";
+const MISSING: &str = "it does not exist";
+/// The requeue interval while a Secret is unusable. The user's own Secrets are not watched.
+const SECRET_POLL_INTERVAL: Duration = Duration::from_secs(15);
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error(transparent)]
+    Api(#[from] kube::Error),
+    #[error("Kafka request failed: {0}")]
+    Kafka(millrace_client::Error),
+}
+
+/// Ends a reconcile early, with an outcome for the status or with an error to retry.
+enum Interruption {
+    Report(Outcome),
+    Retry(Error),
+}
+
+impl From<Outcome> for Interruption {
+    fn from(outcome: Outcome) -> Interruption {
+        Interruption::Report(outcome)
+    }
+}
+
+impl From<millrace_client::Error> for Interruption {
+    fn from(error: millrace_client::Error) -> Interruption {
+        match error.is_retriable() {
+            true => Interruption::Retry(Error::Kafka(error)),
+            false => Outcome::rejected("RefusedByCluster", error.to_string()).into(),
+        }
+    }
+}
+
+impl From<secrets::Error> for Interruption {
+    fn from(error: secrets::Error) -> Interruption {
+        let message = error.to_string();
+        match error {
+            secrets::Error::Api {
+                source: kube::Error::Api(status),
+                ..
+            } if status.is_invalid() || status.is_forbidden() => {
+                Outcome::rejected(INVALID_SECRET, message).into()
+            }
+            secrets::Error::Api { source, .. } => Interruption::Retry(source.into()),
+            secrets::Error::NotOwned { .. } => Outcome::rejected(INVALID_SECRET, message).into(),
+            secrets::Error::PendingDeletion { .. } => Outcome::waiting("Waiting", message).into(),
+        }
+    }
+}
+
+impl HasConditions for KafkaUserStatus {
+    fn conditions(&self) -> &[Condition] {
+        &self.conditions
+    }
+}
+
+pub struct UserReconciler {
+    client: Client,
+    reporter: StatusReporter,
+    clusters: Store<GuardedCluster>,
+    users: Store<DeserializeGuard<KafkaUser>>,
+    clients: Arc<KafkaClients>,
+    validation: ValidationCache,
+}
+
+impl Reconciler<KafkaUser> for UserReconciler {
+    type Error = Error;
+
+    async fn reconcile(&self, user: &KafkaUser) -> Result<Action, Error> {
+        let cluster = dependent::find_cluster(&self.clusters, &user.cluster_key());
+        let cluster = dependent::parsed(&cluster);
+        let mut status = user.status.clone().unwrap_or_default();
+        let is_deleted = user.metadata.deletion_timestamp.is_some();
+        let result = match (is_deleted, finalizer::is_present::<KafkaUser>(user)) {
+            (true, false) => return Ok(Action::await_change()),
+            (false, false) => return self.set_finalizer(user, true).await,
+            (false, true) => self.sync(user, cluster, &mut status).await,
+            (true, true) => match self.revoke(user, cluster).await {
+                Ok(()) => return self.set_finalizer(user, false).await,
+                Err(interruption) => Err(interruption),
+            },
+        };
+        match result {
+            Ok(outcome) | Err(Interruption::Report(outcome)) => {
+                self.report(user, status, &outcome).await
+            }
+            Err(Interruption::Retry(error)) => Err(error),
+        }
+    }
+
+    /// Retriable Kafka errors count as transient, because the cluster's own status reports its
+    /// problems.
+    fn is_transient(error: &Error) -> bool {
+        match error {
+            Error::Api(error) => is_stale_write(error),
+            Error::Kafka(_) => true,
+        }
+    }
+
+    async fn report_failure(&self, user: &KafkaUser, error: &Error) {
+        let Error::Kafka(error) = error else {
+            return;
+        };
+        let message = format!(
+            "requests to the brokers of {} keep failing: {error}",
+            user.cluster_key()
+        );
+        let outcome = Outcome::waiting("ClusterDoesNotAnswer", message);
+        let status = user.status.clone().unwrap_or_default();
+        if let Err(error) = self.report(user, status, &outcome).await {
+            tracing::debug!(user = %ObjectKey::of(user), %error, "cannot write the status; will retry");
+        }
+    }
+
+    fn forget(&self, key: &ObjectKey) {
+        self.validation.forget(key);
+    }
+}
+
+impl UserReconciler {
+    pub fn new(
+        runtime: &ControllerRuntime,
+        clusters: Store<GuardedCluster>,
+        users: Store<DeserializeGuard<KafkaUser>>,
+    ) -> UserReconciler {
+        UserReconciler {
+            client: runtime.scope.client.clone(),
+            reporter: runtime.reporter.clone(),
+            clusters,
+            users,
+            clients: runtime.clients.clone(),
+            validation: ValidationCache::default(),
+        }
+    }
+
+    async fn sync(
+        &self,
+        user: &KafkaUser,
+        cluster: Option<&KafkaCluster>,
+        status: &mut KafkaUserStatus,
+    ) -> Result<Outcome, Interruption> {
+        let cluster = cluster.ok_or_else(|| Outcome::no_cluster(&user.cluster_key()))?;
+        let access = match self.check_access(user, cluster) {
+            Ok(access) => access,
+            Err(outcome) => {
+                self.revoke(user, Some(cluster)).await?;
+                (
+                    status.username,
+                    status.secret,
+                    status.applied_secret_version,
+                ) = (None, None, None);
+                return Ok(outcome);
+            }
+        };
+        let (key, generation) = (ObjectKey::of(user), user.metadata.generation);
+        if let Some(message) = self
+            .validation
+            .validation_error(&key, generation, || validation::user(user))
+        {
+            return Ok(Outcome::rejected("Invalid", message));
+        }
+        let endpoint = endpoint(cluster)?;
+        let principals = user.principals();
+        let state = self
+            .clients
+            .call(&endpoint, |client| kafka::describe(client, principals))
+            .await?;
+        if !user.is_managing() && access != Access::Adopt && state.exists() {
+            let message = format!(
+                "user {} already exists; choose another name, or ask the owner of KafkaCluster {} \
+                 to set adoptExisting: true in this namespace's entry in spec.grants",
+                user.user_name(),
+                user.cluster_key()
+            );
+            return Ok(Outcome::rejected(ADOPTION_NOT_ALLOWED, message));
+        }
+        status.username = Some(user.principal());
+        if !user.is_managing() {
+            return Ok(Outcome::waiting("Creating", "creating the user"));
+        }
+        // Rights come first, so that a problem with a Secret never delays taking one away.
+        let omitted_rules = self.sync_rights(user, cluster, &endpoint, &state).await?;
+        let target = secret::target(user, cluster);
+        self.sync_credentials(user, cluster, target.as_ref().ok(), &state, status)
+            .await?;
+        Ok(omitted_rules.or(target.err()).unwrap_or(Outcome::Ready))
+    }
+
+    fn check_access(&self, user: &KafkaUser, cluster: &KafkaCluster) -> Result<Access, Outcome> {
+        let access =
+            access::to_user(user, cluster).map_err(|it| Outcome::rejected("NotAllowed", it))?;
+        match self.rival(user, cluster) {
+            Some(other) => {
+                let message = format!(
+                    "user {} is already managed by KafkaUser {other}; delete one of the two",
+                    user.user_name()
+                );
+                Err(Outcome::rejected("Taken", message))
+            }
+            None => Ok(access),
+        }
+    }
+
+    /// Returns another KafkaUser with a better claim to the same user.
+    fn rival(&self, user: &KafkaUser, cluster: &KafkaCluster) -> Option<ObjectKey> {
+        let rival = self.users.find(|other| {
+            (other.0.as_ref()).is_ok_and(|other| access::takes_precedence(other, user, cluster))
+        });
+        Some(ObjectKey::of(rival?.as_ref()))
+    }
+
+    /// Applies the quotas and the rules that are granted. Returns why any rules were omitted.
+    async fn sync_rights(
+        &self,
+        user: &KafkaUser,
+        cluster: &KafkaCluster,
+        endpoint: &ClusterEndpoint,
+        state: &UserState,
+    ) -> Result<Option<Outcome>, Interruption> {
+        let rules = user
+            .spec
+            .authorization
+            .as_ref()
+            .map_or(&[][..], |it| &it.acls);
+        let is_granted = |rule: &_| access::is_rule_granted(rule, user, cluster);
+        let applied = rules
+            .iter()
+            .filter(|rule| state.has_authorizer && is_granted(rule));
+        let changes = state.rights.changes_to(&Rights::desired(user, applied));
+        if changes != RightsChanges::default() {
+            let (created, deleted) = (changes.create.len(), changes.delete.len());
+            self.clients
+                .call(endpoint, |client| kafka::change_rights(client, changes))
+                .await?;
+            tracing::info!(user = %ObjectKey::of(user), created, deleted, "updated the ACLs and quotas");
+        }
+        let key = user.cluster_key();
+        if let Some(index) = rules.iter().position(|rule| !is_granted(rule)) {
+            let resource = rules[index]
+                .resource
+                .name
+                .as_deref()
+                .unwrap_or("the cluster");
+            let message = format!(
+                "spec.authorization.acls[{index}] on {resource} is not applied, because it exceeds \
+                 this namespace's prefixes in spec.grants of KafkaCluster {key}; use a granted name"
+            );
+            return Ok(Some(Outcome::rejected("NotAllowed", message)));
+        }
+        Ok(match &cluster.spec.authorization {
+            _ if rules.is_empty() || state.has_authorizer => None,
+            Some(_) => Some(Outcome::waiting(
+                "ClusterNotReady",
+                format!("waiting for the brokers of {key} to restart with authorization"),
+            )),
+            None => Some(Outcome::rejected(
+                "NoAuthorization",
+                format!(
+                    "KafkaCluster {key} lets every user do everything; set its spec.authorization, \
+                     or remove this user's ACLs"
+                ),
+            )),
+        })
+    }
+
+    /// Writes the Secret, and only then gives its password to the brokers.
+    async fn sync_credentials(
+        &self,
+        user: &KafkaUser,
+        cluster: &KafkaCluster,
+        target: Option<&Target<'_>>,
+        state: &UserState,
+        status: &mut KafkaUserStatus,
+    ) -> Result<(), Interruption> {
+        let (secret, version) = self.write_secret(user, cluster, target).await?;
+        status.secret = Some(user.name_any());
+        let version = secret.password().and(Some(version));
+        let changes =
+            state.credential_changes(secret.password(), status.applied_secret_version == version);
+        if !changes.is_empty() {
+            let name = user.user_name().to_owned();
+            let change = |client| kafka::change_credentials(client, name, changes);
+            self.clients.call(&endpoint(cluster)?, change).await?;
+            tracing::info!(user = %ObjectKey::of(user), "updated the SCRAM credentials");
+        }
+        status.applied_secret_version = version;
+        Ok(())
+    }
+
+    /// Returns the Secret's content and its resource version.
+    async fn write_secret(
+        &self,
+        user: &KafkaUser,
+        cluster: &KafkaCluster,
+        target: Option<&Target<'_>>,
+    ) -> Result<(UserSecret, String), Interruption> {
+        let source = self.credential_source(user, cluster).await?;
+        let store = SecretStore::new(&self.client, user, names::user_labels());
+        let current = store.read_owned(&user.name_any()).await?;
+        let secret = secret::build(user, &source, target, &current, Timestamp::now());
+        let secret = secret
+            .map_err(|error| unusable(&cluster.authority_secret(AuthorityRole::Clients), error))?;
+        let mut metadata = user
+            .spec
+            .template
+            .clone()
+            .unwrap_or_default()
+            .secret
+            .metadata;
+        metadata
+            .annotations
+            .insert(ROTATION_ANNOTATION.to_owned(), secret.rotation.clone());
+        let version = store.write(&current, &secret.data, metadata).await?;
+        Ok((secret, version))
+    }
+
+    async fn credential_source(
+        &self,
+        user: &KafkaUser,
+        cluster: &KafkaCluster,
+    ) -> Result<CredentialSource, Interruption> {
+        let authentication = &user.spec.authentication;
+        match (authentication.kind, &authentication.password) {
+            (UserAuthenticationType::ScramSha512, None) => Ok(CredentialSource::GeneratedPassword),
+            (UserAuthenticationType::ScramSha512, Some(source)) => {
+                let password = self
+                    .own_password(user, &source.value_from.secret_key_ref)
+                    .await?;
+                Ok(CredentialSource::OwnPassword(password))
+            }
+            (UserAuthenticationType::Tls, _) => {
+                let name = cluster.authority_secret(AuthorityRole::Clients);
+                let data =
+                    secrets::read(&self.client, &user.cluster_key().namespace, &name).await?;
+                let authority =
+                    Authority::from_secret(&data.ok_or_else(|| unusable(&name, MISSING))?);
+                let authority = authority.map_err(|error| unusable(&name, error))?;
+                Ok(CredentialSource::Certificate(Box::new(authority)))
+            }
+            (UserAuthenticationType::TlsExternal | UserAuthenticationType::OAuth, _) => {
+                Ok(CredentialSource::External)
+            }
+        }
+    }
+
+    async fn own_password(
+        &self,
+        user: &KafkaUser,
+        source: &SecretKeyRef,
+    ) -> Result<String, Interruption> {
+        let SecretKeyRef { name, key } = source;
+        let secret = SecretStore::new(&self.client, user, names::user_labels())
+            .get(name)
+            .await?;
+        let mut secret = secret.ok_or_else(|| unusable(name, MISSING))?;
+        // Otherwise a KafkaUser could copy a CA's key, or another user's password.
+        let labels = secret.metadata.labels.unwrap_or_default();
+        if labels
+            .get(names::MANAGED_BY_LABEL)
+            .is_some_and(|it| it == names::MANAGER)
+        {
+            return Err(
+                unusable(name, "the operator manages it; name a Secret of your own").into(),
+            );
+        }
+        let password = secret
+            .data
+            .remove(key)
+            .and_then(|bytes| String::from_utf8(bytes).ok());
+        let password = password.filter(|it| !it.is_empty());
+        Ok(password.ok_or_else(|| unusable(name, format!("it has no text under {key}")))?)
+    }
+
+    /// Deletes the user in Kafka if this object manages it and the cluster still exists.
+    async fn revoke(
+        &self,
+        user: &KafkaUser,
+        cluster: Option<&KafkaCluster>,
+    ) -> Result<(), Interruption> {
+        if let Some(cluster) = cluster
+            && cluster.metadata.deletion_timestamp.is_none()
+            && user.is_managing()
+            && self.rival(user, cluster).is_none()
+        {
+            let principals = user.principals();
+            self.clients
+                .call(&endpoint(cluster)?, |client| {
+                    kafka::revoke(client, principals)
+                })
+                .await?;
+            tracing::info!(user = %ObjectKey::of(user), "revoked the user");
+        }
+        Ok(())
+    }
+
+    /// The change comes back through the watch, which triggers the next reconcile.
+    async fn set_finalizer(&self, user: &KafkaUser, is_present: bool) -> Result<Action, Error> {
+        finalizer::set_present::<KafkaUser>(&self.client, user, is_present).await?;
+        Ok(Action::await_change())
+    }
+
+    /// The write is conditional, so that a stale view never erases `status.username`.
+    async fn report(
+        &self,
+        user: &KafkaUser,
+        mut status: KafkaUserStatus,
+        outcome: &Outcome,
+    ) -> Result<Action, Error> {
+        let generation = user.metadata.generation;
+        status.observed_generation = generation;
+        let ready_message = "the user matches its spec";
+        outcome.set_conditions(
+            &mut status.conditions,
+            ready_message,
+            generation,
+            Timestamp::now(),
+        );
+        let before = user.status.as_ref();
+        self.reporter
+            .report(user, before, &status, user.resource_version())
+            .await?;
+        Ok(match outcome {
+            Outcome::Rejected {
+                reason: INVALID_SECRET,
+                ..
+            } => Action::requeue(SECRET_POLL_INTERVAL),
+            outcome => outcome.requeue(),
+        })
+    }
+}
+
+fn endpoint(cluster: &KafkaCluster) -> Result<ClusterEndpoint, Outcome> {
+    ClusterEndpoint::of(cluster).ok_or_else(|| Outcome::cluster_not_ready(&ObjectKey::of(cluster)))
+}
+
+fn unusable(secret: &str, problem: impl std::fmt::Display) -> Outcome {
+    Outcome::rejected(
+        INVALID_SECRET,
+        format!("cannot use Secret {secret}: {problem}"),
+    )
+}

@@ -1,0 +1,133 @@
+#!/usr/bin/env bash
+# Usage: REGISTRY=ghcr.io/OWNER release.sh COMMAND
+#
+# Builds and publishes a release. Files go to target/artifacts, or to OUT. See docs/releases.md.
+#
+#   check [TAG]  checks that the chart, the Dockerfile and TAG match the version in Cargo.toml
+#   build        builds both images and the binary archive for this machine's architecture, from
+#                source or from the binaries in PROGRAMS
+#   push         pushes this architecture's images
+#   package      writes the chart, install.yaml and SHA256SUMS
+#   publish      pushes the multi-architecture images and the chart, and creates the GitHub release
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+ARCHITECTURES=(amd64 arm64)
+version=$(tools/version.sh)
+out=${OUT:-target/artifacts}
+scratch=$(mktemp -d)
+trap 'rm -rf "$scratch"' EXIT
+
+fail() {
+    echo "release: $*" >&2
+    exit 1
+}
+
+expect() { # description actual expected
+    [[ $2 == "$3" ]] || fail "$1 is '$2', but must be '$3'"
+}
+
+check() { # [tag]
+    local chart=charts/millrace/Chart.yaml rust
+    (($# == 0)) || expect "the tag" "$1" "v$version"
+    expect "version in $chart" "$(sed -n 's/^version: //p' $chart)" "$version"
+    expect "appVersion in $chart" "$(sed -n 's/^appVersion: //p' $chart)" "$version"
+    expect "VERSION in Dockerfile" "$(sed -n 's/^ARG VERSION=//p' Dockerfile)" "$version"
+    rust=$(sed -n 's/^channel *= *"\(.*\)"/\1/p' rust-toolchain.toml)
+    expect "the Rust version of BUILDER in Dockerfile" \
+        "$(sed -n 's/^ARG BUILDER=.*:\([0-9.]*\)-.*/\1/p' Dockerfile)" "$rust"
+}
+
+architecture() { docker version --format '{{.Server.Arch}}'; }
+# Prints the name of an image for one architecture, by default this machine's.
+image_for() { echo "$registry/millrace/$1:$version-${2:-$(architecture)}"; }
+ensure_helm() { command -v helm >/dev/null || PATH=$(e2e/kubernetes/node/programs.sh helm):$PATH; }
+
+build() {
+    local name image container directory
+    directory=$scratch/millrace-$version
+    mkdir -p "$out" "$directory"
+    [[ -z ${PROGRAMS-} ]] || tools/image-root.sh
+    # An attestation would turn each image into an index, which `docker manifest create` rejects.
+    export BUILDX_NO_DEFAULT_ATTESTATIONS=1
+    for name in broker operator; do
+        image=$(image_for "$name")
+        docker build --target "$name${PROGRAMS:+-prebuilt}" ${BUILDER:+--build-arg BUILDER} \
+            --tag "$image" .
+        # The archive has the same binaries as the images.
+        container=$(docker create "$image")
+        docker cp "$container:/opt/millrace/bin" "$directory"
+        docker rm --volumes "$container" >/dev/null
+    done
+    docker run --rm --network none --entrypoint kafka-topics.sh "$(image_for broker)" --version
+    docker run --rm --network none "$(image_for operator)" --help >/dev/null
+    cp -r CHANGELOG.md LICENSE README.md config "$directory"
+    tar --create --gzip --owner=0 --group=0 --numeric-owner --sort=name --directory "$scratch" \
+        --file "$out/millrace-$version-linux-$(architecture).tar.gz" "millrace-$version"
+}
+
+push() {
+    docker push "$(image_for broker)"
+    docker push "$(image_for operator)"
+}
+
+package() {
+    local values=$scratch/charts/millrace/values.yaml
+    ensure_helm
+    mkdir -p "$out"
+    # Work on a copy of the chart whose default images are the published ones.
+    cp -r --parents charts/millrace tools/manifests.sh "$scratch"
+    sed -i "s|^  repository: millrace/|  repository: $registry/millrace/|" "$values"
+    expect "the number of image repositories in values.yaml" \
+        "$(grep -cF "repository: $registry/millrace/" "$values")" 2
+    helm package "$scratch/charts/millrace" --destination "$out"
+    "$scratch/tools/manifests.sh" - | sed '/^#/s|manifests/install|install|' >"$out/install.yaml"
+    (cd "$out" && sha256sum install.yaml "millrace-$version"[-.]* >SHA256SUMS)
+}
+
+publish() {
+    local name architecture archive images options=()
+    ensure_helm
+    for architecture in "${ARCHITECTURES[@]}"; do
+        archive=millrace-$version-linux-$architecture.tar.gz
+        grep -qF "$archive" "$out/SHA256SUMS" ||
+            fail "$out/SHA256SUMS lacks $archive: run build on $architecture, then package"
+    done
+    for name in broker operator; do
+        images=()
+        for architecture in "${ARCHITECTURES[@]}"; do
+            images+=("$(image_for "$name" "$architecture")")
+        done
+        docker manifest create --amend "$registry/millrace/$name:$version" "${images[@]}"
+        docker manifest push --purge "$registry/millrace/$name:$version"
+    done
+    helm push "$out/millrace-$version.tgz" "oci://$registry/charts"
+    cat >"$scratch/notes.md" <<END
+\`\`\`sh
+helm install millrace oci://$registry/charts/millrace --version $version \\
+    --namespace millrace-system --create-namespace
+docker pull $registry/millrace/broker:$version
+\`\`\`
+
+CHANGELOG.md lists the changes.
+END
+    [[ $version != *-* ]] || options+=(--prerelease)
+    gh release create "v$version" --verify-tag --title "Millrace $version" "${options[@]}" \
+        --notes-file "$scratch/notes.md" \
+        "$out/SHA256SUMS" "$out/install.yaml" "$out/millrace-$version"[-.]*
+}
+
+case ${1-} in
+check) check "${@:2}" ;;
+build | push | package | publish)
+    [[ -n ${REGISTRY-} ]] || fail "REGISTRY is not set: set it to a prefix such as ghcr.io/OWNER"
+    # Image names must be lowercase, but GitHub account names need not be.
+    registry=${REGISTRY,,}
+    check
+    "$1"
+    ;;
+*)
+    sed -n '2,/^set /{/^#/s/^# \{0,1\}//p}' tools/release.sh >&2
+    exit 2
+    ;;
+esac
