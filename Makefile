@@ -117,9 +117,9 @@ smoke: build-tests ## Run only the pytest project in e2e/ (PYTEST='-k name --sys
 	$(TEST_BUILD) e2e/pytest.sh $(PYTEST)
 
 .PHONY: test-all
-test-all: ## Run `test`, then the image, chaos, security, monitoring, client and Kubernetes suites
-	$(MAKE) --no-print-directory -j1 test image-test chaos chaos-transactions exactly-once \
-		e2e-security authorization e2e-monitoring e2e
+test-all: ## Run `test`, then the image, chaos, elasticity, security, monitoring, client and Kubernetes suites
+	$(MAKE) --no-print-directory -j1 test image-test chaos chaos-transactions chaos-drain \
+		exactly-once e2e-elasticity e2e-security authorization e2e-monitoring e2e
 
 # CLIENTS=all selects every client; see e2e/clients/run.sh.
 CLIENTS ?= java,librdkafka,kcat,kafka-python,aiokafka
@@ -133,6 +133,10 @@ e2e-clients: build-tests ## Run five clients against Apache Kafka and Millrace (
 .PHONY: e2e-security
 e2e-security: build-tests ## Test TLS, SASL and ACLs with five clients and Keycloak (5 minutes)
 	$(TEST_BUILD) e2e/pytest.sh security $(PYTEST)
+
+.PHONY: e2e-elasticity
+e2e-elasticity: build-tests ## Test balancing, draining and dedicated controllers (4 minutes)
+	$(TEST_BUILD) e2e/pytest.sh elasticity $(PYTEST)
 
 .PHONY: e2e-monitoring
 e2e-monitoring: build-tests ## Test the alert rules and dashboards with Prometheus (4 minutes)
@@ -149,8 +153,8 @@ kubernetes: build-tests ## Test the chart and the operator on kind (SUITES=insta
 e2e: e2e-clients kubernetes ## Run `e2e-clients` and `kubernetes`
 
 .PHONY: e2e-full
-e2e-full: build-tests ## Run every Kubernetes suite (45 minutes)
-	$(TEST_BUILD) QUIET_S=300 e2e/kubernetes/run.sh install topics changes leader security listeners monitoring clients many
+e2e-full: build-tests ## Run every Kubernetes suite (55 minutes)
+	$(TEST_BUILD) QUIET_S=300 e2e/kubernetes/run.sh install topics changes scaling leader security listeners monitoring clients many
 
 .PHONY: clients
 clients: build-tests ## Run every client against both brokers and update docs/clients.md (40 minutes)
@@ -171,6 +175,10 @@ chaos: build-tests ## Inject faults into a cluster under load and check the hist
 .PHONY: chaos-transactions
 chaos-transactions: build-tests ## Run `chaos` with transactional clients (5 minutes)
 	$(TEST_BUILD) tools/chaos.sh --workload transactions --seconds $(CHAOS_SECONDS) $(CHAOS)
+
+.PHONY: chaos-drain
+chaos-drain: build-tests ## Run `chaos` on four nodes, with frequent drains (5 minutes)
+	$(TEST_BUILD) tools/chaos.sh --nodes 4 --faults drain=10 --seconds $(CHAOS_SECONDS) $(CHAOS)
 
 .PHONY: exactly-once
 exactly-once: build-tests ## Run Kafka's transactional programs and Kafka Streams, with kills (5 minutes)
@@ -232,6 +240,14 @@ bench-transactions: build-dist ## Compare commit rate, commit latency and coordi
 .PHONY: bench-security
 bench-security: build-dist ## Compare throughput over TLS and the cost of 10,000 ACLs (9 minutes)
 	$(DIST_BUILD) bench/security/run.sh
+
+.PHONY: bench-move
+bench-move: build-dist ## Move 2 GB to an empty broker, and measure a producer's latency (3 minutes)
+	$(DIST_BUILD) bench/move/run.sh
+
+.PHONY: bench-partitions
+bench-partitions: build-dist ## Measure 50,000 partitions on three brokers (3 minutes)
+	$(DIST_BUILD) TOPICS=500 IDLE_S=30 FAILURES=0 bench/scale/run.sh
 
 .PHONY: bench-engine
 bench-engine: deps ## Compare the replica engine, in process, with a plain file

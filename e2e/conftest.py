@@ -38,9 +38,9 @@ def system(request):
 def start_cluster(system, tmp_path):
     """Returns a function that starts a cluster and waits until every broker serves clients.
 
-    The function takes the arguments of `Cluster`: `nodes`, `settings` and `node_settings`. A
-    subclass such as `SecuredCluster` may come first. When the test ends, the brokers are killed and
-    the end of each log is added to the report of a failure.
+    The function takes the arguments of `Cluster`: `nodes`, `controllers`, `settings` and
+    `node_settings`. A subclass such as `SecuredCluster` may come first. When the test ends, the
+    brokers are killed and the end of each log is added to the report of a failure.
     """
     clusters = []
     numbers = itertools.count(1)

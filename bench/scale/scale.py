@@ -1,6 +1,6 @@
 """Measures the cost of TOPICS x PARTITIONS partitions with three replicas on three brokers.
 
-Usage: scale.py FOLDER TOPICS PARTITIONS IDLE_S
+Usage: scale.py FOLDER TOPICS PARTITIONS IDLE_S [failures]
 """
 
 import functools
@@ -11,9 +11,11 @@ import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.append(os.path.join(HERE, "..", "..", "e2e", "chaos"))
+sys.path.append(os.path.join(HERE, "..", "..", "e2e"))
 
 from cluster import Cluster
 from confluent_kafka.admin import AdminClient, NewTopic
+from harness.clients import produce, read_from_start
 from network import Loopback, Namespaces
 from systems import SYSTEMS
 
@@ -21,6 +23,11 @@ NODES, REPLICATION = 3, 3
 TIMEOUT_S = 600
 # After this much idle time, all raft groups are quiesced.
 SETTLE_S = 20
+# The broker rejects a CreateTopics request with more partitions.
+MAX_PARTITIONS_PER_REQUEST = 10_000
+# Leaves each broker space for the extra topic and the offsets topic.
+SPARE_REPLICAS = 100
+CHECKED_RECORDS = 1000
 
 
 def log(text):
@@ -62,7 +69,8 @@ def wait_until(description, condition, cluster, total):
             raise OSError(
                 f"timed out after {TIMEOUT_S} s waiting until {description}; brokers {running} report {matching} of {total} partitions"
             )
-        time.sleep(0.05)
+        # Listing this many partitions takes a large share of the CPU that the brokers need.
+        time.sleep(0.05 if total <= 10_000 else 2)
 
 
 def cpu_s(pid):
@@ -96,22 +104,37 @@ def memory(cluster):
     )
 
 
+def is_healthy(leader, in_sync):
+    return leader > 0 and len(in_sync) == REPLICATION
+
+
+def create(cluster, names, per_topic):
+    admin = client(cluster.network.address(1))
+    batch_size = max(1, MAX_PARTITIONS_PER_REQUEST // per_topic)
+    for first in range(0, len(names), batch_size):
+        new = [NewTopic(name, per_topic, REPLICATION) for name in names[first : first + batch_size]]
+        for future in admin.create_topics(new, operation_timeout=300, request_timeout=300).values():
+            future.result()
+
+
+def check_round_trip(cluster, topic, partition_count):
+    """Fails unless records that are produced with acks=all can be consumed."""
+    records = [(b"%04d" % number, b"value") for number in range(CHECKED_RECORDS)]
+    produce(cluster, topic, records)
+    if sorted(read_from_start(cluster, topic, partition_count, len(records))) != records:
+        raise OSError(f"the records consumed from {topic} differ from those produced")
+
+
 def measure(cluster, topics, per_topic, idle_s):
     total = topics * per_topic
     report("memory per empty broker, MiB anon/total", memory(cluster))
     started = time.monotonic()
-    admin = client(cluster.network.address(1))
-    new = [NewTopic(f"scale-{number}", per_topic, REPLICATION) for number in range(topics)]
-    for future in admin.create_topics(new, operation_timeout=300, request_timeout=300).values():
-        future.result()
+    names = [f"scale-{number}" for number in range(topics)]
+    create(cluster, names, per_topic)
     created = time.monotonic() - started
     wait_until("all partitions have a leader", lambda leader, _: leader > 0, cluster, total)
     report(f"{total} partitions: CreateTopics latency, s", f"{created:.1f}")
     report("time until every broker sees all leaders, s", f"{time.monotonic() - started:.1f}")
-
-    def is_healthy(leader, in_sync):
-        return leader > 0 and len(in_sync) == REPLICATION
-
     wait_until("all replicas are in sync", is_healthy, cluster, total)
     log("waiting for the brokers to quiesce")
     time.sleep(SETTLE_S)
@@ -120,6 +143,17 @@ def measure(cluster, topics, per_topic, idle_s):
     mib = sum(memory_mib(node.process.pid, "RssAnon") for node in cluster.nodes.values())
     report("memory per replica, KiB", f"{mib * 1024 / (total * REPLICATION):.1f}")
 
+    started = time.monotonic()
+    create(cluster, ["extra"], 1)
+    report("one more topic: CreateTopics latency, s", f"{time.monotonic() - started:.3f}")
+    for topic, count in {names[0]: per_topic, names[-1]: per_topic, "extra": 1}.items():
+        check_round_trip(cluster, topic, count)
+    report("produce to and consume from old and new topics", "ok")
+
+
+def measure_failures(cluster, total, idle_s):
+    # The check of producing and consuming has woken some partitions.
+    time.sleep(SETTLE_S)
     victim = 2
     log(f"kill -9 of node {victim}")
     cluster.kill(victim)
@@ -165,16 +199,20 @@ def measure(cluster, topics, per_topic, idle_s):
 
 def main():
     folder = sys.argv[1]
-    topics, per_topic, idle_s = (int(argument) for argument in sys.argv[2:])
+    topics, per_topic, idle_s = (int(argument) for argument in sys.argv[2:5])
+    total = topics * per_topic
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))
     nodes = range(1, NODES + 1)
     network = Namespaces(nodes) if "CHAOS_NAMESPACES" in os.environ else Loopback(nodes)
+    overrides = {"millrace.max.replicas.per.broker": total + SPARE_REPLICAS}
     cluster = Cluster(
-        SYSTEMS["millrace"](), network, NODES, os.path.join(folder, "nodes"), disks=False
+        SYSTEMS["millrace"](), network, NODES, os.path.join(folder, "nodes"), overrides, disks=False
     )
     try:
         cluster.start_all()
         measure(cluster, topics, per_topic, idle_s)
+        if "failures" in sys.argv[5:]:
+            measure_failures(cluster, total, idle_s)
         report("load average at the end", f"{os.getloadavg()[0]:.1f}")
     except OSError as error:
         print(f"scale: {error}", file=sys.stderr)

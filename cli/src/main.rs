@@ -9,6 +9,7 @@ mod acls;
 mod alternatives;
 mod api_versions;
 mod args;
+mod balancer;
 mod client_metrics;
 mod clock;
 mod cluster_tool;
@@ -94,6 +95,7 @@ const TOOLS: &[Tool] = tools! {
     "kafka-transactions" => transactions::run,
     "kafka-verifiable-consumer" => verifiable::consumer::run,
     "kafka-verifiable-producer" => verifiable::producer::run,
+    "millrace-balancer" => balancer::run,
     "zookeeper-server-start" => zookeeper::start,
     "zookeeper-server-stop" => zookeeper::stop,
 };

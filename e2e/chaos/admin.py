@@ -1,5 +1,6 @@
 """The admin operations that the driver performs on a cluster."""
 
+import subprocess
 import time
 from concurrent.futures import TimeoutError as FutureTimeout
 
@@ -8,6 +9,8 @@ from confluent_kafka import KafkaException, TopicCollection
 from confluent_kafka.admin import AdminClient, NewTopic
 
 REQUEST_TIMEOUT_S = 10
+# The tools retry for a minute.
+TOOL_TIMEOUT_S = 90
 
 
 class AdminError(OSError):
@@ -107,6 +110,18 @@ class Admin:
 
     def reassign(self, moves):
         return raw.reassign(self.addresses(), moves)
+
+    def tool(self, name, *arguments):
+        """Runs one of Millrace's tools, and returns its output."""
+        command = [self.cluster.system.tools, name, "--bootstrap-server", self.cluster.bootstrap]
+        command += map(str, arguments)
+        try:
+            result = subprocess.run(command, capture_output=True, text=True, timeout=TOOL_TIMEOUT_S)
+        except subprocess.TimeoutExpired as error:
+            raise AdminError(f"{name} did not finish within {TOOL_TIMEOUT_S} s") from error
+        if result.returncode:
+            raise AdminError(f"{name}: {(result.stderr or result.stdout).strip()}")
+        return result.stdout
 
     def addresses(self):
         return [self.cluster.network.address(n) for n in self.cluster.nodes]

@@ -108,6 +108,9 @@ def parse_arguments():
         parser.error(
             f"unknown fault: {', '.join(sorted(unknown))}; the faults are {', '.join(FAULTS)}"
         )
+    can_drain = SYSTEMS[options.system].has_balancer and options.nodes > REPLICATION
+    if options.weights.get("drain") and not can_drain:
+        parser.error(f"the fault drain requires millrace and --nodes {REPLICATION + 1} or more")
     if options.load and options.workload != "records":
         parser.error(f"--load requires --workload records, not {options.workload}")
     if options.nodes < REPLICATION:

@@ -61,6 +61,10 @@ class Cluster:
     def bootstrap(self):
         return ",".join(self.network.address(n) for n in self.nodes)
 
+    def client_config(self):
+        """Returns the librdkafka settings that the helpers in harness.clients need."""
+        return {"bootstrap.servers": self.bootstrap}
+
     def _mount(self):
         """Mounts a loop device for each node, so that its disk can fill up without affecting the
         host.

@@ -21,12 +21,15 @@ DURATIONS_S = {
     "last-copy": (12, 16),
     "transfer": (0, 2),
     "reassign": (0, 2),
+    "drain": (0, 8),
 }
 # A reassignment that takes longer than this is canceled.
 REASSIGNMENT_TIMEOUT_S = 40
 MOVED_PARTITIONS = 4
 # How long LastCopy keeps one replica from receiving writes.
 REPLICA_LAG_S = 4
+# How long each step of Drain may take, and the probability that a node is killed during a drain.
+DRAIN_STEP_TIMEOUT_S, DRAIN_KILL_PROBABILITY = 60, 0.5
 
 
 class Fault:
@@ -34,6 +37,8 @@ class Fault:
     weight, needs_partitions, needs_loop_devices, needs_traffic_control = 1.0, False, False, False
     # True if the nemesis chooses the target nodes, false if the fault chooses them itself.
     takes_targets = True
+    # True if the fault needs Millrace's balancer, and more nodes than the replication factor.
+    needs_drain = False
 
     def __init__(self, nemesis, targets):
         self.cluster, self.network, self.admin, self.nemesis, self.targets = (
@@ -280,8 +285,11 @@ class Transfer(Fault):
 
     def inject(self):
         state = self.admin.topics(self.nemesis.topics)
+        # A partition that the balancer is moving lists both its old and its new replicas.
+        # Reassigning it to that list would raise its replication factor.
+        settled = sorted(p for p in state if len(state[p][1]) <= self.nemesis.replication)
         moves = {}
-        for partition in self.random.sample(sorted(state), min(MOVED_PARTITIONS, len(state))):
+        for partition in self.random.sample(settled, min(MOVED_PARTITIONS, len(settled))):
             _, replicas, _ = state[partition]
             rotation = self.random.randrange(1, len(replicas)) if len(replicas) > 1 else 0
             moves[partition] = replicas[rotation:] + replicas[:rotation]
@@ -310,11 +318,14 @@ class Reassign(Fault):
     def move(self, moves):
         if not self.nemesis.accepted("a reassignment", self.admin.reassign(moves)):
             return
+        # Only adding or removing replicas does not pin a topic, so the balancer may move the
+        # partition again before the next poll.
+        compared = len if len(self.cluster.nodes) == self.factor else sorted
         deadline = time.monotonic() + REASSIGNMENT_TIMEOUT_S
         while time.monotonic() < deadline:
             state = self.nemesis.try_admin_call(lambda: self.admin.topics(self.nemesis.topics))
             if state and all(
-                sorted(state[partition][1]) == sorted(replicas)
+                compared(state[partition][1]) == compared(replicas)
                 for partition, replicas in moves.items()
             ):
                 return
@@ -330,6 +341,59 @@ class Reassign(Fault):
             self.move(
                 {partition: self.random.sample(nodes, self.factor) for partition in self.chosen}
             )
+
+
+class Drain(Fault):
+    """Drains the targets and later uncordons them, so that the balancer moves replicas back.
+
+    A short fault cancels the drain midway. Half of the time, a node is also killed and restarted.
+    """
+
+    name = "drain"
+    weight, needs_drain = 2.0, True
+
+    def __init__(self, nemesis, targets):
+        super().__init__(nemesis, targets[: len(nemesis.cluster.nodes) - nemesis.replication])
+        self.brokers = ",".join(map(str, self.targets))
+
+    def inject(self):
+        self.balancer("drain", "--brokers", self.brokers, "--no-wait")
+        if self.random.random() < DRAIN_KILL_PROBABILITY:
+            self.nemesis.wait(self.random.random())
+            node = self.random.choice([self.targets[0], self.random.choice(self.others)])
+            if self.cluster.nodes[node].running():
+                self.nemesis.log(f"killing node {node} during the drain")
+                self.cluster.kill(node)
+                self.nemesis.wait(self.random.random())
+                self.cluster.start(node)
+
+    def heal(self):
+        self.balancer("uncordon", "--brokers", self.brokers)
+        # Transfer and Reassign pin the topics that they change.
+        for topic in self.nemesis.topics:
+            self.balancer("unpin", "--topic", topic)
+        self.require(f"nodes {self.brokers} have replicas again", self.targets_have_replicas)
+
+    def targets_have_replicas(self):
+        state = self.admin.topics(self.nemesis.topics)
+        return {node for _, _, in_sync in state.values() for node in in_sync} >= set(self.targets)
+
+    def balancer(self, *arguments):
+        self.require(
+            f"millrace-balancer {' '.join(arguments)} succeeds",
+            lambda: self.admin.tool("millrace-balancer", *arguments),
+        )
+
+    def require(self, description, attempt):
+        """Repeats `attempt` until its result is truthy. A timeout fails the test."""
+        deadline = time.monotonic() + DRAIN_STEP_TIMEOUT_S
+        while not self.nemesis.try_admin_call(attempt):
+            if time.monotonic() > deadline:
+                self.nemesis.report_problem(
+                    f"timed out after {DRAIN_STEP_TIMEOUT_S} s waiting until {description}"
+                )
+                return
+            self.nemesis.wait(0.5)
 
 
 FAULTS = {
@@ -350,6 +414,7 @@ FAULTS = {
         LastCopy,
         Transfer,
         Reassign,
+        Drain,
         Majority,
     )
 }

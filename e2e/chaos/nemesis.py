@@ -58,10 +58,12 @@ class Nemesis:
         self.problems = []
 
     def is_supported(self, fault):
+        can_drain = self.cluster.system.has_balancer and len(self.cluster.nodes) > self.replication
         return (
             (self.network.can_partition or not fault.needs_partitions)
             and (self.cluster.disks or not fault.needs_loop_devices)
             and (self.network.can_slow() or not fault.needs_traffic_control)
+            and (can_drain or not fault.needs_drain)
         )
 
     def log(self, text):

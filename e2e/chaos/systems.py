@@ -42,6 +42,7 @@ def properties(system, node, nodes, network, data, overrides):
 
 class Kafka:
     name = "kafka"
+    has_balancer = False
     # Lets a consumer that sets client.rack fetch from the follower in that rack.
     settings = {
         "replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector"
@@ -95,8 +96,11 @@ class Kafka:
 
 class Millrace(Kafka):
     name = "millrace"
-    # The smallest possible shared log, so that few writes force records into column families.
+    has_balancer = True
     chaos_overrides = Kafka.chaos_overrides | {
+        # Lets the balancer act between two faults.
+        "millrace.balancer.interval.ms": 1000,
+        # The smallest possible shared log, so that few writes force records into column families.
         "millrace.log.budget.bytes": 128 << 20,
         "millrace.log.limit.bytes": 192 << 20,
     }

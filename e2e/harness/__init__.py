@@ -2,6 +2,6 @@
 
 from .cluster import Cluster, Node
 from .systems import SYSTEMS
-from .wait import wait_until
+from .wait import assert_stays, wait_until
 
-__all__ = ["SYSTEMS", "Cluster", "Node", "wait_until"]
+__all__ = ["SYSTEMS", "Cluster", "Node", "assert_stays", "wait_until"]

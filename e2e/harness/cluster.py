@@ -13,6 +13,7 @@ from .wait import wait_until
 START_TIMEOUT_S = 120
 STOP_TIMEOUT_S = 60
 API_VERSIONS_KEY = 18
+FIRST_CONTROLLER_ID = 101
 
 
 def write_properties(path, settings):
@@ -108,22 +109,28 @@ class Node:
 class Cluster:
     """`nodes` brokers with ids from 1, each of which is also a controller.
 
+    With `controllers`, that many dedicated controllers with ids from 101 form the quorum instead.
+    They are not in `nodes`, and have no client listener at which `Node.start` could wait.
+
     `settings` apply to every node and override the defaults. `node_settings` is a function from a
     `Node` to further settings for that node.
     """
 
-    def __init__(self, system, directory, nodes=1, settings=None, node_settings=None):
+    def __init__(
+        self, system, directory, nodes=1, controllers=0, settings=None, node_settings=None
+    ):
         self.id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
+        self.directory = directory
         self.format_options = []
         self.ports = PortPool()
-        self.nodes = {
-            node_id: Node(system, node_id, directory / f"node-{node_id}", self.ports)
-            for node_id in range(1, nodes + 1)
-        }
-        for node in self.nodes.values():
-            node.settings |= self._default_settings(node) | (settings or {})
-            if node_settings:
-                node.settings |= node_settings(node)
+        self._system, self._settings, self._node_settings = system, settings, node_settings
+        self._replication_factor = min(nodes, 3)
+        self.nodes = {n: self._new_node(n) for n in range(1, nodes + 1)}
+        controller_ids = range(FIRST_CONTROLLER_ID, FIRST_CONTROLLER_ID + controllers)
+        self.controllers = {n: self._new_node(n) for n in controller_ids}
+        self._initial_voters = list((self.controllers or self.nodes).values())
+        for node in self._all_nodes():
+            self._configure(node)
 
     @property
     def bootstrap(self):
@@ -134,34 +141,66 @@ class Cluster:
         return {"bootstrap.servers": self.bootstrap}
 
     def start(self):
-        for node in self.nodes.values():
+        for node in self._all_nodes():
             node.format(self.id, *self.format_options)
         # No node can serve before a majority of the controllers runs.
-        for node in self.nodes.values():
+        for node in self._all_nodes():
             node.start(wait=False)
         for node in self.nodes.values():
             node.wait_until_serving()
 
+    def add_node(self):
+        """Starts a broker with the next id, which joins the running cluster, and returns it."""
+        node = self._new_node(max(self.nodes) + 1)
+        self.nodes[node.id] = node
+        self._configure(node)
+        # A static list of voters would have to name the new node.
+        del node.settings["controller.quorum.voters"]
+        servers = [f"127.0.0.1:{voter.controller_port}" for voter in self._initial_voters]
+        node.settings["controller.quorum.bootstrap.servers"] = ",".join(servers)
+        node.format(self.id, "--no-initial-controllers")
+        node.start()
+        return node
+
     def close(self):
-        for node in self.nodes.values():
+        for node in self._all_nodes():
             node.kill()
         self.ports.close()
 
     def print_logs(self):
-        """Adds the end of each broker's log to the report of a failed test."""
-        for node in self.nodes.values():
+        """Adds the end of each node's log to the report of a failed test."""
+        for node in self._all_nodes():
             print(f"--- {node.log_path}\n{node.log_tail()}")
 
+    def _all_nodes(self):
+        return [*self.controllers.values(), *self.nodes.values()]
+
+    def _new_node(self, node_id):
+        return Node(self._system, node_id, self.directory / f"node-{node_id}", self.ports)
+
+    def _configure(self, node):
+        node.settings |= self._default_settings(node) | (self._settings or {})
+        if self._node_settings:
+            node.settings |= self._node_settings(node)
+
+    def _role_settings(self, node):
+        client = f"PLAINTEXT://{node.address}"
+        controller = f"CONTROLLER://127.0.0.1:{node.controller_port}"
+        if node.id in self.controllers:
+            return {"process.roles": "controller", "listeners": controller}
+        return {
+            "process.roles": "broker" if self.controllers else "broker,controller",
+            "listeners": f"{client},{controller}",
+            "advertised.listeners": client,
+        }
+
     def _default_settings(self, node):
-        voters = [f"{voter.id}@127.0.0.1:{voter.controller_port}" for voter in self.nodes.values()]
-        listeners = f"PLAINTEXT://{node.address},CONTROLLER://127.0.0.1:{node.controller_port}"
-        replication_factor = min(len(self.nodes), 3)
+        voters = [f"{voter.id}@127.0.0.1:{voter.controller_port}" for voter in self._initial_voters]
+        replication_factor = self._replication_factor
         min_isr = replication_factor // 2 + 1
         return {
             "node.id": node.id,
-            "process.roles": "broker,controller",
-            "listeners": listeners,
-            "advertised.listeners": f"PLAINTEXT://{node.address}",
+            **self._role_settings(node),
             "controller.listener.names": "CONTROLLER",
             "listener.security.protocol.map": "CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT",
             "controller.quorum.voters": ",".join(voters),

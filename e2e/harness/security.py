@@ -22,6 +22,7 @@ from .cluster import Cluster
 from .wait import wait_until
 
 SCRAM_MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
+OAUTH_PACKAGE = "org.apache.kafka.common.security.oauthbearer"
 LOGIN_MODULES = {
     "PLAIN": "org.apache.kafka.common.security.plain.PlainLoginModule",
     "SCRAM-SHA-256": "org.apache.kafka.common.security.scram.ScramLoginModule",

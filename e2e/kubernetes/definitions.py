@@ -208,14 +208,10 @@ def check_kubectl_features(server):
     server.kubectl_ok("apply", "-f", ROOT / "manifests/examples/cluster.yaml")
     assert "BOOTSTRAP" in server.kubectl_ok("get", "kc"), "the BOOTSTRAP column is missing"
     assert "demo" in server.kubectl_ok("get", "kafka"), "clusters are not in the category"
-    server.kubectl_ok("scale", "kafkacluster/demo", "--replicas=5")
-    assert server.kubectl_ok("get", "kc", "demo", "-o", "jsonpath={.spec.replicas}") == "5", (
-        "kubectl scale did not change spec.replicas"
-    )
-    code, output = server.kubectl("scale", "kafkacluster/demo", "--replicas=3")
-    assert code and "scaling down is not supported yet" in output, (
-        f"scaling down was not rejected as expected: {output}"
-    )
+    for replicas in ("5", "3"):
+        server.kubectl_ok("scale", "kafkacluster/demo", f"--replicas={replicas}")
+        actual = server.kubectl_ok("get", "kc", "demo", "-o", "jsonpath={.spec.replicas}")
+        assert actual == replicas, f"kubectl scale set spec.replicas to {actual}, not {replicas}"
     assert "log.retention.hours" in server.kubectl_ok("explain", "kafkacluster.spec.config"), (
         "kubectl explain does not describe spec.config"
     )

@@ -20,6 +20,8 @@ images=$(../../tools/images.sh)
 export BROKER_IMAGE=${images%%$'\n'*} OPERATOR_IMAGE=${images##*$'\n'}
 ./cluster.sh load "$BROKER_IMAGE" "$OPERATOR_IMAGE"
 eval "$(./cluster.sh env)"
+# An operator from an earlier run would keep its old binary, because the image tag is the same.
+kubectl delete pods --namespace millrace-system --all >/dev/null
 
 failed=()
 for suite in "$@"; do

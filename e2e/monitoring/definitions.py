@@ -27,6 +27,8 @@ def interpolate(dashboard, query):
     """Replaces variables as Grafana does. Fails on a variable that the dashboard lacks."""
     names = {variable["name"] for variable in dashboard["templating"]["list"]}
     values = {name: VARIABLES[name] for name in names - {"datasource"}} | {"__rate_interval": "5m"}
+    if "operator" in names:
+        values["namespace"] = values["operator"].partition("/")[0]
     return re.sub(r"\$(\w+)", lambda match: values[match[1]], query)
 
 

@@ -73,6 +73,9 @@ def memory(holder, used):
 UP, READY, BUILD = series("up"), series("ready"), series("build_info")
 DOWN = series("brokers", 1, state="down")
 ELECTIONS = series("leader_elections_total")
+MOVES, REASSIGNMENTS = series("balancer_moves_total", 1), series("reassignments", 1)
+IMBALANCED = series("preferred_replica_imbalance_partitions")
+BLOCKED = [series("balancer_blocked_replicas", broker) for broker in (0, 1)]
 DROPPED, PEER_UP = series("peer_dropped_messages_total"), series("peer_up")
 HIDDEN = series("last_stable_offset_lag_records")
 OLDEST = series("oldest_transaction_age_seconds", 1)
@@ -100,12 +103,24 @@ CASES = {
     "UnderReplicated": single("under_replicated_partitions", 1, 0, briefly(9, 8)),
     "CatchUpStalled": single("catch_ups_stalled", 1, 0, briefly(1, 8), reason="throttled"),
     "FrequentElections": [
-        {ELECTIONS: rising(20), DOWN: 0},
+        {ELECTIONS: rising(20), DOWN: 0, MOVES: rising(1)},
+        {ELECTIONS: rising(20), DOWN: 0, MOVES: rising(10)},
         {ELECTIONS: rising(20), DOWN: 1},
         {ELECTIONS: "0x5 5000x50", DOWN: 0},
     ],
     "UncleanElection": single("unclean_leader_elections_total", "0x44 1x5", 1),
-    "LeaderImbalance": single("preferred_replica_imbalance_partitions", 1, 0, briefly(9, 20)),
+    "LeaderImbalance": [
+        {IMBALANCED: 1, REASSIGNMENTS: 0},
+        {IMBALANCED: 1, REASSIGNMENTS: 8},
+        {IMBALANCED: 0},
+        {IMBALANCED: briefly(9, 20)},
+    ],
+    "BalancerBlocked": [
+        # The active controller changes after 45 minutes.
+        {BLOCKED[0]: "9x44 0x50", BLOCKED[1]: "0x44 9x50"},
+        {BLOCKED[0]: 0},
+        {BLOCKED[0]: briefly(9, 10)},
+    ],
     "PeerMessagesDropped": [
         {DROPPED: rising(1), PEER_UP: 1},
         {DROPPED: rising(1), PEER_UP: 0},

@@ -3,6 +3,7 @@
 from harness.certificates import STORE_PASSWORD
 from harness.security import (
     LOGIN_MODULES,
+    OAUTH_PACKAGE,
     SecuredCluster,
     acl,
     certificate_login,
@@ -43,7 +44,6 @@ CLIENT_SUBJECT = "/O=Example/OU=Services/CN=MTLS"
 MAPPING_RULES = "RULE:^CN=(.*),OU=People,.*$/person-$1/,RULE:^CN=(.*),OU=Services,.*$/$1/L,DEFAULT"
 SESSION_LIFETIME_S = 4
 FAILED_LOGIN_DELAY_S = 0.4
-OAUTH_PACKAGE = "org.apache.kafka.common.security.oauthbearer"
 
 
 def allow_urls(*urls):

@@ -1,19 +1,17 @@
-"""Runs the client programs in ../clients and the command-line tools."""
+"""Runs the client programs in ../clients."""
 
 import functools
 import json
-import os
 import subprocess
 import sys
 
 from harness.cluster import write_properties
-from harness.security import jaas_config
 from harness.systems import PEERS, Kafka
-from listeners import OAUTH_PACKAGE, allow_urls
+from harness.tools import java_properties, run
+from listeners import allow_urls
 
 CLIENTS_HOME = PEERS.parent / "clients"
 CLIENTS = ("java", "librdkafka", "franz-go", "kafka-python", "kafkajs")
-TIMEOUT_S = 90
 kafka = functools.cache(Kafka)
 
 
@@ -24,44 +22,6 @@ def install(command):
     return subprocess.check_output(
         ["bash", "-c", f"{prelude}; {command}", PEERS], text=True
     ).strip()
-
-
-def run(command, environment=None, stdin="", check=True):
-    result = subprocess.run(
-        list(map(str, command)),
-        env=os.environ | (environment or {}),
-        input=stdin,
-        capture_output=True,
-        text=True,
-        timeout=TIMEOUT_S,
-    )
-    assert not (check and result.returncode), f"{result.stdout}\n{result.stderr[-4000:]}"
-    return result
-
-
-def java_properties(config):
-    """Translates librdkafka's settings to those of the Java client."""
-    properties = {name: config[name] for name in ("bootstrap.servers", "security.protocol")}
-    if path := config.get("ssl.ca.location"):
-        properties |= {"ssl.truststore.type": "PEM", "ssl.truststore.location": path}
-    if path := config.get("ssl.key.location"):
-        pem = path.removesuffix(".key") + ".pem"
-        properties |= {"ssl.keystore.type": "PEM", "ssl.keystore.location": pem}
-    if mechanism := config.get("sasl.mechanism"):
-        properties["sasl.mechanism"] = mechanism
-    if mechanism == "OAUTHBEARER":
-        prefix = "sasl.oauthbearer"
-        properties |= {
-            "sasl.jaas.config": jaas_config(mechanism),
-            "sasl.login.callback.handler.class": f"{OAUTH_PACKAGE}.OAuthBearerLoginCallbackHandler",
-            f"{prefix}.token.endpoint.url": config[f"{prefix}.token.endpoint.url"],
-            f"{prefix}.client.credentials.client.id": config[f"{prefix}.client.id"],
-            f"{prefix}.client.credentials.client.secret": config[f"{prefix}.client.secret"],
-        }
-    elif mechanism:
-        login = {"username": config["sasl.username"], "password": config["sasl.password"]}
-        properties["sasl.jaas.config"] = jaas_config(mechanism, login)
-    return properties
 
 
 def round_trip(client, config, directory, topic, count, interval_ms=0):

@@ -1,17 +1,14 @@
 """Replacing the CA and all server certificates of a running cluster."""
 
-import itertools
 import ssl
-import threading
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import closing, contextmanager
+from contextlib import closing
 
 import pytest
 from administration import alter_broker, new_topic, wait_for_login
-from confluent_kafka import Consumer, Producer
+from confluent_kafka import Consumer
 from harness import wait_until
 from harness.certificates import CertificateAuthority
-from harness.clients import TIMEOUT_S, consume, produce
+from harness.clients import consume, continuous_writes, produce
 from harness.security import SecuredCluster, certificate_login
 from raw_client import NONE, Connection, connect
 
@@ -33,40 +30,17 @@ def replace_file_and_alter_location(cluster, node, setting, text):
     assert result["ErrorCode"] == NONE, result["ErrorMessage"]
 
 
-@contextmanager
-def continuous_writes(cluster, topic):
-    """Yields the list of acknowledged values. No write and no new login may fail."""
-    acknowledged, errors = [], []
-    stopping = threading.Event()
+def writes_and_logins(cluster, topic):
+    """Like `continuous_writes`, and no new login may fail either."""
 
-    def on_delivery(error, message):
-        if error:
-            errors.append(error)
-        else:
-            acknowledged.append(message.value())
+    def log_in(number):
+        if number % 50 == 0:
+            node = cluster.nodes[number % len(cluster.nodes) + 1]
+            connect(cluster.client_config(node=node)).socket.close()
 
-    def write():
-        # Without retries, a connection that closes during a request causes an error.
-        producer = Producer(cluster.client_config() | {"retries": 0})
-        for number in itertools.count():
-            if stopping.wait(0.01):
-                break
-            partition = number % len(cluster.nodes)
-            producer.produce(topic, b"%d" % number, partition=partition, on_delivery=on_delivery)
-            producer.poll(0)
-            if number % 50 == 0:
-                connect(cluster.client_config(node=cluster.nodes[partition + 1])).socket.close()
-        assert producer.flush(TIMEOUT_S) == 0
-
-    with ThreadPoolExecutor(1) as pool:
-        writer = pool.submit(write)
-        try:
-            wait_until("a write is acknowledged", lambda: acknowledged or writer.done())
-            yield acknowledged
-        finally:
-            stopping.set()
-    writer.result()
-    assert errors == []
+    # Without retries, a connection that closes during a request causes an error.
+    config = {"enable.idempotence": False, "retries": 0}
+    return continuous_writes(cluster, topic, len(cluster.nodes), config, log_in)
 
 
 def is_served(cluster, node, identity):
@@ -110,7 +84,7 @@ def test_ca_and_certificates_rotate_without_a_failed_write(system, start_cluster
     old_ca.certificate.write_text(both)
     wait_for_login(cluster, new_client, "MTLS", accepted=False)
 
-    with continuous_writes(cluster, topic) as acknowledged:
+    with writes_and_logins(cluster, topic) as acknowledged:
         for node in nodes:
             update(cluster, node, "ssl.truststore.location", both)
         wait_for_login(cluster, new_client, "MTLS")

@@ -7,30 +7,21 @@ import pytest
 from administration import new_topic, wait_for_login
 from harness import wait_until
 from harness.certificates import STORE_PASSWORD
-from harness.cluster import write_properties
 from harness.security import password, sasl_login
-from harness.systems import REPOSITORY, Millrace
+from harness.tools import connection_options, run, script
 from listeners import PRINCIPALS
-from programs import java_properties, kafka, run
+from programs import kafka
 from raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect
 
 
 @pytest.fixture
 def tool(broker, tmp_path):
     """Returns a function that runs a script in bin/ or a Java class, by default as "admin"."""
-    # bin/run-tool looks for the binary in MILLRACE_HOME first.
-    (tmp_path / "bin").mkdir()
-    (tmp_path / "bin" / "millrace-tools").symlink_to(Millrace().tools.resolve())
 
     def run_tool(name, *arguments, config=None, properties=None, **options):
-        settings = java_properties(config or broker.client_config()) | (properties or {})
-        bootstrap = settings.pop("bootstrap.servers")
-        path = write_properties(tmp_path / "client.properties", settings)
-        command = (
-            [REPOSITORY / "bin" / name] if name.endswith(".sh") else kafka().java("tools", name)
-        )
-        command += ["--bootstrap-server", bootstrap, "--command-config", path, *arguments]
-        return run(command, {"MILLRACE_HOME": str(tmp_path)}, **options)
+        command = script(tmp_path, name) if name.endswith(".sh") else kafka().java("tools", name)
+        command += connection_options(tmp_path, config or broker.client_config(), properties)
+        return run([*command, *arguments], **options)
 
     return run_tool
 

@@ -3,7 +3,7 @@
 //! `schema/kafka-4.4.txt` yields the API keys, the checker's tables, and the messages that the
 //! `kafka-protocol` crate lacks or has only in an older version. `schema/group-records-4.4.txt`
 //! and `schema/transaction-records-4.3.txt` yield the coordinators' records, none of which that
-//! crate has.
+//! crate has. `schema/extensions.txt` adds Millrace's own APIs.
 
 /// Appends a line to the generated code.
 macro_rules! add {
@@ -31,13 +31,15 @@ use std::{env, fs};
 use table::{Api, Notation};
 
 const APIS: &str = "schema/kafka-4.4.txt";
+const EXTENSIONS: &str = "schema/extensions.txt";
 const GROUP_RECORDS: &str = "schema/group-records-4.4.txt";
 const TRANSACTION_RECORDS: &str = "schema/transaction-records-4.3.txt";
 
 fn main() {
     println!("cargo::rerun-if-changed=build.rs");
     println!("cargo::rerun-if-changed=build");
-    let apis = read(APIS, &table::APIS);
+    let mut apis = read(APIS, &table::APIS);
+    apis.extend(read(EXTENSIONS, &table::APIS));
     write("api_keys.rs", api_keys::generate(&apis));
     write("checker.rs", checker::generate(&apis, &checker::APIS));
     write("messages.rs", messages::generate(&apis));

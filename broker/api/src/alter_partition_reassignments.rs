@@ -177,12 +177,7 @@ mod tests {
         for id in [1, 2] {
             let broker = Broker {
                 id,
-                endpoints: Vec::new(),
-                rack: None,
-                peer: None,
-                metadata_replica: 1,
-                metadata_directory: uuid::Uuid::nil(),
-                features: Default::default(),
+                ..Broker::default()
             };
             image.brokers.insert(id, broker.into());
         }

@@ -130,6 +130,10 @@ fn move_replica(
     if replica.is_offline() {
         return Err(ErrorCode::KafkaStorageError);
     }
+    let is_new_directory = replica.directory().as_deref() != Some(target);
+    if is_new_directory && broker.config().is_cordoned(Path::new(target)) {
+        return Err(ErrorCode::InvalidReplicaAssignment);
+    }
     let engine = broker.replicas.engine();
     engine.move_to(replica.group(), target).map_err(|error| {
         tracing::info!(%error, "failed to start replica move");

@@ -2,6 +2,7 @@
 //! new error must be assigned a code.
 
 use millrace_cluster::VoterChangeError;
+use millrace_cluster::balancing::BalancerError;
 use millrace_metadata as metadata;
 use millrace_partition::{PartitionRejection, ProducerRejection};
 use millrace_raft::RaftError;
@@ -85,6 +86,16 @@ impl From<metadata::MetadataError> for ApiError {
     }
 }
 
+impl From<BalancerError> for ApiError {
+    fn from(error: BalancerError) -> ApiError {
+        let code = match &error {
+            BalancerError::Rejected(_) => ErrorCode::InvalidRequest,
+            BalancerError::NoController => ErrorCode::RequestTimedOut,
+        };
+        ApiError::new(code, error.to_string())
+    }
+}
+
 impl From<VoterChangeError> for ApiError {
     fn from(rejection: VoterChangeError) -> ApiError {
         let code = match &rejection {
@@ -154,10 +165,14 @@ fn metadata_code(rejection: &metadata::MetadataRejection) -> ErrorCode {
         metadata::MetadataRejection::InvalidPartitions(_) => ErrorCode::InvalidPartitions,
         metadata::MetadataRejection::Placement(rejection) => match rejection {
             metadata::PlacementRejection::TooFewBrokers { .. }
+            | metadata::PlacementRejection::TooFewUncordoned { .. }
             | metadata::PlacementRejection::NoReplicas => ErrorCode::InvalidReplicationFactor,
             metadata::PlacementRejection::Assignment(_) => ErrorCode::InvalidReplicaAssignment,
         },
         metadata::MetadataRejection::UnknownBroker(_) => ErrorCode::BrokerIdNotRegistered,
+        metadata::MetadataRejection::HoldsReplicas { .. }
+        | metadata::MetadataRejection::Fenced(_)
+        | metadata::MetadataRejection::NeedsBrokerRole { .. } => ErrorCode::InvalidRequest,
         metadata::MetadataRejection::LimitExceeded(_) => ErrorCode::PolicyViolation,
         metadata::MetadataRejection::Feature(_) => ErrorCode::InvalidUpdateVersion,
         metadata::MetadataRejection::FeatureNotFinalized { .. } => ErrorCode::UnsupportedVersion,

@@ -64,7 +64,9 @@ pub fn respond(
         version = &*request.client_software_version,
         "received ApiVersions request"
     );
-    response.api_keys = SERVED.iter().map(|api| entry(*api)).collect();
+    // Some clients fail on keys that Kafka does not define.
+    let listed = SERVED.iter().filter(|api| !api.is_extension());
+    response.api_keys = listed.map(|api| entry(*api)).collect();
     if version >= FIRST_VERSION_WITH_FEATURES {
         features(&mut response, &broker.metadata.image(), version);
     }

@@ -133,6 +133,12 @@ fn describe(command: &MetadataCommand, image: &MetadataImage) -> Vec<AuditEntry>
                 .map(|it| cluster(format!("set feature {} to level {}", it.feature, it.level)))
                 .collect();
         }
+        MetadataCommand::SetBrokerStates { brokers, state } => {
+            cluster(format!("set brokers {brokers:?} to {state:?}"))
+        }
+        MetadataCommand::SetTopicPin { id, is_pinned } => {
+            topic(id, format!("set pinned={is_pinned}"))
+        }
         MetadataCommand::UnregisterBroker(id) => cluster(format!("unregister broker {id}")),
         MetadataCommand::RegisterBroker(broker) => {
             cluster(format!("move broker {} to {:?}", broker.id, broker.peer))

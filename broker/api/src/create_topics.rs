@@ -165,7 +165,7 @@ fn new_topic(
     if image.topic(name).is_some() {
         return Err(MetadataRejection::TopicExists(name.to_owned()).into());
     }
-    if let Some(other) = image.colliding(name) {
+    if let Some(other) = image.topics.colliding(name) {
         let (name, other) = (name.to_owned(), other.to_owned());
         return Err(MetadataRejection::TopicCollides { name, other }.into());
     }

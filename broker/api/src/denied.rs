@@ -39,8 +39,11 @@ macro_rules! explain {
 denied! {
     AddOffsetsToTxnRequest(_, error) => fail!(m::AddOffsetsToTxnResponse, error);
     AddRaftVoterRequest(_, error) => explain!(m::AddRaftVoterResponse, error);
+    AlterBrokerStatesRequest(_, error) => explain!(m::AlterBrokerStatesResponse, error);
+    AlterTopicPinRequest(_, error) => explain!(m::AlterTopicPinResponse, error);
     ConsumerGroupHeartbeatRequest(_, error) => fail!(m::ConsumerGroupHeartbeatResponse, error);
     DescribeAclsRequest(_, error) => explain!(m::DescribeAclsResponse, error);
+    DescribeBalancerRequest(_, error) => explain!(m::DescribeBalancerResponse, error);
     DescribeClientQuotasRequest(_, error) => explain!(m::DescribeClientQuotasResponse, error).with_entries(None);
     DescribeQuorumRequest(_, error) => explain!(m::DescribeQuorumResponse, error);
     DescribeLogDirsRequest(_, error) => fail!(m::DescribeLogDirsResponse, error);

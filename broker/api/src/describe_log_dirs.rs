@@ -3,6 +3,7 @@
 use super::{Reply, RequestContext, code, text};
 use millrace_cluster::reconcile::{HostedTopics, Replicas};
 use millrace_common::ports::GroupId;
+use millrace_config::BrokerConfig;
 use millrace_replica::ReplicaMove;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_log_dirs_response::{
@@ -31,8 +32,8 @@ pub async fn handle(
         filter
     });
     let replicas = ctx.broker.replicas.clone();
-    let directories = ctx.broker.static_config.log_dirs.clone();
-    let work = tokio::task::spawn_blocking(move || describe(&replicas, &directories, &filter));
+    let config = ctx.broker.config();
+    let work = tokio::task::spawn_blocking(move || describe(&replicas, &config, &filter));
     let mut response = DescribeLogDirsResponse::default();
     match work.await {
         Ok(results) => response.results = results,
@@ -47,7 +48,7 @@ pub async fn handle(
 /// Describes the log directories. Performs blocking disk I/O.
 fn describe(
     replicas: &Replicas,
-    directories: &[PathBuf],
+    config: &BrokerConfig,
     filter: &PartitionFilter,
 ) -> Vec<DescribeLogDirsResult> {
     let open = replicas.engine().directories().into_iter();
@@ -64,6 +65,7 @@ fn describe(
         let mut result = DescribeLogDirsResult::default();
         let absolute = std::path::absolute(path).unwrap_or_else(|_| path.clone());
         result.log_dir = text(absolute.display().to_string());
+        result.is_cordoned = config.is_cordoned(path);
         result.total_bytes = -1;
         result.usable_bytes = -1;
         let name = path.display().to_string();
@@ -80,7 +82,7 @@ fn describe(
             .collect();
         result
     };
-    directories.iter().map(describe_one).collect()
+    config.log_dirs.iter().map(describe_one).collect()
 }
 
 fn topic(name: String, partitions: Vec<DescribeLogDirsPartition>) -> DescribeLogDirsTopic {

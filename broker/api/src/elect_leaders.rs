@@ -148,7 +148,8 @@ async fn elect_all(
     deadline: Instant,
 ) -> Vec<ReplicaElectionResult> {
     let image = broker.metadata.image();
-    let elect_topic = async |(name, topic): (&String, &Arc<Topic>)| {
+    let elect_topic = async |topic: &Arc<Topic>| {
+        let name = &topic.name;
         let indexes = (0..).take(topic.partitions.len());
         let results = indexes.map(async |index| {
             let elected = elect(broker, name, index, election, deadline).await;
@@ -162,7 +163,7 @@ async fn elect_all(
             results.into_iter().flatten().collect(),
         )
     };
-    join_all(image.topics.iter().map(elect_topic)).await
+    join_all(image.topics.values().map(elect_topic)).await
 }
 
 fn result(index: i32, elected: Result<(), ApiError>) -> PartitionResult {

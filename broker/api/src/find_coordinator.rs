@@ -182,14 +182,17 @@ pub(super) async fn coordinator_topic(
     let config = broker.config();
     // A new cluster waits for its expected brokers to register. A smaller cluster lowers the
     // replication factor.
-    let brokers = broker.metadata.image().brokers.len();
-    let brokers = brokers.max(
-        broker
+    let image = broker.metadata.image();
+    let brokers = image
+        .brokers
+        .keys()
+        .filter(|id| image.accepts_replicas(**id))
+        .count()
+        + broker
             .replicas
             .cluster()
             .discovery()
-            .initial_controller_count(),
-    );
+            .unregistered_controller_count(&image);
     let settings = [
         ("cleanup.policy", "compact"),
         ("compression.type", "producer"),

@@ -31,10 +31,12 @@ error_codes! {
     AddOffsetsToTxnResponse: error_code;
     AddPartitionsToTxnResponse: error_code, results_by_transaction.topic_results.results_by_partition.partition_error_code, results_by_topic_v3_and_below.results_by_partition.partition_error_code;
     AddRaftVoterResponse: error_code;
+    AlterBrokerStatesResponse: error_code;
     AlterClientQuotasResponse: entries.error_code;
     AlterConfigsResponse: responses.error_code;
     AlterPartitionReassignmentsResponse: error_code, responses.partitions.error_code;
     AlterReplicaLogDirsResponse: results.partitions.error_code;
+    AlterTopicPinResponse: error_code;
     AlterUserScramCredentialsResponse: results.error_code;
     ApiVersionsResponse: error_code;
     ConsumerGroupDescribeResponse: groups.error_code;
@@ -47,6 +49,7 @@ error_codes! {
     DeleteRecordsResponse: topics.partitions.error_code;
     DeleteTopicsResponse: responses.error_code;
     DescribeAclsResponse: error_code;
+    DescribeBalancerResponse: error_code;
     DescribeClientQuotasResponse: error_code;
     DescribeClusterResponse: error_code;
     DescribeConfigsResponse: results.error_code;

@@ -181,7 +181,8 @@ apis! {
     UpdateFeatures: UpdateFeaturesRequest => update_features, [request(Alter, Cluster)];
     DescribeCluster: DescribeClusterRequest => describe_cluster, [handler(Describe, Cluster)];
     DescribeProducers: DescribeProducersRequest => describe_producers, [handler(Read, Topic)];
-    UnregisterBroker: UnregisterBrokerRequest => unregister_broker, [request(Alter, Cluster)];
+    UnregisterBroker: UnregisterBrokerRequest => unregister_broker after metadata_barrier,
+        [request(Alter, Cluster)];
     DescribeTransactions: DescribeTransactionsRequest => describe_transactions,
         [handler(Describe, TransactionalId), handler(Describe, Topic)];
     ListTransactions: ListTransactionsRequest => list_transactions,
@@ -200,4 +201,9 @@ apis! {
     AddRaftVoter: AddRaftVoterRequest => add_raft_voter, [request(Alter, Cluster)];
     RemoveRaftVoter: RemoveRaftVoterRequest => remove_raft_voter, [request(Alter, Cluster)];
     UpdateRaftVoter: UpdateRaftVoterRequest => update_raft_voter, [request(ClusterAction, Cluster)];
+    DescribeBalancer: DescribeBalancerRequest => describe_balancer, [request(Describe, Cluster)];
+    AlterBrokerStates: AlterBrokerStatesRequest => alter_broker_states after metadata_barrier,
+        [request(Alter, Cluster)];
+    AlterTopicPin: AlterTopicPinRequest => alter_topic_pin after metadata_barrier,
+        [request(Alter, Cluster)];
 }

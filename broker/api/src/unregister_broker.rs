@@ -2,7 +2,7 @@
 
 use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, text};
-use millrace_metadata::MetadataCommand;
+use millrace_metadata::{BrokerState, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{UnregisterBrokerRequest, UnregisterBrokerResponse};
 
@@ -23,13 +23,29 @@ pub async fn handle(
 }
 
 async fn unregister(ctx: &RequestContext, id: i32) -> Result<(), ApiError> {
-    // Kafka would unregister a live broker and leave it running unregistered. That is never useful,
-    // so it is rejected here.
-    if ctx.broker.replicas.cluster().is_up(id) {
-        let reason = format!("Broker ID {id} is alive; stop it before unregistering it.");
-        return Err(ApiError::new(ErrorCode::InvalidRequest, reason));
-    }
+    let (image, cluster) = (ctx.broker.metadata.image(), ctx.broker.replicas.cluster());
     let command = MetadataCommand::UnregisterBroker(id);
+    ctx.broker.preview_metadata(&image, command.clone())?;
+    let reject = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
+    if image.broker_state(id) == BrokerState::Draining {
+        // A drained broker that is still running stops by itself once it is unregistered.
+        if cluster
+            .balancer()
+            .describe(false, ctx.deadline(0))
+            .await?
+            .voters
+            .contains(&id)
+        {
+            return reject(format!(
+                "Broker ID {id} still votes in the metadata quorum; wait until it is drained."
+            ));
+        }
+    } else if cluster.is_up(id) {
+        // Kafka would leave the broker running unregistered, which is never useful.
+        return reject(format!(
+            "Broker ID {id} is alive; drain it or stop it before unregistering it."
+        ));
+    }
     ctx.change_metadata(command, ctx.deadline(0)).await?;
     Ok(())
 }

@@ -6,7 +6,7 @@ use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{self as replica, Engine};
 use millrace_rpc::Peers;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Instant;
@@ -85,11 +85,9 @@ impl Context {
         members.extend(up.iter().map(|(id, info)| (info.metadata_replica, *id)));
         drop(up);
         if let Some(metadata) = self.metadata.get() {
+            let mut known = HashSet::<PeerId>::from_iter(members.iter().map(|(peer, _)| *peer));
             for broker in metadata.image().brokers.values() {
-                if members
-                    .iter()
-                    .all(|(peer, _)| *peer != broker.metadata_replica)
-                {
+                if known.insert(broker.metadata_replica) {
                     members.push((broker.metadata_replica, broker.id));
                 }
             }

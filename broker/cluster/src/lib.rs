@@ -8,6 +8,7 @@
 //!   preferred leaders.
 //! - [`isr`] tracks in-sync replicas, keeps each partition's raft membership in line with the
 //!   metadata, and rebuilds corrupt replicas.
+//! - [`balancing`] moves replicas and leaders to even out the load and to drain brokers.
 //! - `snapshot` transfers records in bulk to followers that are too far behind to catch up from the
 //!   raft log.
 //!
@@ -22,6 +23,7 @@
 //! announcement sends a client to the wrong broker, which responds with an error. A broker's claim
 //! to lead a partition is accepted only if it has a replica of that partition.
 
+pub mod balancing;
 mod connections;
 mod context;
 pub mod impact;
@@ -34,11 +36,12 @@ mod snapshot;
 pub use connections::discovery::Discovery;
 pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError, UncleanElectionError};
 pub use quorum::{
-    BootstrapError, LocalQuorumStatus, QuorumDescription, QuorumReplica, VoterChange,
-    VoterChangeError, VoterKey,
+    BootstrapError, FENCED_REASON, LocalQuorumStatus, QuorumDescription, QuorumReplica,
+    VoterChange, VoterChangeError, VoterKey,
 };
 pub use snapshot::{ReplicationThrottles, SnapshotTransferStats, StallReason, ThrottleSpec};
 
+use balancing::Balancer;
 use bytes::Bytes;
 use connections::dispatcher::{self, Dispatcher};
 use connections::metadata_snapshot::MetadataSnapshots;
@@ -48,6 +51,7 @@ use impact::ImpactReporter;
 use isr::IsrManager;
 use leadership::Leadership;
 use millrace_common::ports::PeerId;
+use millrace_config::BrokerConfig;
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{Engine, Network};
 use millrace_rpc::{self as rpc, PeerAddress, Peers, RpcError};
@@ -108,6 +112,7 @@ struct Components {
     leadership: Arc<Leadership>,
     isr: Arc<IsrManager>,
     impact: ImpactReporter,
+    balancer: Balancer,
     snapshot_transfer: SnapshotTransfer,
     metadata_snapshots: Arc<MetadataSnapshots>,
     transaction_handler: OnceLock<TransactionHandler>,
@@ -152,6 +157,7 @@ impl Cluster {
                 settings.max_replica_lag,
             )),
             impact: ImpactReporter::new(context.clone(), leadership.clone()),
+            balancer: Balancer::new(context.clone()),
             snapshot_transfer: SnapshotTransfer::new(
                 Box::new(PeerSnapshotTransport(context.clone())),
                 TransferSettings::new(settings.catch_up_bytes_per_second),
@@ -228,9 +234,13 @@ impl Cluster {
         let (cluster, mut images) = (self.clone(), metadata.watch());
         let stop = self.context().stop.clone();
         self.context().tasks.spawn(async move {
+            let mut dialed = None;
             loop {
                 let image = images.borrow_and_update().clone();
-                cluster.discovery().dial_known_brokers();
+                if dialed.as_ref() != Some(&image.brokers) {
+                    dialed = Some(image.brokers.clone());
+                    cluster.discovery().dial_known_brokers();
+                }
                 cluster.leaders().confirm(&image);
                 tokio::select! {
                     () = stop.cancelled() => return,
@@ -246,6 +256,18 @@ impl Cluster {
             .spawn_feature_registration(metadata.clone());
         self.leadership().spawn_disk_monitor();
         self.components.isr.spawn_corruption_monitor();
+    }
+
+    /// Spawns the task that balances the cluster while this node is the active controller, and starts
+    /// reporting this broker's load.
+    pub fn spawn_balancer(&self, config: Arc<BrokerConfig>) {
+        let Components {
+            balancer,
+            leadership,
+            quorum,
+            ..
+        } = &*self.components;
+        balancer.spawn(config, leadership.clone(), quorum.clone());
     }
 
     /// Stops counting as a serving broker and transfers this broker's leaderships to other brokers.
@@ -332,6 +354,10 @@ impl Cluster {
 
     pub fn impact(&self) -> &ImpactReporter {
         &self.components.impact
+    }
+
+    pub fn balancer(&self) -> &Balancer {
+        &self.components.balancer
     }
 
     pub fn peers(&self) -> &Peers {

@@ -25,7 +25,7 @@ macro_rules! broker_config {
         pub struct BrokerConfig {
             /// `node.id`, or its older name `broker.id`.
             pub node_id: i32,
-            /// The client listeners. Never empty.
+            /// The client listeners. Empty only on a dedicated controller.
             pub listeners: Vec<Listener>,
             /// The settings of each client listener, by name.
             pub listener_settings: BTreeMap<String, ListenerSettings>,
@@ -44,6 +44,8 @@ macro_rules! broker_config {
             pub peer_tls: Option<TlsSettings>,
             /// Whether `process.roles` lets this broker vote in the metadata quorum. True if unset.
             pub is_controller: bool,
+            /// Whether `process.roles` lacks `broker`.
+            pub is_dedicated_controller: bool,
             /// `controller.quorum.voters`, or empty if unset. IDs are unique, and this node is
             /// listed if and only if it is a controller.
             pub quorum_voters: Vec<QuorumVoter>,
@@ -80,6 +82,7 @@ macro_rules! broker_config {
                     peer_secret_files: derived.peer_secret_files,
                     peer_tls: derived.peer_tls,
                     is_controller: derived.is_controller,
+                    is_dedicated_controller: derived.is_dedicated_controller,
                     quorum_voters: derived.quorum_voters,
                     quorum_bootstrap: derived.quorum_bootstrap,
                     advertised_listeners: derived.advertised_listeners,
@@ -187,6 +190,13 @@ broker_config! {
     peer_allow_unauthenticated: bool = "millrace.peer.allow.unauthenticated";
     peer_timeout_ms: u64 = "millrace.peer.timeout.ms";
     catch_up_bytes_per_second: u64 = "millrace.catch.up.bytes.per.second";
+    reassignment_bytes_per_second: u64 = "millrace.reassignment.bytes.per.second";
+    balancer_enabled: bool = "millrace.balancer.enabled";
+    balancer_interval_ms: u64 = "millrace.balancer.interval.ms";
+    balancer_tolerance_percent: u32 = "millrace.balancer.tolerance.percent";
+    balancer_max_moves_per_broker: usize = "millrace.balancer.max.moves.per.broker";
+    balancer_dead_broker_timeout_ms: i64 = "millrace.balancer.dead.broker.timeout.ms";
+    cordoned_log_dirs: Vec<String> = "cordoned.log.dirs";
 }
 
 /// A field type that can be converted from a setting's value.
@@ -316,6 +326,7 @@ impl BrokerConfig {
             peer_secret_files: self.peer_secret_files.clone(),
             peer_tls: self.peer_tls.clone(),
             is_controller: self.is_controller,
+            is_dedicated_controller: self.is_dedicated_controller,
             quorum_voters: self.quorum_voters.clone(),
             quorum_bootstrap: self.quorum_bootstrap.clone(),
             advertised_listeners: self.advertised_listeners.clone(),

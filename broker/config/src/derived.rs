@@ -6,7 +6,7 @@ use super::listeners::{self, HostPort, Listener, ProtocolMap};
 use super::per_listener::{self, ListenerKey, ListenerReader, ListenerSettings};
 use super::quorum::{self, QuorumVoter};
 use super::value::Value;
-use super::{ConfigErrors, ConfigProblem, ConfigWarning, constraints, table, tls};
+use super::{ConfigErrors, ConfigProblem, ConfigWarning, constraints, cordon, table, tls};
 use millrace_tls::TlsSettings;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -22,6 +22,7 @@ pub(super) struct DerivedConfig {
     pub peer_secret_files: Vec<PathBuf>,
     pub peer_tls: Option<TlsSettings>,
     pub is_controller: bool,
+    pub is_dedicated_controller: bool,
     pub quorum_voters: Vec<QuorumVoter>,
     pub quorum_bootstrap: Vec<HostPort>,
     pub advertised_listeners: Vec<Listener>,
@@ -48,10 +49,14 @@ impl DerivedConfig {
             errors,
             warnings,
         };
+        quorum::derive_roles(&mut reader, &mut derived);
         reader.listeners(&mut derived);
         quorum::derive(&mut reader, &mut derived);
         derived.super_users = reader.super_users();
         derived.log_dirs = reader.directories();
+        if let Err(message) = cordon::check(&reader.items(cordon::SETTING), &derived.log_dirs) {
+            reader.report_invalid(cordon::SETTING, message);
+        }
         derived.max_connections_by_address = reader.connections_by_address();
         derived.metrics_listener = reader.host_port("millrace.metrics.listener");
         derived.control_listener = reader.host_port("millrace.control.listener");
@@ -213,7 +218,13 @@ impl<'a> SettingsReader<'a> {
         {
             self.report_invalid("listeners", message);
         }
-        if client.is_empty() {
+        let is_broker = !derived.is_dedicated_controller;
+        if !is_broker && (peers.is_empty() || !client.is_empty()) {
+            let message = "a dedicated controller serves no clients; list only the listeners in \
+                 controller.listener.names, such as CONTROLLER://:9093";
+            return self.report_invalid("listeners", message.to_owned());
+        }
+        if is_broker && client.is_empty() {
             if !self
                 .errors
                 .iter()
@@ -256,7 +267,9 @@ impl<'a> SettingsReader<'a> {
             None => (Vec::new(), client.clone()),
         };
         derived.peer_advertised = quorum::peer_address(&peers, &for_peers);
-        derived.inter_broker_listener = self.inter_broker(&client);
+        if is_broker {
+            derived.inter_broker_listener = self.inter_broker(&client);
+        }
         derived.listeners = client;
         derived.peer_listeners = peers;
         derived.advertised_listeners = advertised;
@@ -291,7 +304,7 @@ impl<'a> SettingsReader<'a> {
         let for_peers = advertised
             .extract_if(.., |listener| controllers.contains(&listener.name))
             .collect();
-        if advertised.is_empty() {
+        if advertised.is_empty() && !client.is_empty() {
             self.report_invalid(
                 NAME,
                 "no client listener is advertised; add one, or unset this to advertise listeners"

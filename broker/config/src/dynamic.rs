@@ -1,6 +1,7 @@
 //! Dynamic broker settings, which can be changed at runtime.
 
 use super::broker::BrokerConfig;
+use super::cordon;
 use super::derived::{CONNECTION_OVERRIDES, connections_by_address};
 use super::overrides::{ConfigChange, Overrides};
 use super::per_listener::ListenerKey;
@@ -111,6 +112,14 @@ impl DynamicSettings {
 
     /// Checks the settings against the bounds in this broker's static configuration.
     pub fn check(&self, broker: &BrokerConfig) -> Result<(), DynamicConfigError> {
+        let cordoned = table::broker_setting(cordon::SETTING).and_then(|row| self.0.get(row));
+        if let Some(Value::List(cordoned)) = cordoned {
+            cordon::check(&cordoned, &broker.log_dirs).map_err(|reason| InvalidValue::Value {
+                name: cordon::SETTING,
+                value: cordoned.join(","),
+                reason,
+            })?;
+        }
         for (name, min, max) in BOUNDED.iter().copied() {
             let set = table::broker_setting(name).and_then(|row| self.0.get(row));
             let Some(Value::Number(set)) = set else {

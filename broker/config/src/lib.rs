@@ -13,6 +13,7 @@ mod broker;
 mod client_metrics;
 mod connection_limits;
 mod constraints;
+mod cordon;
 mod derived;
 mod describe;
 mod dynamic;

@@ -93,18 +93,22 @@ pub fn is_wildcard(host: &str) -> bool {
     ["", "0.0.0.0", "::", "0:0:0:0:0:0:0:0"].contains(&host)
 }
 
-/// Derives the quorum settings. The listeners must have been derived first.
-pub(super) fn derive(reader: &mut SettingsReader<'_>, derived: &mut DerivedConfig) {
+pub(super) fn derive_roles(reader: &mut SettingsReader<'_>, derived: &mut DerivedConfig) {
     let roles = reader.items(ROLES);
-    let has_roles = reader.static_value(ROLES).is_some();
     // A ZooKeeper-era configuration file has no roles.
-    derived.is_controller = !has_roles || roles.iter().any(|role| role == "controller");
-    if has_roles && !roles.iter().any(|role| role == "broker") {
-        let message = "dedicated controllers are not supported, because every process is a broker \
-             and brokers store the metadata; use broker or broker,controller";
+    let is_set = reader.static_value(ROLES).is_some();
+    let has = |role: &str| !is_set || roles.iter().any(|it| it == role);
+    derived.is_controller = has("controller");
+    derived.is_dedicated_controller = has("controller") && !has("broker");
+    if !has("controller") && !has("broker") {
+        let message = "a node needs a role; use broker, controller or broker,controller";
         reader.report_invalid(ROLES, message.to_owned());
-        return;
+        derived.is_controller = true;
     }
+}
+
+/// Derives the quorum settings. The roles and the listeners must have been derived first.
+pub(super) fn derive(reader: &mut SettingsReader<'_>, derived: &mut DerivedConfig) {
     let errors_before = reader.error_count();
     derived.quorum_bootstrap = bootstrap(reader);
     derived.quorum_voters = voters(reader, derived.node_id);

@@ -193,6 +193,10 @@ impl ThrottledReplicas {
         ThrottledReplicas::Listed(items.iter().filter_map(pair).collect())
     }
 
+    pub fn is_empty(&self) -> bool {
+        matches!(self, ThrottledReplicas::Listed(listed) if listed.is_empty())
+    }
+
     pub fn contains(&self, partition: u32, broker: i32) -> bool {
         match self {
             ThrottledReplicas::All => true,

@@ -128,8 +128,8 @@ impl GroupCoordinators {
         let image = self.metadata.image();
         let mut cached = self.catalog.lock().unwrap_or_else(PoisonError::into_inner);
         if image.version > cached.0.version {
-            if !TopicCatalog::is_same(&image, &cached.0) {
-                cached.1 = Arc::new(TopicCatalog::from_image(&image));
+            if let Some(catalog) = cached.1.updated(&cached.0, &image) {
+                cached.1 = Arc::new(catalog);
             }
             cached.0 = image;
         }
@@ -187,7 +187,7 @@ impl GroupCoordinators {
         let mut poll = tokio::time::interval(POLL_INTERVAL);
         let mut expiry = tokio::time::interval(self.expiry_interval);
         expiry.reset();
-        let mut topics = HashMap::new();
+        let (mut topics, mut topics_version) = (HashMap::new(), 0);
         loop {
             let due = self
                 .slots
@@ -207,7 +207,10 @@ impl GroupCoordinators {
                 _ = poll.tick() => {
                     self.slots.refresh_leadership(&|| self.new_state_machine());
                     self.set_settings();
-                    self.handle_deleted_topics(&mut topics).await;
+                    let version = self.replicas.hosted().version;
+                    if std::mem::replace(&mut topics_version, version) != version {
+                        self.handle_deleted_topics(&mut topics).await;
+                    }
                 }
                 _ = expiry.tick() => self.for_each(|state_machine, now, effects| state_machine.expire(now, effects)).await,
             }
@@ -253,7 +256,7 @@ impl GroupCoordinators {
             .filter(|(name, id)| !exists(name, id))
             .map(|(name, id)| (name.clone(), *id))
             .collect();
-        if deleted.is_empty() && previous.len() == hosting.topics.len() {
+        if deleted.is_empty() && previous.len() == hosting.topics.size() {
             return;
         }
         *previous = hosting

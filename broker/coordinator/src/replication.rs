@@ -4,6 +4,7 @@
 //! the configured replication factor, so the missing replicas are added once enough brokers are up.
 
 use millrace_cluster::reconcile::Replicas;
+use millrace_metadata::features::{MILLRACE_VERSION, MillraceVersion};
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
 use millrace_raft::RaftRole;
 use std::collections::BTreeMap;
@@ -73,6 +74,8 @@ fn plan_missing_replicas(
     is_up: impl Fn(BrokerId) -> bool,
 ) -> Option<(Uuid, Vec<(u32, Vec<BrokerId>)>)> {
     let topic = image.topic(topic)?;
+    let is_up = |id| is_up(id) && image.accepts_replicas(id);
+    let has_pins = image.level(MILLRACE_VERSION.name) >= MillraceVersion::Elasticity as i16;
     let up = image.brokers.keys().copied().filter(|id| is_up(*id));
     let mut replica_counts: BTreeMap<BrokerId, usize> = up.map(|id| (id, 0)).collect();
     let partitions = || (0..).zip(&topic.partitions);
@@ -82,9 +85,10 @@ fn plan_missing_replicas(
     let rack = |id: BrokerId| image.brokers.get(&id)?.rack.as_deref();
     let mut plan = Vec::new();
     for (index, partition) in partitions() {
-        // Leave a partition alone if it was ever reassigned: its replica count is deliberate.
-        let is_unmodified = partition.last_peer as usize == partition.replicas.len();
-        if !is_unmodified || partition.is_reassigning() || !partition.can_be_reassigned() {
+        // The replica count is deliberate once an administrator has reassigned partitions.
+        let was_reassigned = partition.last_peer as usize != partition.replicas.len();
+        let is_deliberate = was_reassigned && (topic.is_pinned || !has_pins);
+        if is_deliberate || partition.is_reassigning() || !partition.can_be_reassigned() {
             continue;
         }
         let mut replicas = partition.replicas.clone();
@@ -136,16 +140,13 @@ mod tests {
             name: OFFSETS_TOPIC.to_owned(),
             partitions: (1..).zip(replicas).map(partition).collect(),
             configs: BTreeMap::new(),
+            is_pinned: true,
         });
         let broker = |(id, rack): &(BrokerId, &str)| {
             let broker = Broker {
                 id: *id,
-                endpoints: Vec::new(),
                 rack: Some((*rack).to_owned()),
-                peer: None,
-                metadata_replica: 1,
-                metadata_directory: Uuid::nil(),
-                features: Default::default(),
+                ..Broker::default()
             };
             (*id, Arc::new(broker))
         };
@@ -164,14 +165,9 @@ mod tests {
             .expect("some partitions need replicas");
         assert_eq!(plan, [(0, vec![1, 3, 2]), (1, vec![1, 3, 2])]);
         let mut changed = image.clone();
-        let topic = Arc::make_mut(
-            changed
-                .topics
-                .values_mut()
-                .next()
-                .expect("the topic exists"),
-        );
-        topic.partitions[0].last_peer = 2;
+        changed.amend_partitions(|partition| {
+            partition.last_peer += u64::from(partition.group == GroupId(1))
+        });
         let (_, plan) = plan_missing_replicas(&changed, OFFSETS_TOPIC, 3, |_| true)
             .expect("some partitions need replicas");
         assert_eq!(

@@ -2,7 +2,8 @@
 
 use super::Name;
 use millrace_metadata::{self as metadata, MetadataImage};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use rpds::{HashTrieMapSync, RedBlackTreeMapSync};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -25,18 +26,14 @@ impl TopicInfo {
 pub struct TopicCatalog {
     /// The version of the metadata image this catalog was built from. Used to detect changes.
     pub version: u64,
-    by_name: BTreeMap<Name, Arc<TopicInfo>>,
-    by_id: HashMap<Uuid, Arc<TopicInfo>>,
+    by_name: RedBlackTreeMapSync<Name, Arc<TopicInfo>>,
+    by_id: HashTrieMapSync<Uuid, Arc<TopicInfo>>,
 }
 
 impl FromIterator<TopicInfo> for TopicCatalog {
     fn from_iter<T: IntoIterator<Item = TopicInfo>>(topics: T) -> TopicCatalog {
         let mut catalog = TopicCatalog::default();
-        for topic in topics {
-            let topic = Arc::new(topic);
-            catalog.by_id.insert(topic.id, topic.clone());
-            catalog.by_name.insert(topic.name.clone(), topic);
-        }
+        topics.into_iter().for_each(|topic| catalog.insert(topic));
         catalog
     }
 }
@@ -44,37 +41,68 @@ impl FromIterator<TopicInfo> for TopicCatalog {
 impl TopicCatalog {
     /// Builds the catalog from a metadata image.
     pub fn from_image(image: &MetadataImage) -> TopicCatalog {
-        let racks: HashMap<_, Name> = image
-            .brokers
-            .iter()
-            .filter_map(|(id, broker)| Some((*id, Name::from(broker.rack.as_deref()?))))
-            .collect();
-        let racks_of = |partition: &metadata::Partition| {
-            let replicas = partition.replicas.iter();
-            replicas.filter_map(|id| racks.get(id).cloned()).collect()
-        };
-        let topics = image.topics.values().map(|topic| TopicInfo {
-            id: topic.id,
-            name: Name::from(&*topic.name),
-            racks: topic.partitions.iter().map(racks_of).collect(),
-        });
         TopicCatalog {
             version: image.version,
-            ..TopicCatalog::from_iter(topics)
+            ..image
+                .topics
+                .values()
+                .map(|topic| topic_info(image, topic))
+                .collect()
         }
     }
 
-    /// Returns true if the two images are known to produce the same catalog. A change of the ACLs
-    /// counts as a difference, so that regex subscriptions are resolved again.
-    pub fn is_same(left: &MetadataImage, right: &MetadataImage) -> bool {
-        let topics = left.topics.values().zip(right.topics.values());
-        left.version == right.version
-            || left.topics.len() == right.topics.len()
-                && topics
-                    .into_iter()
-                    .all(|(left, right)| Arc::ptr_eq(left, right))
-                && left.brokers == right.brokers
-                && left.acls.is_same(&right.acls)
+    /// Given that this is the catalog of `before`, returns that of `image` if it may differ. A change
+    /// of the ACLs counts as a difference, so that regex subscriptions are resolved again.
+    pub fn updated(&self, before: &MetadataImage, image: &MetadataImage) -> Option<TopicCatalog> {
+        let racks = |image: &MetadataImage| {
+            Vec::from_iter(
+                image
+                    .brokers
+                    .values()
+                    .filter_map(|it| Some((it.id, it.rack.clone()?))),
+            )
+        };
+        let has_same_racks = before.brokers == image.brokers || racks(before) == racks(image);
+        let Some(mut changed) = image
+            .topics
+            .changed_since(before.version)
+            .filter(|_| has_same_racks)
+        else {
+            return Some(TopicCatalog::from_image(image));
+        };
+        changed.retain(
+            |id| match before.topic_by_id(id).zip(image.topic_by_id(id)) {
+                Some((old, new)) => new.partitions.changed_since(&old.partitions).any(|index| {
+                    let old = old
+                        .partitions
+                        .get(index)
+                        .map(|partition| racks_of(image, partition));
+                    old != Some(racks_of(image, &new.partitions[index]))
+                }),
+                None => true,
+            },
+        );
+        if changed.is_empty() && before.acls.is_same(&image.acls) {
+            return None;
+        }
+        let mut catalog = TopicCatalog {
+            version: image.version,
+            ..self.clone()
+        };
+        for old in changed.iter().filter_map(|id| self.by_id.get(id)) {
+            catalog.by_id.remove_mut(&old.id);
+            catalog.by_name.remove_mut(&old.name);
+        }
+        for topic in changed.iter().filter_map(|id| image.topic_by_id(id)) {
+            catalog.insert(topic_info(image, topic));
+        }
+        Some(catalog)
+    }
+
+    fn insert(&mut self, topic: TopicInfo) {
+        let topic = Arc::new(topic);
+        self.by_id.insert_mut(topic.id, topic.clone());
+        self.by_name.insert_mut(topic.name.clone(), topic);
     }
 
     pub fn topic_by_name(&self, name: &str) -> Option<&Arc<TopicInfo>> {
@@ -88,5 +116,110 @@ impl TopicCatalog {
     /// Returns all topics, sorted by name.
     pub fn topics(&self) -> impl Iterator<Item = &Arc<TopicInfo>> {
         self.by_name.values()
+    }
+}
+
+fn topic_info(image: &MetadataImage, topic: &metadata::Topic) -> TopicInfo {
+    TopicInfo {
+        id: topic.id,
+        name: Name::from(&*topic.name),
+        racks: topic
+            .partitions
+            .iter()
+            .map(|partition| racks_of(image, partition))
+            .collect(),
+    }
+}
+
+fn racks_of(image: &MetadataImage, partition: &metadata::Partition) -> BTreeSet<Name> {
+    let racks = partition
+        .replicas
+        .iter()
+        .filter_map(|id| image.brokers.get(id)?.rack.as_deref());
+    racks.map(Name::from).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+    use metadata::{Broker, MetadataCommand, MetadataStateMachine, NewTopic, Placement};
+    use millrace_common::ports::{PreparedCommand, StateMachine as _};
+
+    fn apply(machine: &mut MetadataStateMachine, command: MetadataCommand) {
+        machine.become_leader(1, &[]);
+        let PreparedCommand::Entry { data, .. } = machine.prepare(1, command).unwrap() else {
+            panic!("the command changes nothing");
+        };
+        let mut entry = raft::eraftpb::Entry::default();
+        (entry.index, entry.data) = (machine.image().version + 1, data);
+        machine.apply(&entry).unwrap();
+    }
+
+    #[test]
+    fn updated_catalog_equals_a_rebuilt_one() {
+        let register = |id, rack: &str| {
+            let rack = Some(rack.to_owned());
+            MetadataCommand::RegisterBroker(Broker {
+                id,
+                rack,
+                ..Broker::default()
+            })
+        };
+        let create = |id| {
+            MetadataCommand::CreateTopic(NewTopic {
+                name: "t".to_owned(),
+                id,
+                partitions: 1,
+                placement: Placement::Manual(vec![vec![0]]),
+                configs: Default::default(),
+            })
+        };
+        let [first, second, id] = [1, 2, 3].map(Uuid::from_u128);
+        let mark_created = MetadataCommand::MarkCreated {
+            broker: 0,
+            topics: [(id, vec![0])].into(),
+        };
+        let move_to = |broker| MetadataCommand::Reassign {
+            id,
+            partition: 0,
+            replicas: Some(vec![broker]),
+        };
+        let add_partition = MetadataCommand::AddPartitions {
+            id,
+            total: 2,
+            placement: Placement::automatic(1, 0),
+        };
+        let delete = MetadataCommand::DeleteTopic;
+        // Each step lists its commands, and whether they change the catalog.
+        let steps = [
+            (
+                vec![register(0, "a"), register(1, "a"), register(2, "b")],
+                true,
+            ),
+            (vec![create(first)], true),
+            (vec![delete(first)], true),
+            (vec![create(second)], true),
+            (vec![delete(second), create(id)], true),
+            (vec![mark_created], false),
+            (vec![move_to(1)], false),
+            (vec![move_to(2)], true),
+            (vec![add_partition], true),
+            (vec![register(2, "c")], true),
+        ];
+        let mut machine = MetadataStateMachine::new();
+        let mut catalog = TopicCatalog::default();
+        for (step, (commands, is_change)) in steps.into_iter().enumerate() {
+            let before = machine.image();
+            for command in commands {
+                apply(&mut machine, command);
+            }
+            let updated = catalog.updated(&before, &machine.image());
+            assert_eq!(updated.is_some(), is_change, "step {step}");
+            catalog = updated.unwrap_or(catalog);
+            let rebuilt = TopicCatalog::from_image(&machine.image());
+            assert_eq!(catalog.by_name, rebuilt.by_name, "step {step}");
+            assert_eq!(catalog.by_id, rebuilt.by_id, "step {step}");
+        }
     }
 }

@@ -2,6 +2,7 @@
 //! releases can add fields.
 
 use super::acls::{AclRecord, AclsChanged};
+pub use super::broker_state::BrokerStateRecord;
 use super::deleted_topics::DeletedTopicRecord;
 use super::features::{LevelRange, MillraceVersion};
 use super::quotas::{EntityQuotas, QuotasChanged};
@@ -17,7 +18,7 @@ use std::collections::BTreeMap;
 pub struct MetadataChange {
     #[prost(
         oneof = "ChangeKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 25"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 25, 26, 27"
     )]
     pub kind: Option<ChangeKind>,
 }
@@ -57,6 +58,10 @@ pub enum ChangeKind {
     AclsChanged(AclsChanged),
     #[prost(message, tag = "25")]
     ScramChanged(ScramChanged),
+    #[prost(message, tag = "26")]
+    BrokerStatesChanged(BrokerStatesChanged),
+    #[prost(message, tag = "27")]
+    TopicPinChanged(TopicPinChanged),
 }
 
 impl ChangeKind {
@@ -74,6 +79,12 @@ impl ChangeKind {
                 )
                 | None => MillraceVersion::Base,
             },
+            ChangeKind::BrokerRegistered(BrokerRecord {
+                is_dedicated_controller: true,
+                ..
+            })
+            | ChangeKind::BrokerStatesChanged(_)
+            | ChangeKind::TopicPinChanged(_) => MillraceVersion::Elasticity,
             ChangeKind::BrokerRegistered(_)
             | ChangeKind::TopicCreated(_)
             | ChangeKind::TopicDeleted(_)
@@ -102,6 +113,24 @@ pub struct FeaturesChanged {
 pub struct BrokerUnregistered {
     #[prost(int32, tag = "1")]
     pub id: BrokerId,
+    /// The broker was drained first. Its metadata replica is fenced, so that it cannot return with
+    /// its old disk.
+    #[prost(bool, tag = "2")]
+    pub is_decommissioned: bool,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct BrokerStatesChanged {
+    #[prost(message, repeated, tag = "1")]
+    pub brokers: Vec<BrokerStateRecord>,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct TopicPinChanged {
+    #[prost(bytes = "vec", tag = "1")]
+    pub id: Vec<u8>,
+    #[prost(bool, tag = "2")]
+    pub is_pinned: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -134,6 +163,10 @@ pub struct BrokerRecord {
     /// The feature levels that the broker supports. Empty if written by an older release.
     #[prost(btree_map = "string, message", tag = "9")]
     pub features: BTreeMap<String, LevelRange>,
+    #[prost(bool, tag = "10")]
+    pub is_dedicated_controller: bool,
+    #[prost(bool, tag = "11")]
+    pub is_cordoned: bool,
 }
 
 /// How much of the metadata log a replica was observed to have on disk.
@@ -173,6 +206,8 @@ pub struct TopicRecord {
     pub partitions: Vec<PartitionRecord>,
     #[prost(btree_map = "string, string", tag = "4")]
     pub configs: BTreeMap<String, String>,
+    #[prost(bool, tag = "5")]
+    pub is_pinned: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -219,6 +254,9 @@ pub struct PartitionReassigned {
     /// The new assignment. A reassignment ignores its `created` list and keeps the existing one.
     #[prost(message, optional, tag = "3")]
     pub assignment: Option<PartitionRecord>,
+    /// An administrator chose the brokers, which pins the topic.
+    #[prost(bool, tag = "4")]
+    pub is_manual: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -241,6 +279,9 @@ pub struct PartitionsAdded {
     pub id: Vec<u8>,
     #[prost(message, repeated, tag = "2")]
     pub partitions: Vec<PartitionRecord>,
+    /// An administrator chose the brokers, which pins the topic.
+    #[prost(bool, tag = "3")]
+    pub is_manual: bool,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]
@@ -322,6 +363,9 @@ pub struct MetadataSnapshot {
     pub excluded_from_voting: Vec<BrokerId>,
     #[prost(message, repeated, tag = "42")]
     pub replica_progress: Vec<ObservedProgress>,
+    /// The brokers that are not active.
+    #[prost(message, repeated, tag = "43")]
+    pub broker_states: Vec<BrokerStateRecord>,
 }
 
 impl MetadataSnapshot {

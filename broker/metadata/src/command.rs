@@ -6,7 +6,7 @@ use super::features::{FeatureUpdate, SupportedFeatures};
 use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
 use super::scram::ScramChanged;
-use super::{BrokerId, placement};
+use super::{BrokerId, BrokerState, placement};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,7 +17,17 @@ use uuid::Uuid;
 pub enum MetadataCommand {
     /// Registers a broker and its endpoints. Idempotent.
     RegisterBroker(Broker),
+    /// Rejected while the broker holds replicas.
     UnregisterBroker(BrokerId),
+    SetBrokerStates {
+        brokers: BTreeSet<BrokerId>,
+        state: BrokerState,
+    },
+    /// Records whether all log directories of a broker are cordoned.
+    SetLogDirsCordoned {
+        broker: BrokerId,
+        is_cordoned: bool,
+    },
     /// Sets whether a broker only becomes a metadata voter when an operator requests it.
     #[serde(rename = "KeepFromVoting")]
     ExcludeFromVoting {
@@ -84,6 +94,19 @@ pub enum MetadataCommand {
         partition: u32,
         replicas: Option<Vec<BrokerId>>,
     },
+    /// A reassignment by the balancer. It does not pin the topic, and is rejected unless the
+    /// partition's replicas and the topic's pin are still as they were when it was planned.
+    MovePartition {
+        id: Uuid,
+        partition: u32,
+        is_pinned: bool,
+        from: Vec<BrokerId>,
+        to: Vec<BrokerId>,
+    },
+    SetTopicPin {
+        id: Uuid,
+        is_pinned: bool,
+    },
     /// Completes a reassignment once the partition's raft group consists of the target `peers`.
     EndReassignment {
         id: Uuid,
@@ -125,7 +148,8 @@ pub struct NewTopic {
 /// How the replicas of new partitions are assigned to brokers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub enum Placement {
-    /// The controller assigns them, starting at a broker chosen by `seed`.
+    /// The controller assigns them. When partitions are added to a topic, `seed` chooses the first
+    /// broker.
     Automatic {
         replicas: u16,
         seed: u64,
@@ -187,6 +211,20 @@ pub enum MetadataRejection {
     Placement(#[from] placement::PlacementRejection),
     #[error("broker {0} is not registered")]
     UnknownBroker(BrokerId),
+    #[error(
+        "broker {broker} still holds {replicas} replica(s): run millrace-balancer.sh drain --brokers \
+         {broker} first"
+    )]
+    HoldsReplicas { broker: BrokerId, replicas: usize },
+    #[error(
+        "node {broker} holds {replicas} replica(s), so it cannot become a dedicated controller: \
+         restore its broker role, and drain it first"
+    )]
+    NeedsBrokerRole { broker: BrokerId, replicas: usize },
+    #[error(
+        "broker {0} was fenced when it was removed from the cluster: reformat its log directories"
+    )]
+    Fenced(BrokerId),
     #[error("{0}")]
     Feature(String),
     #[error(

@@ -2,9 +2,9 @@
 
 use super::acls::{Acls, AclsChanged};
 use super::change::{
-    BrokerRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange, MetadataSnapshot,
-    ObservedProgress, PartitionReassigned, PartitionRecord, ReplicasCreated, ResourceRecord,
-    TopicRecord,
+    BrokerRecord, BrokerStateRecord, ChangeKind, ConfigsChanged, EndpointRecord, MetadataChange,
+    MetadataSnapshot, ObservedProgress, PartitionReassigned, PartitionRecord, ReplicasCreated,
+    ResourceRecord, TopicRecord,
 };
 use super::deleted_topics::DeletedTopics;
 use super::features::{self, SupportedFeatures};
@@ -12,11 +12,10 @@ use super::machine::MetadataFault;
 use super::quotas::{self, EntityQuotas, Quotas};
 use super::scram::{ScramChanged, ScramCredentials};
 use super::usage::{self, ImageUsage};
-use super::{BrokerId, UncleanElection};
+use super::{BrokerId, ChunkedVec, Topics, UncleanElection};
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_config::topic_name::collision_key;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -27,11 +26,9 @@ pub struct MetadataImage {
     /// The log index of the last applied change.
     pub version: u64,
     pub brokers: BTreeMap<BrokerId, Arc<Broker>>,
-    pub topics: BTreeMap<String, Arc<Topic>>,
-    by_id: HashMap<Uuid, String>,
-    /// Maps the first group ID of each range of consecutive IDs to its topic and partition index.
-    /// Partitions that are created together have consecutive group IDs.
-    by_group: BTreeMap<GroupId, (Uuid, usize)>,
+    /// The brokers that are not active.
+    pub(super) broker_states: BTreeMap<BrokerId, BrokerStateRecord>,
+    pub topics: Topics,
     /// Configs of all resources except topics, whose configs are in `Topic`.
     configs: BTreeMap<ConfigResource, Arc<BTreeMap<String, String>>>,
     /// The recorded feature levels. See [`MetadataImage::level`].
@@ -45,8 +42,8 @@ pub struct MetadataImage {
     deleted_topics: DeletedTopics,
     /// The totals that [`super::MetadataLimits`] apply to. They are derived, and not stored.
     pub usage: ImageUsage,
-    /// Metadata replicas abandoned by a cluster recovery. They may hold entries that the recovery
-    /// discarded, so they may never rejoin.
+    /// Metadata replicas that may never rejoin: those of decommissioned brokers, and those that a
+    /// cluster recovery abandoned, which may hold entries that it discarded.
     pub fenced_replicas: BTreeSet<PeerId>,
     /// Brokers that an operator removed from the metadata voters. They only vote again when an
     /// operator adds them back.
@@ -56,7 +53,7 @@ pub struct MetadataImage {
     pub replica_progress: BTreeMap<PeerId, ObservedProgress>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Broker {
     pub id: BrokerId,
     pub endpoints: Vec<Endpoint>,
@@ -72,6 +69,12 @@ pub struct Broker {
     /// The feature levels that the broker supports.
     #[serde(default)]
     pub features: SupportedFeatures,
+    /// The node has only the controller role, and so holds no partitions.
+    #[serde(default)]
+    pub is_dedicated_controller: bool,
+    /// All of the broker's log directories are in `cordoned.log.dirs`.
+    #[serde(default)]
+    pub is_cordoned: bool,
 }
 
 /// An advertised listener of a broker.
@@ -87,9 +90,13 @@ pub struct Endpoint {
 pub struct Topic {
     pub id: Uuid,
     pub name: String,
-    pub partitions: Vec<Partition>,
+    pub partitions: ChunkedVec<Partition>,
     /// The topic's own config overrides.
     pub configs: BTreeMap<String, String>,
+    /// An administrator has placed replicas of this topic, so the balancer moves them only off
+    /// draining and dead brokers.
+    #[serde(default)]
+    pub is_pinned: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,9 +139,8 @@ impl Default for MetadataImage {
         MetadataImage {
             version: 0,
             brokers: BTreeMap::new(),
-            topics: BTreeMap::new(),
-            by_id: HashMap::new(),
-            by_group: BTreeMap::new(),
+            broker_states: BTreeMap::new(),
+            topics: Topics::default(),
             configs: BTreeMap::new(),
             features: BTreeMap::new(),
             next_producer_id: 0,
@@ -157,12 +163,12 @@ impl MetadataImage {
     }
 
     pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<Topic>> {
-        self.by_id.get(id).and_then(|name| self.topics.get(name))
+        self.topics.by_id(id)
     }
 
     /// Returns the name of a topic that exists or was deleted recently.
     pub fn topic_name(&self, id: &Uuid) -> Option<&str> {
-        let current = self.by_id.get(id).map(String::as_str);
+        let current = self.topic_by_id(id).map(|topic| topic.name.as_str());
         current.or_else(|| self.deleted_topics.name(id))
     }
 
@@ -172,10 +178,8 @@ impl MetadataImage {
 
     /// Returns the topic ID, partition index and partition of a raft group.
     pub fn locate_group(&self, group: GroupId) -> Option<(Uuid, u32, &Partition)> {
-        let (first, (id, at)) = self.by_group.range(..=group).next_back()?;
-        let index = at + usize::try_from(group.0 - first.0).ok()?;
-        let partition = self.topic_by_id(id)?.partitions.get(index)?;
-        (partition.group == group).then_some((*id, index as u32, partition))
+        let (topic, index) = self.topics.locate(group)?;
+        Some((topic.id, index as u32, &topic.partitions[index]))
     }
 
     /// Returns the configs set directly on `resource`.
@@ -232,21 +236,6 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// Returns an existing topic whose name differs from `name` only in `.` versus `_`. Their
-    /// metrics would be indistinguishable.
-    pub fn colliding(&self, name: &str) -> Option<&str> {
-        if !name.contains(['.', '_']) {
-            return None;
-        }
-        let key = collision_key(name);
-        self.topics
-            .keys()
-            .find(|other| {
-                other.len() == name.len() && *other != name && collision_key(other) == key
-            })
-            .map(String::as_str)
-    }
-
     /// Applies a committed or proposed change.
     pub(super) fn apply(
         &mut self,
@@ -274,34 +263,39 @@ impl MetadataImage {
                     None => false,
                 };
             }
-            ChangeKind::TopicCreated(record) => self.insert(Topic::from_record(record)?),
+            ChangeKind::TopicCreated(record) => self.insert(index, Topic::from_record(record)?),
             ChangeKind::TopicDeleted(record) => {
-                let name = self.by_id.remove(&id(&record.id)?);
-                if let Some(topic) = name.and_then(|name| self.topics.remove(&name)) {
-                    self.usage.remove_topic(&topic);
+                if let Some(topic) = self.topics.remove(index, &id(&record.id)?, &mut self.usage) {
                     self.deleted_topics.insert(topic.id, &topic.name, index);
-                    for (group, _) in topic.group_ranges() {
-                        self.by_group.remove(&group);
-                    }
                 }
             }
             ChangeKind::PartitionsAdded(record) => {
-                let topic = self.topic_by_id(&id(&record.id)?).cloned();
-                if let Some(mut topic) = topic {
-                    let added = record.partitions.iter().map(Partition::from_record);
-                    Arc::make_mut(&mut topic).partitions.extend(added);
-                    self.insert_shared(topic);
-                }
+                self.change_topic(index, &id(&record.id)?, |topic| {
+                    topic
+                        .partitions
+                        .extend(record.partitions.iter().map(Partition::from_record));
+                    topic.is_pinned |= record.is_manual;
+                })
             }
-            ChangeKind::ConfigsChanged(record) => self.change_configs(record)?,
+            ChangeKind::TopicPinChanged(record) => {
+                self.change_topic(index, &id(&record.id)?, |topic| {
+                    topic.is_pinned = record.is_pinned
+                });
+            }
+            ChangeKind::ConfigsChanged(record) => self.change_configs(index, record)?,
             ChangeKind::ProducerIdsAllocated(record) => self.next_producer_id = record.next,
-            ChangeKind::ReplicasCreated(record) => self.mark_created(record)?,
-            ChangeKind::ReplicasReplaced(record) => self.replace(record)?,
-            ChangeKind::PartitionReassigned(record) => self.assign(record, |before, next| {
-                next.created.clone_from(&before.created);
-                next.created.retain(|broker| next.replicas.contains(broker));
-            })?,
-            ChangeKind::UncleanLeaderElected(record) => self.assign(record, |_, _| ())?,
+            ChangeKind::ReplicasCreated(record) => self.mark_created(index, record)?,
+            ChangeKind::ReplicasReplaced(record) => self.replace(index, record)?,
+            ChangeKind::PartitionReassigned(record) => {
+                self.assign(index, record, |before, next| {
+                    next.created.clone_from(&before.created);
+                    next.created.retain(|broker| next.replicas.contains(broker));
+                })?
+            }
+            ChangeKind::UncleanLeaderElected(record) => self.assign(index, record, |_, _| ())?,
+            ChangeKind::BrokerStatesChanged(record) => {
+                self.change_broker_states(&record.brokers)?
+            }
             ChangeKind::QuotasChanged(record) => self.change_quotas(&record.entities)?,
             ChangeKind::AclsChanged(record) => self.change_acls(record)?,
             ChangeKind::ScramChanged(record) => self.change_scram(record),
@@ -309,7 +303,12 @@ impl MetadataImage {
             ChangeKind::BrokerUnregistered(record) => {
                 if let Some(removed) = self.brokers.remove(&record.id) {
                     self.replica_progress.remove(&removed.metadata_replica);
+                    if record.is_decommissioned {
+                        self.fenced_replicas.insert(removed.metadata_replica);
+                        self.remove_configs(&ConfigResource::Broker(record.id));
+                    }
                 }
+                self.broker_states.remove(&record.id);
                 self.excluded_from_voting.remove(&record.id);
             }
         }
@@ -327,41 +326,47 @@ impl MetadataImage {
     #[cfg(any(test, feature = "test-util"))]
     pub fn with(topic: Topic) -> MetadataImage {
         let mut image = MetadataImage::default();
-        image.insert(topic);
+        image.insert(0, topic);
         image
     }
 
-    fn insert(&mut self, topic: Topic) {
-        self.insert_shared(Arc::new(topic));
-    }
-
-    fn insert_shared(&mut self, topic: Arc<Topic>) {
-        let highest = topic
-            .partitions
-            .iter()
-            .map(|partition| partition.group.0)
-            .max();
-        self.next_group = self.next_group.max(highest.unwrap_or(0) + 1);
-        self.by_id.insert(topic.id, topic.name.clone());
-        let ranges = topic.group_ranges();
-        self.by_group
-            .extend(ranges.map(|(group, at)| (group, (topic.id, at))));
-        self.usage.add_topic(&topic);
-        if let Some(previous) = self.topics.insert(topic.name.clone(), topic) {
-            self.usage.remove_topic(&previous);
+    /// Modifies every partition without a log entry. Only offline recovery may do this.
+    pub fn amend_partitions(&mut self, mut change: impl FnMut(&mut Partition)) {
+        for id in Vec::from_iter(self.topics.values().map(|topic| topic.id)) {
+            if let Some(topic) = self.topics.remove(self.version, &id, &mut self.usage) {
+                let mut topic = Arc::unwrap_or_clone(topic);
+                (0..topic.partitions.len()).for_each(|at| change(&mut topic.partitions[at]));
+                self.insert(self.version, topic);
+            }
         }
     }
 
-    fn mark_created(&mut self, record: &ReplicasCreated) -> Result<(), MetadataFault> {
-        self.each_replica(record, |partition, broker| {
+    fn insert(&mut self, index: u64, topic: Topic) {
+        // Group IDs increase with the partition index.
+        if let Some(last) = topic.partitions.get(topic.partitions.len().wrapping_sub(1)) {
+            self.next_group = self.next_group.max(last.group.0 + 1);
+        }
+        self.topics.insert(index, topic, &mut self.usage);
+    }
+
+    /// Does nothing if the topic has been deleted in the meantime.
+    fn change_topic(&mut self, index: u64, id: &Uuid, change: impl FnOnce(&mut Topic)) {
+        if let Some(mut topic) = self.topic_by_id(id).map(|topic| Topic::clone(topic)) {
+            change(&mut topic);
+            self.insert(index, topic);
+        }
+    }
+
+    fn mark_created(&mut self, index: u64, record: &ReplicasCreated) -> Result<(), MetadataFault> {
+        self.each_replica(index, record, |partition, broker| {
             if !partition.created.contains(&broker) {
                 partition.created.push(broker);
             }
         })
     }
 
-    fn replace(&mut self, record: &ReplicasCreated) -> Result<(), MetadataFault> {
-        self.each_replica(record, |partition, broker| {
+    fn replace(&mut self, index: u64, record: &ReplicasCreated) -> Result<(), MetadataFault> {
+        self.each_replica(index, record, |partition, broker| {
             let at = partition.replicas.iter().position(|id| *id == broker);
             if let Some(at) = at.filter(|_| partition.created.contains(&broker)) {
                 partition.is_original = false;
@@ -375,50 +380,44 @@ impl MetadataImage {
     /// Replaces a partition's assignment. `carry_over` copies what is kept from the old one.
     fn assign(
         &mut self,
+        index: u64,
         record: &PartitionReassigned,
         carry_over: fn(&Partition, &mut Partition),
     ) -> Result<(), MetadataFault> {
-        let topic = self.topic_by_id(&id(&record.id)?).cloned();
-        if let (Some(mut topic), Some(assignment)) = (topic, &record.assignment) {
-            let partitions = &mut Arc::make_mut(&mut topic).partitions;
-            if let Some(partition) = partitions.get_mut(record.partition as usize) {
+        self.change_topic(index, &id(&record.id)?, |topic| {
+            let partition = topic.partitions.get_mut(record.partition as usize);
+            if let (Some(partition), Some(assignment)) = (partition, &record.assignment) {
                 let mut next = Partition::from_record(assignment);
                 carry_over(partition, &mut next);
                 *partition = next;
             }
-            self.insert_shared(topic);
-        }
+            topic.is_pinned |= record.is_manual;
+        });
         Ok(())
     }
 
     fn each_replica(
         &mut self,
+        index: u64,
         record: &ReplicasCreated,
         change: impl Fn(&mut Partition, BrokerId),
     ) -> Result<(), MetadataFault> {
         for of in &record.topics {
-            // The topic may have been deleted in the meantime.
-            let Some(mut topic) = self.topic_by_id(&id(&of.id)?).cloned() else {
-                continue;
-            };
-            let partitions = &mut Arc::make_mut(&mut topic).partitions;
-            for index in &of.partitions {
-                if let Some(partition) = partitions.get_mut(*index as usize) {
-                    change(partition, record.broker);
+            self.change_topic(index, &id(&of.id)?, |topic| {
+                for at in &of.partitions {
+                    if let Some(partition) = topic.partitions.get_mut(*at as usize) {
+                        change(partition, record.broker);
+                    }
                 }
-            }
-            self.insert_shared(topic);
+            });
         }
         Ok(())
     }
 
-    fn change_configs(&mut self, record: &ConfigsChanged) -> Result<(), MetadataFault> {
+    fn change_configs(&mut self, index: u64, record: &ConfigsChanged) -> Result<(), MetadataFault> {
         let resource = ConfigResource::from_record(record.resource.as_ref())?;
         if let ConfigResource::Topic(id) = &resource {
-            if let Some(mut topic) = self.topic_by_id(id).cloned() {
-                record.apply_to(&mut Arc::make_mut(&mut topic).configs);
-                self.insert_shared(topic);
-            }
+            self.change_topic(index, id, |topic| record.apply_to(&mut topic.configs));
             return Ok(());
         }
         let configs = self.configs.entry(resource.clone()).or_default();
@@ -430,6 +429,13 @@ impl MetadataImage {
             self.configs.remove(&resource);
         }
         Ok(())
+    }
+
+    fn remove_configs(&mut self, resource: &ConfigResource) {
+        if let Some(configs) = self.configs.remove(resource) {
+            self.usage
+                .resize(usage::resource_bytes(resource, &configs), 0);
+        }
     }
 
     fn change_quotas(&mut self, changed: &[EntityQuotas]) -> Result<(), MetadataFault> {
@@ -483,6 +489,7 @@ impl MetadataImage {
             fenced_replicas: self.fenced_replicas.iter().copied().collect(),
             excluded_from_voting: self.excluded_from_voting.iter().copied().collect(),
             replica_progress: self.replica_progress.values().cloned().collect(),
+            broker_states: self.broker_states.values().cloned().collect(),
         }
     }
 
@@ -505,14 +512,16 @@ impl MetadataImage {
                 .insert(record.id, Arc::new(Broker::from_record(record)?));
         }
         for record in &snapshot.topics {
-            image.insert(Topic::from_record(record)?);
+            image.insert(snapshot.version, Topic::from_record(record)?);
         }
         for record in &snapshot.configs {
-            image.change_configs(record)?;
+            image.change_configs(snapshot.version, record)?;
         }
         image.next_producer_id = snapshot.next_producer_id;
         image.next_group = image.next_group.max(snapshot.next_group);
         image.version = snapshot.version;
+        image.topics.restart_journal(snapshot.version);
+        image.change_broker_states(&snapshot.broker_states)?;
         image.change_quotas(&snapshot.quotas)?;
         image.change_acls(&AclsChanged {
             added: snapshot.acls.clone(),
@@ -562,6 +571,8 @@ impl Broker {
                 bytes => id(bytes)?,
             },
             features: record.features.clone(),
+            is_dedicated_controller: record.is_dedicated_controller,
+            is_cordoned: record.is_cordoned,
         })
     }
 
@@ -579,6 +590,8 @@ impl Broker {
             is_excluded_from_voting: None,
             replica_progress: Vec::new(),
             features: self.features.clone(),
+            is_dedicated_controller: self.is_dedicated_controller,
+            is_cordoned: self.is_cordoned,
         }
     }
 
@@ -623,6 +636,7 @@ impl Topic {
                 .map(Partition::from_record)
                 .collect(),
             configs: record.configs.clone(),
+            is_pinned: record.is_pinned,
         })
     }
 
@@ -632,18 +646,8 @@ impl Topic {
             name: self.name.clone(),
             partitions: self.partitions.iter().map(Partition::record).collect(),
             configs: self.configs.clone(),
+            is_pinned: self.is_pinned,
         }
-    }
-
-    /// Returns the first group ID and partition index of each range of consecutive group IDs.
-    fn group_ranges(&self) -> impl Iterator<Item = (GroupId, usize)> + '_ {
-        let mut next = None;
-        let partitions = self.partitions.iter().enumerate();
-        partitions.filter_map(move |(at, partition)| {
-            let is_first = next != Some(partition.group.0);
-            next = partition.group.0.checked_add(1);
-            is_first.then_some((partition.group, at))
-        })
     }
 
     /// Returns whether this is the internal topic for consumer groups, transactions or share

@@ -9,7 +9,9 @@
 //! a command.
 
 pub mod acls;
+mod broker_state;
 pub mod change;
+pub mod chunked_vec;
 mod command;
 mod deleted_topics;
 pub mod features;
@@ -20,10 +22,13 @@ mod machine;
 mod placement;
 mod quotas;
 mod scram;
+mod topics;
 mod unclean_election;
 mod usage;
 
+pub use broker_state::BrokerState;
 pub use change::ObservedProgress;
+pub use chunked_vec::ChunkedVec;
 pub use command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
 pub use handle::{CommandResponse, ForwardFn, MetadataError, MetadataHandle, StatusFn, SubmitFn};
 pub use image::is_internal;
@@ -35,6 +40,7 @@ pub use placement::check_one as check_assignment;
 pub use quotas::{EntityQuotas, NameRecord as QuotaNameRecord};
 pub use quotas::{QuotaAlteration, QuotaEntity, QuotaName, QuotaValues, Quotas};
 pub use scram::{ScramChanged, ScramCredentials, ScramRecord};
+pub use topics::Topics;
 pub use unclean_election::UncleanElection;
 pub use usage::ImageUsage;
 

@@ -53,7 +53,7 @@ fn full_image_rejects_growth_and_accepts_other_changes() {
     let mut controller = limited(usize::MAX, usize::MAX);
     let group = || ConfigResource::Group("g".to_owned());
     controller.submit(create("t", 2)).unwrap();
-    let id = controller.image().topics["t"].id;
+    let id = controller.image().topic("t").unwrap().id;
     let topic = || ConfigResource::Topic(id);
     controller.submit(add_partitions(id, 3)).unwrap();
     controller.submit(quota("a", Some(1.0))).unwrap();
@@ -102,7 +102,7 @@ fn replicas_per_broker_are_limited_including_uncommitted_ones() {
     controller.propose(create("t", 2)).unwrap();
     assert_exceeds(controller.propose(create("u", 2)), LIMIT);
     controller.commit();
-    let id = controller.image().topics["t"].id;
+    let id = controller.image().topic("t").unwrap().id;
     assert_exceeds(controller.submit(add_partitions(id, 4)), LIMIT);
     controller.submit(MetadataCommand::DeleteTopic(id)).unwrap();
     controller.submit(create("u", 3)).unwrap();

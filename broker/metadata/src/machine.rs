@@ -2,15 +2,15 @@
 //! image that includes uncommitted proposals.
 
 use super::change::{
-    BrokerUnregistered, ChangeKind, ConfigsChanged, FeaturesChanged, MetadataChange,
-    MetadataSnapshot, PartitionReassigned, PartitionRecord, PartitionsAdded, ProducerIdsAllocated,
-    ReplicasCreated, TopicDeleted, TopicRecord, TopicReplicas,
+    ChangeKind, ConfigsChanged, FeaturesChanged, MetadataChange, MetadataSnapshot,
+    PartitionReassigned, PartitionRecord, PartitionsAdded, ProducerIdsAllocated, ReplicasCreated,
+    TopicDeleted, TopicPinChanged, TopicRecord, TopicReplicas,
 };
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
 use super::features::{self, MILLRACE_VERSION};
 use super::image::{Broker, ConfigResource, MetadataImage, Partition, Topic};
 use super::limits::{self, MetadataLimits};
-use super::{BrokerId, PRODUCER_ID_BLOCK, placement, quotas, unclean_election};
+use super::{BrokerId, PRODUCER_ID_BLOCK, broker_state, placement, quotas, unclean_election};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
@@ -141,6 +141,14 @@ fn change_for(
     match command {
         MetadataCommand::RegisterBroker(broker) => {
             features::check_broker(image, &broker).map_err(MetadataRejection::Feature)?;
+            if image.fenced_replicas.contains(&broker.metadata_replica) {
+                return Err(MetadataRejection::Fenced(broker.id));
+            }
+            let replicas = image.usage.replicas(broker.id);
+            if broker.is_dedicated_controller && replicas > 0 {
+                let broker = broker.id;
+                return Err(MetadataRejection::NeedsBrokerRole { broker, replicas });
+            }
             let known = image
                 .brokers
                 .get(&broker.id)
@@ -149,11 +157,26 @@ fn change_for(
             Ok((change, MetadataOutput::Done))
         }
         MetadataCommand::UnregisterBroker(id) => {
-            if !image.brokers.contains_key(&id) {
-                return Err(MetadataRejection::UnknownBroker(id));
-            }
-            let change = ChangeKind::BrokerUnregistered(BrokerUnregistered { id });
+            let change = broker_state::decide_unregister(image, id)?;
             Ok((Some(change), MetadataOutput::Done))
+        }
+        MetadataCommand::SetBrokerStates { brokers, state } => {
+            let change = broker_state::decide_change(image, &brokers, state)?;
+            Ok((change, MetadataOutput::Done))
+        }
+        MetadataCommand::SetLogDirsCordoned {
+            broker,
+            is_cordoned,
+        } => {
+            let known = image.brokers.get(&broker);
+            let known = known.ok_or(MetadataRejection::UnknownBroker(broker))?;
+            change_for(
+                image,
+                MetadataCommand::RegisterBroker(Broker {
+                    is_cordoned,
+                    ..Broker::clone(known)
+                }),
+            )
         }
         MetadataCommand::ExcludeFromVoting {
             broker,
@@ -257,10 +280,12 @@ fn change_for(
             let topic = image
                 .topic_by_id(&id)
                 .ok_or(MetadataRejection::UnknownTopic)?;
+            let is_manual = matches!(placement, Placement::Manual(_));
             let partitions = add_partitions(image, topic, total, placement)?;
             let added = PartitionsAdded {
                 id: id.as_bytes().to_vec(),
                 partitions,
+                is_manual,
             };
             Ok((
                 Some(ChangeKind::PartitionsAdded(added)),
@@ -284,6 +309,14 @@ fn change_for(
             replicas,
         } => {
             let current = partition_of(image, &id, partition)?;
+            // Pinning an internal topic keeps its coordinator from restoring the removed replicas.
+            let is_internal = image
+                .topic_by_id(&id)
+                .is_some_and(|topic| topic.is_internal());
+            let is_manual = replicas.as_ref().is_some_and(|target| {
+                !only_resizes(current, target)
+                    || (is_internal && target.len() < current.original_replicas().len())
+            });
             let target = match replicas {
                 Some(target) => {
                     placement::check_one(image, &target)?;
@@ -294,16 +327,46 @@ fn change_for(
                 None if !current.adding.is_empty() => current.original_replicas(),
                 None => return Err(MetadataRejection::NoReassignment),
             };
-            if !current.can_be_reassigned() && target != current.replicas {
-                return Err(MetadataRejection::NotCreated(current.replicas.clone()));
-            }
-            let next = current.with_reassignment(&target);
-            let is_change = next.replicas != current.replicas
-                || next.is_reassigning() != current.is_reassigning()
-                || next.adding != current.adding
-                || next.removing != current.removing;
+            let record = reassign(image, id, partition, &target)?;
+            let record = record.map(|record| PartitionReassigned {
+                is_manual,
+                ..record
+            });
             Ok((
-                is_change.then(|| reassignment_change(id, partition, &next)),
+                record.map(ChangeKind::PartitionReassigned),
+                MetadataOutput::Done,
+            ))
+        }
+        MetadataCommand::MovePartition {
+            id,
+            partition,
+            is_pinned,
+            from,
+            to,
+        } => {
+            let current = partition_of(image, &id, partition)?;
+            let has_same_pin = image
+                .topic_by_id(&id)
+                .is_some_and(|it| it.is_pinned == is_pinned);
+            // The only change to a reassignment in progress is to cancel it.
+            let is_interfering = current.is_reassigning() && to != current.original_replicas();
+            if current.replicas != from || !has_same_pin || is_interfering {
+                return Err(MetadataRejection::PartitionChanged);
+            }
+            let record = reassign(image, id, partition, &to)?;
+            Ok((
+                record.map(ChangeKind::PartitionReassigned),
+                MetadataOutput::Done,
+            ))
+        }
+        MetadataCommand::SetTopicPin { id, is_pinned } => {
+            let topic = image
+                .topic_by_id(&id)
+                .ok_or(MetadataRejection::UnknownTopic)?;
+            let id = id.as_bytes().to_vec();
+            let change = ChangeKind::TopicPinChanged(TopicPinChanged { id, is_pinned });
+            Ok((
+                (topic.is_pinned != is_pinned).then_some(change),
                 MetadataOutput::Done,
             ))
         }
@@ -381,6 +444,39 @@ fn partition_of<'a>(
     partition.ok_or(MetadataRejection::UnknownTopic)
 }
 
+/// Returns the record that starts a reassignment to `target`, unless nothing would change.
+fn reassign(
+    image: &MetadataImage,
+    id: Uuid,
+    partition: u32,
+    target: &[BrokerId],
+) -> Result<Option<PartitionReassigned>, MetadataRejection> {
+    let current = partition_of(image, &id, partition)?;
+    placement::check_accepting(
+        image,
+        target.iter().filter(|it| !current.replicas.contains(it)),
+    )?;
+    if !current.can_be_reassigned() && target != current.replicas {
+        return Err(MetadataRejection::NotCreated(current.replicas.clone()));
+    }
+    let next = current.with_reassignment(target);
+    let is_change = next.replicas != current.replicas
+        || next.adding != current.adding
+        || next.removing != current.removing;
+    Ok(is_change.then(|| assignment_record(id, partition, &next)))
+}
+
+/// Returns whether `target` only adds or only removes replicas. That is how tools change the
+/// replication factor, which says nothing about where the replicas should be.
+fn only_resizes(current: &Partition, target: &[BrokerId]) -> bool {
+    let original = current.original_replicas();
+    let kept = target
+        .iter()
+        .filter(|broker| original.contains(broker))
+        .count();
+    original.len() != target.len() && kept == original.len().min(target.len())
+}
+
 fn reassignment_change(id: Uuid, partition: u32, next: &Partition) -> ChangeKind {
     ChangeKind::PartitionReassigned(assignment_record(id, partition, next))
 }
@@ -390,6 +486,7 @@ fn assignment_record(id: Uuid, partition: u32, next: &Partition) -> PartitionRea
         id: id.as_bytes().to_vec(),
         partition,
         assignment: Some(next.record()),
+        is_manual: false,
     }
 }
 
@@ -406,7 +503,7 @@ fn create_topic(image: &MetadataImage, new: NewTopic) -> Result<TopicRecord, Met
     if image.topics.contains_key(&new.name) {
         return Err(MetadataRejection::TopicExists(new.name));
     }
-    if let Some(other) = image.colliding(&new.name) {
+    if let Some(other) = image.topics.colliding(&new.name) {
         let other = other.to_owned();
         return Err(MetadataRejection::TopicCollides {
             name: new.name,
@@ -417,12 +514,20 @@ fn create_topic(image: &MetadataImage, new: NewTopic) -> Result<TopicRecord, Met
         let reason = "a topic must have at least 1 partition";
         return Err(MetadataRejection::InvalidPartitions(reason.to_owned()));
     }
-    let replicas = assign_replicas(image, 0, new.partitions, new.placement, None)?;
+    let mut placement = new.placement;
+    // Continue the round-robin of the existing partitions, so that small topics stay balanced.
+    if let Placement::Automatic { seed, .. } = &mut placement {
+        *seed = 0;
+    }
+    let is_pinned = matches!(placement, Placement::Manual(_));
+    let first = u32::try_from(image.usage.partitions()).unwrap_or(0);
+    let replicas = assign_replicas(image, first, new.partitions, placement, None)?;
     Ok(TopicRecord {
         id: new.id.as_bytes().to_vec(),
         name: new.name,
         partitions: partition_records(image, replicas),
         configs: new.configs,
+        is_pinned,
     })
 }
 
@@ -486,6 +591,7 @@ fn assign_replicas(
                 .into());
             }
             placement::check(image, &replicas, replication_factor)?;
+            placement::check_accepting(image, replicas.iter().flatten())?;
             Ok(replicas)
         }
     }

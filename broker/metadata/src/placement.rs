@@ -3,8 +3,8 @@
 //! Brokers are chosen round-robin, alternating between racks. This spreads the preferred leaders
 //! (the first replicas) evenly, and puts each partition's replicas in as many racks as possible.
 
-use super::BrokerId;
 use super::image::MetadataImage;
+use super::{BrokerId, BrokerState};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -16,6 +16,11 @@ pub const MAX_REPLICAS: usize = 128;
 pub enum PlacementRejection {
     #[error("replication factor {wanted} exceeds the number of registered brokers ({brokers})")]
     TooFewBrokers { wanted: usize, brokers: usize },
+    #[error(
+        "replication factor {wanted} exceeds the number of brokers that are neither cordoned nor \
+         draining ({brokers})"
+    )]
+    TooFewUncordoned { wanted: usize, brokers: usize },
     #[error("the replication factor must be at least 1")]
     NoReplicas,
     #[error("{0}")]
@@ -35,9 +40,14 @@ pub fn place(
     }
     let all = alternate_racks(image);
     if replicas > all.len() {
-        return Err(PlacementRejection::TooFewBrokers {
-            wanted: replicas,
-            brokers: all.len(),
+        let registered = image
+            .brokers
+            .values()
+            .filter(|it| !it.is_dedicated_controller);
+        let (wanted, brokers) = (replicas, all.len());
+        return Err(match registered.count() == brokers {
+            true => PlacementRejection::TooFewBrokers { wanted, brokers },
+            false => PlacementRejection::TooFewUncordoned { wanted, brokers },
         });
     }
     let is_down = |(id, _): &(BrokerId, _)| down.contains(id);
@@ -48,6 +58,7 @@ pub fn place(
         false => (spare, order),
     };
     let brokers = order.len();
+    let rack_count = BTreeSet::from_iter(order.iter().map(|(_, rack)| rack)).len();
     let start = (seed % brokers as u64) as usize;
     let place_one = |partition: usize| {
         let leader = (start + partition) % brokers;
@@ -55,18 +66,15 @@ pub fn place(
         // load spreads over all others.
         let shift = partition / brokers;
         let mut chosen = vec![order[leader].0];
-        let mut racks = BTreeSet::from([order[leader].1.clone()]);
+        let mut racks = BTreeSet::from([&order[leader].1]);
         let others = (0..brokers - 1).map(|n| (leader + 1 + (n + shift) % (brokers - 1)) % brokers);
-        let others: Vec<usize> = others.collect();
-        for require_new_rack in [true, false] {
-            for at in &others {
-                let (id, rack) = &order[*at];
-                if chosen.len() < replicas
-                    && !chosen.contains(id)
-                    && (!require_new_rack || !racks.contains(rack))
-                {
+        for (require_new_rack, wanted) in [(true, replicas.min(rack_count)), (false, replicas)] {
+            for (id, rack) in others.clone().map(|at| &order[at]) {
+                if chosen.len() >= wanted {
+                    break;
+                }
+                if !chosen.contains(id) && (racks.insert(rack) || !require_new_rack) {
                     chosen.push(*id);
-                    racks.insert(rack.clone());
                 }
             }
         }
@@ -128,16 +136,39 @@ pub fn check(
     Ok(())
 }
 
+/// Checks that each of `brokers` may be given a new replica.
+pub fn check_accepting<'a>(
+    image: &MetadataImage,
+    mut brokers: impl Iterator<Item = &'a BrokerId>,
+) -> Result<(), PlacementRejection> {
+    let Some(id) = brokers.find(|id| !image.accepts_replicas(**id)) else {
+        return Ok(());
+    };
+    let reason = match (image.brokers.get(id), image.broker_state(*id)) {
+        (None, _) => "is not registered",
+        (Some(node), _) if node.is_dedicated_controller => "is a dedicated controller",
+        (_, BrokerState::Draining) => "is being drained",
+        (_, _) => "is cordoned",
+    };
+    Err(PlacementRejection::Assignment(format!(
+        "invalid replica assignment: broker {id} {reason}"
+    )))
+}
+
 /// Validates the replicas of a single partition.
 pub fn check_one(image: &MetadataImage, replicas: &[BrokerId]) -> Result<(), PlacementRejection> {
     check(image, &[replicas.to_vec()], None)
 }
 
-/// Orders the brokers by interleaving racks: the first broker of each rack, then the second, and so
+/// Orders the eligible brokers by interleaving racks: the first broker of each rack, then the second, and so
 /// on.
 fn alternate_racks(image: &MetadataImage) -> Vec<(BrokerId, Option<String>)> {
     let mut racks: BTreeMap<Option<String>, Vec<BrokerId>> = BTreeMap::new();
-    for broker in image.brokers.values() {
+    for broker in image
+        .brokers
+        .values()
+        .filter(|it| image.accepts_replicas(it.id))
+    {
         racks
             .entry(broker.rack.clone())
             .or_default()
@@ -168,7 +199,7 @@ mod tests {
                 peer: None,
                 metadata_replica: 1,
                 metadata_directory: uuid::Uuid::nil(),
-                features: Default::default(),
+                ..Default::default()
             };
             image.brokers.insert(*id, broker.into());
         }

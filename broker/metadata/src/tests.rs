@@ -5,8 +5,14 @@ use millrace_common::ports::GroupId;
 use proptest::prelude::*;
 use uuid::Uuid;
 
+#[path = "tests/broker_states.rs"]
+mod broker_states;
 #[path = "tests/feature_levels.rs"]
 mod feature_levels;
+#[path = "tests/journal.rs"]
+mod journal;
+#[path = "tests/moves.rs"]
+mod moves;
 #[path = "tests/unclean.rs"]
 mod unclean;
 
@@ -38,6 +44,42 @@ impl TestController {
             .submit(MetadataCommand::RegisterBroker(broker(0)))
             .unwrap();
         controller
+    }
+
+    /// Returns a cluster at the latest feature levels, with brokers `0..brokers`.
+    fn upgraded(brokers: BrokerId) -> TestController {
+        let mut controller = TestController::without_brokers();
+        let levels = features::bootstrap_levels(&BTreeMap::new());
+        controller
+            .submit(MetadataCommand::BootstrapFeatures(levels))
+            .unwrap();
+        for id in 0..brokers {
+            controller
+                .submit(MetadataCommand::RegisterBroker(upgraded_broker(id)))
+                .unwrap();
+        }
+        controller
+    }
+
+    /// Creates a topic, and marks all of its replicas as created.
+    fn create_placed(&mut self, name: &str, partitions: u32, placement: Placement) -> Uuid {
+        let created = topic(
+            self.submit(create_with(name, partitions, placement))
+                .unwrap(),
+        );
+        for (index, partition) in (0..).zip(&created.partitions) {
+            for broker in partition.replicas.iter().copied() {
+                let topics = [(created.id, vec![index])].into();
+                self.submit(MetadataCommand::MarkCreated { broker, topics })
+                    .unwrap();
+            }
+        }
+        created.id
+    }
+
+    /// Returns the image that a snapshot of the committed state restores.
+    fn restored(&mut self) -> MetadataImage {
+        decode(&self.machine.snapshot().unwrap()).unwrap()
     }
 
     fn propose(&mut self, command: MetadataCommand) -> Result<MetadataOutput, MetadataRejection> {
@@ -85,11 +127,23 @@ fn broker(id: BrokerId) -> Broker {
         peer: None,
         metadata_replica: 1,
         metadata_directory: Uuid::nil(),
-        features: Default::default(),
+        ..Default::default()
+    }
+}
+
+fn upgraded_broker(id: BrokerId) -> Broker {
+    Broker {
+        metadata_replica: id as PeerId + 1,
+        features: features::supported(),
+        ..broker(id)
     }
 }
 
 fn create(name: &str, partitions: u32) -> MetadataCommand {
+    create_with(name, partitions, Placement::automatic(1, 0))
+}
+
+fn create_with(name: &str, partitions: u32, placement: Placement) -> MetadataCommand {
     MetadataCommand::CreateTopic(NewTopic {
         name: name.to_owned(),
         id: Uuid::from_u128(
@@ -97,7 +151,7 @@ fn create(name: &str, partitions: u32) -> MetadataCommand {
                 .fold(7, |sum, byte| sum * 31 + u128::from(byte)),
         ),
         partitions,
-        placement: Placement::automatic(1, 0),
+        placement,
         configs: BTreeMap::from([("retention.ms".to_owned(), "5".to_owned())]),
     })
 }

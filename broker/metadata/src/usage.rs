@@ -5,7 +5,7 @@
 
 use super::BrokerId;
 use super::acls::AclRecord;
-use super::image::{ConfigResource, Topic};
+use super::image::{ConfigResource, Partition, Topic};
 use super::quotas::{QuotaEntity, QuotaName, QuotaValues};
 use super::scram::ScramRecord;
 use std::collections::BTreeMap;
@@ -24,6 +24,7 @@ const PATTERN_BYTES: usize = 1 << 20;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ImageUsage {
     bytes: usize,
+    partitions: usize,
     replicas: BTreeMap<BrokerId, usize>,
 }
 
@@ -31,6 +32,10 @@ impl ImageUsage {
     /// Returns the estimate that `millrace.metadata.max.bytes` limits.
     pub fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub fn partitions(&self) -> usize {
+        self.partitions
     }
 
     /// Returns the number of replicas that are assigned to `broker`.
@@ -43,27 +48,26 @@ impl ImageUsage {
         self.bytes = (self.bytes + after).saturating_sub(before);
     }
 
-    pub(super) fn add_topic(&mut self, topic: &Topic) {
-        self.resize(0, bytes_of(topic));
-        for broker in brokers_of(topic) {
-            *self.replicas.entry(broker).or_default() += 1;
+    pub(super) fn resize_topic(&mut self, before: Option<&Topic>, after: Option<&Topic>) {
+        self.resize(before.map_or(0, bytes_of), after.map_or(0, bytes_of));
+    }
+
+    pub(super) fn add_partition(&mut self, partition: &Partition) {
+        self.partitions += 1;
+        for broker in &partition.replicas {
+            *self.replicas.entry(*broker).or_default() += 1;
         }
     }
 
-    pub(super) fn remove_topic(&mut self, topic: &Topic) {
-        self.resize(bytes_of(topic), 0);
-        for broker in brokers_of(topic) {
-            match self.replicas(broker) {
-                0 | 1 => self.replicas.remove(&broker),
-                count => self.replicas.insert(broker, count - 1),
+    pub(super) fn remove_partition(&mut self, partition: &Partition) {
+        self.partitions -= 1;
+        for broker in &partition.replicas {
+            match self.replicas(*broker) {
+                0 | 1 => self.replicas.remove(broker),
+                count => self.replicas.insert(*broker, count - 1),
             };
         }
     }
-}
-
-fn brokers_of(topic: &Topic) -> impl Iterator<Item = BrokerId> {
-    let partitions = topic.partitions.iter();
-    partitions.flat_map(|partition| partition.replicas.iter().copied())
 }
 
 fn bytes_of(topic: &Topic) -> usize {

@@ -19,6 +19,7 @@ use millrace_storage as storage;
 use millrace_storage::read::ReadRange;
 use millrace_wire::batch::RecordsError;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -433,6 +434,27 @@ impl PartitionHandle {
     /// Returns the replica's log directory, or `None` after the engine has shut down.
     pub fn directory(&self) -> Option<String> {
         self.shared.host().ok().map(|host| host.path.clone())
+    }
+
+    pub fn count_produced(&self, bytes: usize) {
+        self.shared
+            .produced_bytes
+            .fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    pub fn count_fetched(&self, bytes: usize) {
+        self.shared
+            .fetched_bytes
+            .fetch_add(bytes as u64, Ordering::Relaxed);
+    }
+
+    /// Returns the bytes produced and the bytes fetched since the previous call.
+    pub fn take_traffic(&self) -> (u64, u64) {
+        let produced = self.shared.produced_bytes.swap(0, Ordering::Relaxed);
+        (
+            produced,
+            self.shared.fetched_bytes.swap(0, Ordering::Relaxed),
+        )
     }
 
     /// Returns the size of the replica's records on disk.

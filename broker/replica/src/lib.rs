@@ -327,21 +327,22 @@ impl Engine {
     /// group. They are empty for a replica that joins an existing group and learns the membership
     /// from its leader.
     pub fn create_replicas(&self, new: &[NewReplica]) -> Result<(), Error> {
-        let placed = self.place_replicas(new, |_| false)?.into_iter();
+        let placed = self.place_replicas(new, |_| false, |_| false)?.into_iter();
         // A failure in one directory does not stop the others.
         let created = placed.map(|(path, new)| self.create_replicas_in(&path, &new));
         created.collect::<Vec<_>>().into_iter().collect()
     }
 
-    /// Assigns each new replica to the healthy directory with the fewest replicas, and returns the
-    /// replicas by directory path. Never waits for a disk.
+    /// Assigns each new replica to the healthy, uncordoned directory with the fewest replicas, and
+    /// returns the replicas by directory path. Never waits for a disk.
     pub fn place_replicas(
         &self,
         new: &[NewReplica],
         is_hung: impl Fn(&str) -> bool,
+        is_cordoned: impl Fn(&str) -> bool,
     ) -> Result<BTreeMap<String, Vec<NewReplica>>, Error> {
         // The lowest rank wins.
-        let mut ranks: Vec<(bool, bool, usize)> = self
+        let mut ranks: Vec<(bool, bool, bool, usize)> = self
             .log_dirs
             .iter()
             .map(|OnlineLogDir { host, .. }| {
@@ -350,6 +351,7 @@ impl Engine {
                 (
                     has_failed || is_hung(&host.path),
                     !log_dir.has_free_space(),
+                    is_cordoned(&host.path),
                     log_dir.group_ids().len(),
                 )
             })
@@ -359,7 +361,7 @@ impl Engine {
             let (dir, rank) = (self.log_dirs.iter().zip(&mut ranks))
                 .min_by_key(|(_, rank)| **rank)
                 .ok_or(Error::NoDirectory)?;
-            rank.2 += 1;
+            rank.3 += 1;
             let replicas = placed.entry(dir.host.path.clone()).or_default();
             replicas.push(replica.clone());
         }

@@ -16,6 +16,7 @@ use millrace_storage::log_dir::LogDir;
 use millrace_storage::seal::Checkpoint;
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType};
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, OnceLock, RwLock, Weak};
 
 pub(super) struct SharedPartition {
@@ -31,6 +32,9 @@ pub(super) struct SharedPartition {
     pub corruption: OnceLock<storage::Error>,
     /// The state when that corruption took the replica offline. Its log is sealed up to there.
     pub last_checkpoint: Arc<OnceLock<Checkpoint>>,
+    /// The bytes that clients have produced and fetched since the last load report.
+    pub produced_bytes: AtomicU64,
+    pub fetched_bytes: AtomicU64,
     location: RwLock<Arc<ReplicaLocation>>,
 }
 
@@ -75,6 +79,8 @@ impl SharedPartition {
             members: RwLock::new(members.into()),
             corruption: OnceLock::new(),
             last_checkpoint: Arc::default(),
+            produced_bytes: AtomicU64::new(0),
+            fetched_bytes: AtomicU64::new(0),
             location: RwLock::new(Arc::new(location)),
         }
     }

@@ -10,7 +10,7 @@ use crate::recovery::{self, Recovery, RecoveryStage};
 use millrace_api::MemoryPools;
 use millrace_api::net::{self, ConnectionLimits, ReservedPort};
 use millrace_api::{self as api, Broker, BrokerParts};
-use millrace_cluster::reconcile::Replicas;
+use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
 use millrace_cluster::{self as cluster, Cluster, InitialController};
 use millrace_common::log_filter::LogFilter;
 use millrace_common::memory_plan::MemoryHolder;
@@ -143,7 +143,11 @@ impl Server {
             .join(peer_listeners, engine.clone(), &metadata)
             .await?;
         admin_state.set_starting("registering with the metadata");
+        let mut effective = EffectiveConfig::new(config.clone());
+        effective.update(&metadata.image());
         let broker = metadata::Broker {
+            is_dedicated_controller: config.is_dedicated_controller,
+            is_cordoned: effective.current().are_all_log_dirs_cordoned(),
             id: config.node_id,
             endpoints: endpoints(&config, &reserved).await,
             rack: config.broker_rack.clone(),
@@ -184,6 +188,7 @@ impl Server {
         replicas
             .wait_for_leaders(tokio::time::Instant::now() + STARTUP_LEADER_WAIT)
             .await;
+        replicas.cluster().spawn_balancer(config.clone());
         let plan = memory::plan(&config);
         let memory = MemoryPools::new(plan, usize::try_from(config.queued_max_request_bytes).ok());
         let groups = GroupCoordinators::start(
@@ -258,6 +263,15 @@ impl Server {
     pub async fn failed(&self) -> ServerError {
         let engine = self.broker.replicas.engine();
         engine.metadata_failed().await.into()
+    }
+
+    /// Returns whether this broker was drained and then removed from the cluster. Another broker may
+    /// have fenced it before the local metadata shows the removal.
+    pub fn is_decommissioned(&self, failure: &ServerError) -> bool {
+        let (image, id) = (self.broker.metadata.image(), self.broker.id());
+        let is_draining = image.broker_state(id) == metadata::BrokerState::Draining;
+        matches!(failure, ServerError::Engine(replica::Error::MetadataFailed { reason, .. }) if **reason == *cluster::FENCED_REASON)
+            && (is_draining || !image.brokers.contains_key(&id))
     }
 
     /// Stops accepting requests, finishes the in-flight ones, and closes the log directories.

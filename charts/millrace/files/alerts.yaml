@@ -129,11 +129,14 @@ groups:
             {{ $value }} follower(s) no closer. The reason is {{ $labels.reason }}.
           runbook: docs/runbooks.md#millracecatchupstalled
 
+      # A move by the balancer can cause two elections.
       - alert: MillraceFrequentElections
         expr: |
           sum by (namespace, job) (rate(millrace_leader_elections_total[10m])) > 0.2
           and
           max by (namespace, job) (millrace_brokers{state="down"}) == 0
+          unless
+          sum by (namespace, job) (rate(millrace_balancer_moves_total[10m])) > 0.1
         for: 20m
         labels: { severity: warning }
         annotations:
@@ -151,8 +154,11 @@ groups:
             An administrator ran an unclean election in {{ $labels.job }} in the last 15 minutes.
           runbook: docs/runbooks.md#millraceuncleanelection
 
+      # During a reassignment, the preferred replica may be one that is still being filled.
       - alert: MillraceLeaderImbalance
-        expr: sum by (namespace, job) (millrace_preferred_replica_imbalance_partitions) > 0
+        expr: |
+          sum by (namespace, job) (millrace_preferred_replica_imbalance_partitions) > 0
+          unless on (namespace, job) millrace_reassignments > 0
         for: 30m
         labels: { severity: info }
         annotations:
@@ -161,6 +167,18 @@ groups:
             {{ $value }} partition(s) of {{ $labels.job }} have another leader, so the load may be
             uneven.
           runbook: docs/runbooks.md#millraceleaderimbalance
+
+      # Only the active controller reports a value other than 0.
+      - alert: MillraceBalancerBlocked
+        expr: max by (namespace, job) (millrace_balancer_blocked_replicas) > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: Replicas cannot leave a draining or dead broker.
+          description: >-
+            {{ $value }} replica(s) of {{ $labels.job }} have no broker to move to, or no leader to
+            be copied from.
+          runbook: docs/runbooks.md#millracebalancerblocked
 
       - alert: MillracePeerMessagesDropped
         expr: rate(millrace_peer_dropped_messages_total[5m]) > 0 and millrace_peer_up == 1

@@ -75,10 +75,11 @@ rules:
   - apiGroups: [""]
     resources: [pods]
     verbs: [list, watch, patch, delete]
-  # Expands volumes, and finds the previous cluster of a retained volume.
+  # Expands volumes, deletes those of drained brokers, and finds the previous cluster of a retained
+  # volume.
   - apiGroups: [""]
     resources: [persistentvolumeclaims]
-    verbs: [list, watch, patch]
+    verbs: [list, watch, patch, delete]
   # Keeps CAs, certificates and users' credentials. The operator reads only its own Secrets and those
   # that a resource names, and watches only the metadata of its own.
   - apiGroups: [""]

@@ -41,6 +41,7 @@ __all__ = [
     "operator_metrics",
     "operator_writes",
     "run",
+    "signal",
     "step",
     "wait_until",
 ]
@@ -98,6 +99,20 @@ def operator_writes(pod=None):
     """Returns the number of an operator's write requests, excluding those for its lease."""
     pattern = r"^millrace_operator_writes_total\{.*\} (\d+)$"
     return sum(map(int, re.findall(pattern, operator_metrics(pod), re.MULTILINE)))
+
+
+def signal(pod, name):
+    """Sends a signal to a pod's first container from its node, because the images have no shell."""
+    status = pod["status"]["containerStatuses"][0]
+    container_id = status["containerID"].rpartition("/")[2]
+    script = (
+        f"kill -{name} $(grep -l {container_id} /proc/[0-9]*/cgroup 2>/dev/null | cut -d / -f 3)"
+    )
+    subprocess.run(
+        ["docker", "exec", pod["spec"]["nodeName"], "sh", "-c", script],
+        check=True,
+        capture_output=True,
+    )
 
 
 def wait_until(description, probe, timeout_s=60, interval_s=0.25):
@@ -352,9 +367,10 @@ class Namespace:
         )
 
     @contextmanager
-    def load(self, topic, bootstrap, pod, rate=100):
+    def load(self, topic, bootstrap, pod, rate=100, keys=None):
         """Produces with acks=all during the `with` block, from the node of the broker pod `pod`.
 
+        The records cycle through `keys` different keys, if that is given.
         Afterward, asserts that no send failed and that every acknowledged record can be read.
         """
         node = self.get("pod", pod)["spec"]["nodeName"]
@@ -369,6 +385,7 @@ class Namespace:
             rate,
             "--acks",
             -1,
+            *(["--repeating-keys", keys] if keys else []),
             node=node,
         )
         wait_until("the producer is sending", lambda: len(self.events_of(topic)) > rate)

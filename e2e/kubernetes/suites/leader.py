@@ -21,6 +21,7 @@ from kubernetes import (
     install,
     kubectl,
     operator_writes,
+    signal,
     step,
     wait_until,
 )
@@ -71,20 +72,6 @@ def requests(since):
     return Counter(
         f"{event['verb']} {event.get('objectRef', {}).get('resource', event['requestURI'])}"
         for event in events
-    )
-
-
-def signal(pod, name):
-    """Sends a signal to an operator from its node, because the operator's image has no shell."""
-    status = pod["status"]["containerStatuses"][0]
-    container_id = status["containerID"].rpartition("/")[2]
-    script = (
-        f"kill -{name} $(grep -l {container_id} /proc/[0-9]*/cgroup 2>/dev/null | cut -d / -f 3)"
-    )
-    subprocess.run(
-        ["docker", "exec", pod["spec"]["nodeName"], "sh", "-c", script],
-        check=True,
-        capture_output=True,
     )
 
 

@@ -5,11 +5,8 @@ kind has no load balancers, so this suite assigns their addresses and connects t
 
 import base64
 import json
-import socket
-import threading
 import time
 from functools import partial
-from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 
 from host_clients import (
     advertised_addresses,
@@ -34,7 +31,7 @@ INGRESS = {
     "1": {"ip": "192.0.2.11"},
     "2": {"hostname": "lb-2.example.com"},
 }
-ISSUER = "https://login.example.com"
+ISSUER = "https://kubernetes.default.svc.cluster.local"
 
 logs = Logs()
 data = Namespace("listeners")
@@ -282,67 +279,58 @@ def _():
     data.kubectl("delete", "kafkacluster", "own")
 
 
-def base64url(value):
-    return base64.urlsafe_b64encode(value).rstrip(b"=").decode()
+def service_account_token(audience="kafka"):
+    return data.kubectl("create", "token", "default", "--audience", audience).strip()
 
 
-class QuietHandler(SimpleHTTPRequestHandler):
-    def log_message(self, *_):
-        pass
-
-
-def serve_signing_key():
-    """Serves the public key of provider.key as a JWKS, and returns the URL that pods can reach."""
-    issue("provider")
-    modulus = run("openssl", "rsa", "-in", f"{files}/provider.key", "-noout", "-modulus")
-    key = {"kty": "RSA", "kid": "first", "use": "sig", "alg": "RS256", "e": "AQAB"}
-    key["n"] = base64url(bytes.fromhex(modulus.strip().removeprefix("Modulus=")))
-    public = new_directory()
-    (public / "keys.json").write_text(json.dumps({"keys": [key]}))
-    path = "jsonpath={.items[0].status.addresses[?(@.type=='InternalIP')].address}"
-    with socket.socket(type=socket.SOCK_DGRAM) as probe:
-        # Connecting a UDP socket selects the host's address on the nodes' network.
-        probe.connect((kubectl("get", "nodes", "-o", path).split()[0], 1))
-        host = probe.getsockname()[0]
-    server = ThreadingHTTPServer((host, 0), partial(QuietHandler, directory=public))
-    threading.Thread(target=server.serve_forever, daemon=True).start()
-    return f"http://{host}:{server.server_port}/keys.json"
-
-
-def token_login(key="provider", **overrides):
-    """Returns librdkafka's settings for a login with a token that KEY.key has signed."""
-    now = int(time.time())
-    claims = {"iss": ISSUER, "aud": "kafka", "sub": "billing", "iat": now, "exp": now + 3600}
-    parts = [{"alg": "RS256", "typ": "JWT", "kid": "first"}, claims | overrides]
-    payload = ".".join(base64url(json.dumps(part).encode()) for part in parts)
-    signature = files / "signature"
-    sign = ["openssl", "dgst", "-sha256", "-sign", f"{files / key}.key", "-out", str(signature)]
-    run(*sign, stdin=payload)
-    token = f"{payload}.{base64url(signature.read_bytes())}"
-    status = data.listener("tokens", "oauth")
+def token_login(listener, token):
+    """Returns librdkafka's settings for a login with the token."""
+    status = data.listener("tokens", listener)
     return {
         "bootstrap.servers": status["bootstrapServers"],
         "security.protocol": "SASL_SSL",
         "ssl.ca.pem": "\n".join(status["certificates"]),
         "sasl.mechanism": "OAUTHBEARER",
-        "oauth_cb": lambda _: (token, float(claims["exp"])),
+        "oauth_cb": lambda _: (token, time.time() + 600),
     }
+
+
+def oauth_listener(name, port, issuer):
+    authentication = {
+        "type": "oauth",
+        "jwksEndpointUri": "https://kubernetes.default.svc/openid/v1/jwks",
+        "validIssuerUri": issuer,
+        "audiences": ["kafka"],
+        "tlsTrustedCertificates": [{"secretName": "api-server-ca"}],
+    }
+    return tls_listener(name, port, "nodePort", authentication=authentication)
 
 
 @step("an oauth listener accepts only tokens with the right signature, issuer and audience")
 def _():
-    authentication = {
-        "type": "oauth",
-        "jwksEndpointUri": serve_signing_key(),
-        "validIssuerUri": ISSUER,
-        "audiences": ["kafka"],
-    }
-    listener = tls_listener("oauth", 9094, "nodePort", authentication=authentication)
-    data.apply_resource("KafkaCluster", "tokens", {"replicas": 1, "listeners": [listener]})
+    # The API server is the identity provider. Brokers fetch its keys without credentials.
+    binding = ["clusterrolebinding", "millrace-test-jwks"]
+    kubectl("delete", *binding, "--ignore-not-found")
+    role = "--clusterrole=system:service-account-issuer-discovery"
+    kubectl("create", *binding, role, "--group=system:unauthenticated")
+    ca = data.kubectl("get", "configmap", "kube-root-ca.crt", "-o", r"jsonpath={.data.ca\.crt}")
+    data.kubectl("create", "secret", "generic", "api-server-ca", f"--from-literal=ca.crt={ca}")
+    listeners = [
+        oauth_listener("oauth", 9094, ISSUER),
+        oauth_listener("other", 9095, "https://login.example.com"),
+    ]
+    data.apply_resource("KafkaCluster", "tokens", {"replicas": 1, "listeners": listeners})
     data.await_ready("kafkacluster", "tokens")
-    await_login("a valid token is accepted", token_login())
-    for fault in ({"key": "root"}, {"iss": "https://other.example.com"}, {"aud": "mail"}):
-        expect(f"login with {fault}", "authentication failed", login(token_login(**fault)))
+    valid, for_mail = service_account_token(), service_account_token("mail")
+    await_login("a valid token is accepted", token_login("oauth", valid))
+    forged = f"{valid.rpartition('.')[0]}.{for_mail.rpartition('.')[2]}"
+    for fault, settings in {
+        "signature": token_login("oauth", forged),
+        "audience": token_login("oauth", for_mail),
+        "issuer": token_login("other", valid),
+    }.items():
+        expect(f"login with the wrong {fault}", "authentication failed", login(settings))
+    kubectl("delete", *binding)
     kubectl("delete", "namespace", data.name, "--wait=false")
 
 

@@ -22,11 +22,14 @@ pub fn generate(apis: &[Api]) -> String {
     }
     code.push_str("}\n");
     code.push_str(
-        "/// Calls a macro with every supported API and its request type: `{ Produce \
+        "/// Calls a macro with every supported Kafka API and its request type: `{ Produce \
          ProduceRequest, ... }`.\n#[macro_export]\nmacro_rules! for_each_api { ($callback:ident) \
          => { $callback! {\n",
     );
-    for api in apis.iter().filter(|api| api.stable != Versions::NONE) {
+    for api in apis
+        .iter()
+        .filter(|api| api.stable != Versions::NONE && !api.is_extension())
+    {
         add!(code, "    {} {},", api.name, api.request.name);
     }
     code.push_str("} }; }\n");

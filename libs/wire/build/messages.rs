@@ -22,7 +22,7 @@ pub fn generate(apis: &[Api]) -> String {
         }
         for message in [&api.request, &api.response] {
             let (module, name) = (snake(&message.name), &message.name);
-            if GENERATED_API_KEYS.contains(&api.key) {
+            if GENERATED_API_KEYS.contains(&api.key) || api.is_extension() {
                 add!(code, "pub mod {module} {{");
                 add!(code, "use crate::own::prelude::*;");
                 message_code(&mut code, message);

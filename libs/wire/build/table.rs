@@ -47,6 +47,13 @@ pub struct Api {
     pub response: Message,
 }
 
+impl Api {
+    /// Returns whether this is one of Millrace's own APIs.
+    pub fn is_extension(&self) -> bool {
+        self.key >= 31_000
+    }
+}
+
 #[derive(Default)]
 pub struct Message {
     pub name: String,

@@ -7,7 +7,7 @@ use std::ops::RangeInclusive;
 macro_rules! api_keys {
     ($($name:ident = $key:literal, $first:literal, $last:literal, $flexible:literal;)*) => {
         /// Every API of Kafka 4.4. The four that Kafka 4.0 removed (keys 4 to 7) are listed with an
-        /// empty version range.
+        /// empty version range. Millrace's own APIs come last.
         #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
         #[repr(i16)]
         pub enum ApiKey {
@@ -15,8 +15,7 @@ macro_rules! api_keys {
         }
 
         impl ApiKey {
-            /// All APIs in key order. An API's key is also its index in this slice.
-            pub const ALL: &[ApiKey] = &[$(ApiKey::$name,)*];
+            const WITH_EXTENSIONS: &[ApiKey] = &[$(ApiKey::$name,)*];
 
             pub fn name(self) -> &'static str {
                 match self {
@@ -54,7 +53,26 @@ macro_rules! api_keys {
 
 include!(concat!(env!("OUT_DIR"), "/api_keys.rs"));
 
+const KAFKA_API_COUNT: usize = 95;
+const FIRST_EXTENSION: ApiKey = ApiKey::WITH_EXTENSIONS[KAFKA_API_COUNT];
+
 impl ApiKey {
+    /// All of Kafka's APIs in key order. An API's key is also its index in this slice.
+    pub const ALL: &[ApiKey] = ApiKey::WITH_EXTENSIONS.split_at(KAFKA_API_COUNT).0;
+
+    /// Returns whether this is one of Millrace's own APIs.
+    pub fn is_extension(self) -> bool {
+        self >= FIRST_EXTENSION
+    }
+
+    /// Returns the API's position in the generated tables.
+    pub(crate) fn index(self) -> usize {
+        match self.is_extension() {
+            true => KAFKA_API_COUNT + (self as usize - FIRST_EXTENSION as usize),
+            false => self as usize,
+        }
+    }
+
     /// Returns whether this version uses compact lengths and tagged fields (KIP-482).
     pub fn is_flexible(self, version: i16) -> bool {
         version >= self.first_flexible_version()
@@ -77,10 +95,10 @@ impl TryFrom<i16> for ApiKey {
     type Error = Error;
 
     fn try_from(key: i16) -> Result<ApiKey, Error> {
-        usize::try_from(key)
-            .ok()
-            .and_then(|at| ApiKey::ALL.get(at).copied())
-            .ok_or(Error::UnknownApiKey(key))
+        let mut extensions = ApiKey::WITH_EXTENSIONS[KAFKA_API_COUNT..].iter();
+        let kafka = usize::try_from(key).ok().and_then(|at| ApiKey::ALL.get(at));
+        let found = kafka.or_else(|| extensions.find(|api| **api as i16 == key));
+        found.copied().ok_or(Error::UnknownApiKey(key))
     }
 }
 
@@ -101,11 +119,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn api_key_equals_its_index() {
+    fn api_keys_map_to_table_positions() {
         assert_eq!(ApiKey::ALL.len(), 95);
-        for (at, &key) in ApiKey::ALL.iter().enumerate() {
-            assert_eq!(key as usize, at);
-            assert_eq!(ApiKey::try_from(at as i16), Ok(key));
+        assert_eq!(FIRST_EXTENSION as i16, 31_000);
+        for (at, &key) in ApiKey::WITH_EXTENSIONS.iter().enumerate() {
+            assert_eq!(key.index(), at);
+            assert_eq!(ApiKey::try_from(key as i16), Ok(key));
         }
         for unknown in [-1, 95, i16::MIN, i16::MAX] {
             assert_eq!(

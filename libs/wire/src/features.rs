@@ -24,10 +24,12 @@ pub enum MillraceVersion {
     Transactions = 2,
     /// Adds the metadata records of ACLs and SCRAM credentials.
     Security = 3,
+    /// Adds balancing, cordoned and draining brokers, and dedicated controllers.
+    Elasticity = 4,
 }
 
 impl MillraceVersion {
-    pub const LATEST: MillraceVersion = MillraceVersion::Security;
+    pub const LATEST: MillraceVersion = MillraceVersion::Elasticity;
 
     pub const fn level(self) -> i16 {
         self as i16

@@ -70,8 +70,8 @@ pub const DEFAULT_SIZE: &str = "10Gi";
 #[serde(rename_all = "camelCase")]
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::spec()))]
 pub struct KafkaClusterSpec {
-    /// Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Cannot be set
-    /// together with `pools`.
+    /// Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Lowering it drains
+    /// the last brokers, and then deletes their pods and volumes. Cannot be set together with `pools`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: Option<i32>,
@@ -80,7 +80,7 @@ pub struct KafkaClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub storage: Option<Storage>,
     /// Groups of brokers, each with its own size, storage and resources. Use instead of `replicas`
-    /// and `storage`.
+    /// and `storage`. Removing a pool drains its brokers, and then deletes their pods and volumes.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(min = 1, max = 10), extend("x-kubernetes-list-type" = "map", "x-kubernetes-list-map-keys" = ["name"]))]
     pub pools: Vec<Pool>,
@@ -150,9 +150,15 @@ pub struct Pool {
     /// has one implicit pool named `broker`.
     #[schemars(length(max = 15), extend("x-kubernetes-validations" = rules::cluster::pool_name()))]
     pub name: String,
-    /// Number of brokers in the pool.
+    /// Number of nodes in the pool. Lowering it drains the last nodes, and then deletes their pods
+    /// and volumes.
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: i32,
+    /// Roles of the pool's nodes. Brokers hold partitions and serve clients, and controllers vote on
+    /// the metadata. Defaults to both. Cannot be updated.
+    #[serde(default = "Role::all")]
+    #[schemars(length(min = 1, max = 2), extend("x-kubernetes-list-type" = "set"))]
+    pub roles: Vec<Role>,
     /// Persistent storage for each broker in the pool.
     #[serde(default)]
     pub storage: Storage,
@@ -162,6 +168,41 @@ pub struct Pool {
     /// Pod template for this pool. Replaces the cluster's `template`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub template: Option<Template>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Role {
+    Broker,
+    Controller,
+}
+
+impl Role {
+    pub fn all() -> Vec<Role> {
+        vec![Role::Broker, Role::Controller]
+    }
+}
+
+impl Pool {
+    /// Returns a pool with both roles and default storage.
+    pub fn new(name: &str, replicas: i32) -> Pool {
+        Pool {
+            name: name.to_owned(),
+            replicas,
+            roles: Role::all(),
+            storage: Storage::default(),
+            resources: None,
+            template: None,
+        }
+    }
+
+    pub fn is_broker(&self) -> bool {
+        self.roles.contains(&Role::Broker)
+    }
+
+    pub fn is_controller(&self) -> bool {
+        self.roles.contains(&Role::Controller)
+    }
 }
 
 /// Persistent storage for each broker.
@@ -265,7 +306,10 @@ pub struct KafkaClusterStatus {
     /// Progress of the current rolling restart.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub roll: Option<RollStatus>,
-    /// Total number of brokers.
+    /// Progress of the removal of brokers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub scale_down: Option<ScaleDownStatus>,
+    /// Total number of brokers, excluding dedicated controllers.
     #[serde(default)]
     pub replicas: i32,
     /// Label selector for the broker pods.
@@ -281,6 +325,9 @@ pub struct PoolStatus {
     pub name: String,
     /// ID of the pool's first broker. The other brokers have consecutive IDs.
     pub first_id: i32,
+    /// Roles of the pool's nodes.
+    #[serde(default = "Role::all")]
+    pub roles: Vec<Role>,
     /// Number of brokers in the pool.
     #[serde(default)]
     pub replicas: i32,
@@ -298,6 +345,32 @@ pub struct BrokerStatus {
     pub pod: String,
     /// Whether the broker is ready to serve clients.
     pub ready: bool,
+}
+
+/// Progress of the removal of brokers.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "camelCase")]
+pub struct ScaleDownStatus {
+    /// Current phase. Restoring the spec cancels the removal, unless the phase is `Removing`.
+    pub phase: ScaleDownPhase,
+    /// IDs of the brokers being removed.
+    pub brokers: Vec<i32>,
+    /// Number of partition replicas that are still on these brokers.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub remaining_replicas: Option<i32>,
+    /// What the operator is waiting for.
+    pub message: String,
+}
+
+/// Phase of the removal of brokers.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub enum ScaleDownPhase {
+    /// Replicas are moving to the remaining brokers.
+    Draining,
+    /// The remaining brokers cannot take over, and nothing has been moved.
+    Blocked,
+    /// The brokers are empty, and their pods and volumes are being deleted.
+    Removing,
 }
 
 /// Progress of a rolling restart, in which brokers restart in batches.
@@ -353,11 +426,8 @@ impl KafkaClusterSpec {
             return self.pools.clone();
         }
         vec![Pool {
-            name: DEFAULT_POOL.to_owned(),
-            replicas: self.replicas.unwrap_or(DEFAULT_REPLICAS),
             storage: self.storage.clone().unwrap_or_default(),
-            resources: None,
-            template: None,
+            ..Pool::new(DEFAULT_POOL, self.replicas.unwrap_or(DEFAULT_REPLICAS))
         }]
     }
 
@@ -370,6 +440,10 @@ impl KafkaClusterSpec {
 }
 
 impl KafkaCluster {
+    pub fn scale_down(&self) -> Option<&ScaleDownStatus> {
+        self.status.as_ref()?.scale_down.as_ref()
+    }
+
     pub fn listener_status(&self, name: &str) -> Option<&ListenerStatus> {
         let mut all = self.status.as_ref()?.listeners.iter();
         all.find(|status| status.name == name)

@@ -127,8 +127,8 @@ impl Applier {
         written.map_err(|error| Error::for_object(kind.name(), name, error))
     }
 
-    /// Deletes the cluster's objects that are no longer desired. StatefulSets are never pruned, so
-    /// that a broker is never removed implicitly.
+    /// Deletes the cluster's objects that are no longer desired. StatefulSets are never pruned,
+    /// because their brokers must be drained first.
     pub async fn prune(
         &self,
         namespace: &str,

@@ -119,7 +119,11 @@ impl ClusterReconciler {
         let owner = plan.cluster.uid().unwrap_or_default();
         let mut plan = plan.clone();
         // Expanding deletes the StatefulSet, which must then be applied again.
-        for pool in plan.pools.iter_mut().filter(|_| can_start_pods) {
+        for pool in plan
+            .pools
+            .iter_mut()
+            .filter(|pool| can_start_pods && !pool.is_removed())
+        {
             match volumes::expand(&self.client, namespace, pool, snapshot).await {
                 Ok(true) => return Ok(true),
                 // Continue with the current volume size.

@@ -1,6 +1,6 @@
 //! The KafkaCluster controller. `reconcile.rs` reconciles one cluster.
 //!
-//! The modules that make decisions (`pools.rs`, `roll.rs`, `status.rs`, `identity.rs`,
+//! The modules that make decisions (`pools.rs`, `roll.rs`, `scale_down/decide.rs`, `status.rs`, `identity.rs`,
 //! `addresses.rs`, `keystores.rs` and `crate::objects`) do no I/O.
 
 mod addresses;
@@ -22,6 +22,7 @@ mod racks;
 mod reconcile;
 mod restart;
 mod roll;
+mod scale_down;
 mod state_cache;
 mod status;
 mod volumes;

@@ -1,9 +1,9 @@
 //! Plans the pools: the broker ID range and the number of brokers of each.
 //!
-//! **Invariant:** a broker ID belongs to one pool forever, and lowering a number in the spec never
-//! removes a broker.
+//! **Invariant:** a broker stays planned for as long as it has a pod or a volume, whatever the spec
+//! says, until the status records that it is drained.
 
-use crate::api::cluster::{Pool, PoolStatus};
+use crate::api::cluster::{Pool, PoolStatus, Role};
 use crate::objects::PlannedPool;
 use crate::observed::ClusterSnapshot;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,43 +20,54 @@ pub struct PoolPlan {
     pub has_volume_conflict: bool,
 }
 
-/// Plans the `desired` pools. `known` is the list of pools in the current status.
-pub fn plan(desired: Vec<Pool>, known: &[PoolStatus], snapshot: &ClusterSnapshot) -> PoolPlan {
+/// Plans the `desired` pools. `known` is the list of pools in the current status, and `drained` has
+/// the brokers that are being removed.
+pub fn plan(
+    mut desired: Vec<Pool>,
+    known: &[PoolStatus],
+    drained: &[i32],
+    snapshot: &ClusterSnapshot,
+) -> PoolPlan {
     let mut first_ids = first_ids(known, snapshot);
     let mut rejections = Vec::new();
+    for set in snapshot.sets.values() {
+        if desired.iter().all(|pool| pool.name != set.pool) {
+            let status = known.iter().find(|pool| pool.name == set.pool);
+            let roles = status.map_or_else(Role::all, |status| status.roles.clone());
+            desired.push(Pool {
+                roles,
+                ..Pool::new(&set.pool, 0)
+            });
+        }
+    }
     let mut planned = Vec::new();
     for spec in desired {
         let first_id = match first_ids.get(&spec.name) {
             Some(first_id) => *first_id,
-            None => next_free_range(&first_ids),
+            None => next_free_range(&first_ids, drained),
         };
         first_ids.insert(spec.name.clone(), first_id);
-        let current = current_replicas(&spec.name, first_id, snapshot);
-        if current > spec.replicas {
-            rejections.push(scale_down_message(&spec, first_id, current));
-        }
+        let replicas = spec
+            .replicas
+            .max(current_replicas(&spec.name, first_id, snapshot));
+        // The IDs of drained brokers are not used again until their volumes are gone.
+        let ordinals = drained
+            .iter()
+            .map(|id| id - first_id)
+            .filter(|ordinal| *ordinal >= 0);
         planned.push(PlannedPool {
             first_id,
-            replicas: spec.replicas.max(current),
+            replicas: ordinals.fold(replicas, i32::min),
             spec,
         });
     }
     let is_planned = |pool: &str| planned.iter().any(|planned| planned.spec.name == pool);
-    for set in snapshot.sets.values().filter(|set| !is_planned(&set.pool)) {
-        rejections.push(format!(
-            "pool {} has {} brokers but was removed from the spec; they keep running because they \
-             may hold the only replica of a partition; restore the pool",
-            set.pool, set.replicas
-        ));
-    }
-    let claims = snapshot
-        .claims
-        .values()
-        .filter(|claim| !claim.is_terminating);
+    let claims = snapshot.claims.values();
+    let claims = claims
+        .filter(|claim| !claim.is_terminating && !claim.id.is_some_and(|id| drained.contains(&id)));
     let with_claims: BTreeSet<&str> = claims.map(|claim| claim.pool.as_str()).collect();
     let mut orphaned = with_claims.clone();
-    orphaned
-        .retain(|pool| !is_planned(pool) && !snapshot.sets.values().any(|set| set.pool == *pool));
+    orphaned.retain(|pool| !is_planned(pool));
     for pool in &orphaned {
         rejections.push(format!(
             "pool {pool} is not in the spec, but its volumes exist and hold the data of an earlier \
@@ -73,21 +84,12 @@ pub fn plan(desired: Vec<Pool>, known: &[PoolStatus], snapshot: &ClusterSnapshot
     }
 }
 
-fn scale_down_message(spec: &Pool, first_id: i32, current: i32) -> String {
-    let removed = match current - spec.replicas {
-        1 => format!("broker {}", first_id + current - 1),
-        _ => format!(
-            "brokers {} to {}",
-            first_id + spec.replicas,
-            first_id + current - 1
-        ),
-    };
-    format!(
-        "pool {} has {current} brokers but the spec requests {}: scaling down is not supported \
-         yet, because {removed} may hold the only replica of a partition; set replicas back to \
-         {current}",
-        spec.name, spec.replicas
-    )
+/// Returns the IDs of the brokers that run although the spec no longer has them, in ascending order.
+pub fn surplus(pools: &[PlannedPool]) -> Vec<i32> {
+    let ids = pools
+        .iter()
+        .flat_map(|pool| pool.ids().skip(pool.spec.replicas.unsigned_abs() as usize));
+    Vec::from_iter(BTreeSet::from_iter(ids))
 }
 
 /// Returns each pool's first broker ID, taken from the status, or else from the StatefulSets, or
@@ -104,44 +106,35 @@ fn first_ids(known: &[PoolStatus], snapshot: &ClusterSnapshot) -> BTreeMap<Strin
     claims.chain(sets).chain(known).collect()
 }
 
-fn next_free_range(first_ids: &BTreeMap<String, i32>) -> i32 {
-    let last = first_ids.values().max();
+fn next_free_range(first_ids: &BTreeMap<String, i32>, drained: &[i32]) -> i32 {
+    let last = first_ids.values().chain(drained).max();
     last.map_or(0, |last| (last / IDS_PER_POOL + 1) * IDS_PER_POOL)
 }
 
-/// Returns a pool's current number of brokers. For a cluster recreated on existing volumes, the
-/// volume claims determine it.
+/// Returns a pool's current number of brokers, counting those that have only a volume.
 fn current_replicas(pool: &str, first_id: i32, snapshot: &ClusterSnapshot) -> i32 {
-    if let Some(set) = snapshot.sets.values().find(|set| set.pool == pool) {
-        return set.replicas;
-    }
-    let claims = snapshot.claims.values();
-    let ids = claims
-        .filter(|claim| claim.pool == pool && !claim.is_terminating)
-        .filter_map(|claim| claim.id);
-    ids.max().map_or(0, |last| last - first_id + 1)
+    let sets = snapshot.sets.values().filter(|set| set.pool == pool);
+    let claims = snapshot
+        .claims
+        .values()
+        .filter(|claim| claim.pool == pool && !claim.is_terminating);
+    let by_claim = claims.filter_map(|claim| Some(claim.id? - first_id + 1));
+    sets.map(|set| set.replicas)
+        .chain(by_claim)
+        .max()
+        .unwrap_or(0)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::api::cluster::Storage;
     use crate::observed::{ObservedClaim, ObservedStatefulSet};
-
-    fn pool(name: &str, replicas: i32) -> Pool {
-        Pool {
-            name: name.to_owned(),
-            replicas,
-            storage: Storage::default(),
-            resources: None,
-            template: None,
-        }
-    }
 
     fn status(name: &str, first_id: i32) -> PoolStatus {
         PoolStatus {
             name: name.to_owned(),
             first_id,
+            roles: Role::all(),
             replicas: 0,
             ready_replicas: 0,
         }
@@ -165,7 +158,7 @@ mod tests {
         snapshot: &ClusterSnapshot,
         ranges: &[&str],
     ) -> PoolPlan {
-        let pools = plan(desired, known, snapshot);
+        let pools = plan(desired, known, &[], snapshot);
         let planned = pools.planned.iter();
         let actual: Vec<String> = planned
             .map(|pool| format!("{} {:?}", pool.spec.name, pool.ids()))
@@ -176,7 +169,7 @@ mod tests {
 
     #[test]
     fn each_pool_has_its_own_id_range() {
-        let desired = vec![pool("broker", 3), pool("large", 2)];
+        let desired = vec![Pool::new("broker", 3), Pool::new("large", 2)];
         let snapshot = ClusterSnapshot::default();
         check(
             desired,
@@ -188,7 +181,7 @@ mod tests {
 
     #[test]
     fn ids_are_stable_when_pools_are_reordered() {
-        let desired = vec![pool("new", 1), pool("large", 2)];
+        let desired = vec![Pool::new("new", 1), Pool::new("large", 2)];
         let known = [status("large", 1000), status("gone", 2000)];
         let snapshot = ClusterSnapshot::default();
         check(
@@ -203,7 +196,7 @@ mod tests {
     fn ids_are_recovered_from_stateful_sets() {
         let snapshot = with_set("large", 1000, 2);
         check(
-            vec![pool("large", 4)],
+            vec![Pool::new("large", 4)],
             &[],
             &snapshot,
             &["large 1000..1004"],
@@ -211,20 +204,47 @@ mod tests {
     }
 
     #[test]
-    fn scale_down_is_rejected_and_names_the_brokers() {
+    fn surplus_brokers_run_until_they_are_drained() {
         let snapshot = with_set("broker", 0, 5);
-        let pools = check(vec![pool("broker", 3)], &[], &snapshot, &["broker 0..5"]);
-        assert_eq!(pools.rejections.len(), 1);
-        assert!(pools.rejections[0].contains("brokers 3 to 4"), "{pools:?}");
+        let pools = check(
+            vec![Pool::new("broker", 3)],
+            &[],
+            &snapshot,
+            &["broker 0..5"],
+        );
+        assert_eq!(surplus(&pools.planned), [3, 4]);
+        for replicas in [3, 7] {
+            let pools = plan(vec![Pool::new("broker", replicas)], &[], &[3, 4], &snapshot);
+            assert_eq!(
+                pools.planned[0].ids(),
+                0..3,
+                "a scale-up waits for the old volumes to go"
+            );
+        }
     }
 
     #[test]
-    fn pool_removed_from_the_spec_is_kept() {
+    fn pool_removed_from_the_spec_runs_until_it_is_drained() {
         let snapshot = with_set("large", 1000, 2);
-        let pools = check(vec![pool("new", 1)], &[], &snapshot, &["new 2000..2001"]);
-        assert!(
-            pools.rejections[0].contains("restore the pool"),
-            "{pools:?}"
+        let pools = check(
+            vec![Pool::new("new", 1)],
+            &[],
+            &snapshot,
+            &["new 2000..2001", "large 1000..1002"],
+        );
+        assert_eq!(
+            (surplus(&pools.planned), pools.rejections),
+            (vec![1000, 1001], vec![])
+        );
+        let pools = plan(
+            vec![Pool::new("new", 1)],
+            &[status("new", 0)],
+            &[1000, 1001],
+            &snapshot,
+        );
+        assert_eq!(
+            Vec::from_iter(pools.planned.iter().map(PlannedPool::ids)),
+            [0..1, 1000..1000]
         );
     }
 
@@ -241,10 +261,15 @@ mod tests {
                 .claims
                 .insert(format!("data-events-broker-{id}"), claim);
         }
-        let same = check(vec![pool("broker", 1)], &[], &snapshot, &["broker 0..3"]);
+        let same = check(
+            vec![Pool::new("broker", 1)],
+            &[],
+            &snapshot,
+            &["broker 0..3"],
+        );
         assert!(!same.has_volume_conflict);
         let other = check(
-            vec![pool("large", 1)],
+            vec![Pool::new("large", 1)],
             &[],
             &snapshot,
             &["large 1000..1001"],

@@ -12,6 +12,7 @@ use super::roll::{self, PodStates};
 use super::state_cache::{TopicInputs, UserInputs};
 use super::status::{self, StatusInputs};
 use super::{Error, credentials, evictions, pod_annotations, pools, restart};
+use crate::api::cluster::ScaleDownPhase;
 use crate::api::listener::ListenerStatus;
 use crate::api::{KafkaCluster, validation};
 use crate::clients::ClusterEndpoint;
@@ -53,7 +54,17 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         };
         let status = cluster.status.as_ref();
         let pool_statuses = status.map_or(&[][..], |status| &status.pools);
-        let pools = pools::plan(cluster.spec.effective_pools(), pool_statuses, &snapshot);
+        let mut scale_down = cluster.scale_down().cloned();
+        let removing = cluster
+            .scale_down()
+            .filter(|it| it.phase == ScaleDownPhase::Removing);
+        let drained = removing.map_or(&[][..], |it| &it.brokers);
+        let pools = pools::plan(
+            cluster.spec.effective_pools(),
+            pool_statuses,
+            drained,
+            &snapshot,
+        );
         let tls_modes = snapshot.pods.values().map(|pod| pod.inter_broker_tls);
         let mut plan = ClusterPlan {
             cluster,
@@ -98,7 +109,9 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
                     pod_states: &pod_states,
                     addresses: &addresses,
                 };
-                self.make_changes(&state, &mut rejections).await?
+                let progress = self.make_changes(&state, &mut rejections).await?;
+                scale_down = self.scale_down(&state).await?;
+                progress
             }
         };
         let status_inputs = StatusInputs {
@@ -115,20 +128,25 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             snapshot: &snapshot,
             pod_states: &pod_states,
             roll_action: &progress.roll_action,
+            scale_down: scale_down.as_ref(),
         };
         let status = status_inputs.status(Timestamp::now());
         // Write a new cluster ID conditionally, so that two concurrent reconciles cannot store
-        // different IDs.
-        let version = cluster.resource_version().filter(|_| is_new);
+        // different IDs. Likewise, a scale-down must not act on a phase that a stale read has replaced.
+        let is_conditional = is_new || scale_down.is_some() || cluster.scale_down().is_some();
+        let version = cluster.resource_version().filter(|_| is_conditional);
         self.reporter
             .report(cluster, cluster.status.as_ref(), &status, version)
             .await?;
         let is_synced = is_read_only || self.sync_with_brokers(&plan, &pod_states, &snapshot).await;
-        let is_waiting = !pod_states.unavailable.is_empty() || !rejections.is_empty();
+        let is_waiting =
+            !pod_states.unavailable.is_empty() || !rejections.is_empty() || scale_down.is_some();
+        let is_draining =
+            !is_read_only && scale_down.is_some_and(|it| it.phase != ScaleDownPhase::Blocked);
         // No watch reports that replicas have caught up.
         let is_catching_up = plan.eviction_blocker.is_some() && pod_states.unavailable.is_empty();
         Ok(Action::requeue(
-            match progress.is_in_progress() || !is_synced || is_catching_up {
+            match progress.is_in_progress() || !is_synced || is_catching_up || is_draining {
                 true => PROGRESS_INTERVAL,
                 false if is_waiting => POLL_INTERVAL,
                 false if credentials::needs_polling(&plan) => SECRET_POLL_INTERVAL,
@@ -144,7 +162,13 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
     async fn report_failure(&self, cluster: &KafkaCluster, error: &Error) {
         let status = status::failing(cluster, error, Timestamp::now());
         let before = cluster.status.as_ref();
-        if let Err(error) = self.reporter.report(cluster, before, &status, None).await {
+        // The status repeats fields of a read that may be stale.
+        let version = cluster.resource_version();
+        if let Err(error) = self
+            .reporter
+            .report(cluster, before, &status, version)
+            .await
+        {
             tracing::debug!(
                 cluster = %ObjectKey::of(cluster),
                 %error,

@@ -6,6 +6,7 @@ use super::roll::{PodStates, RollAction};
 use crate::api::KafkaCluster;
 use crate::api::cluster::{
     BrokerStatus, KafkaClusterStatus, PoolStatus, RollBlocker, RollPhase, RollStatus,
+    ScaleDownPhase, ScaleDownStatus,
 };
 use crate::api::conditions::{self, Condition, READY, RECONCILING, STALLED};
 use crate::api::listener::ListenerStatus;
@@ -33,6 +34,7 @@ pub struct StatusInputs<'a> {
     pub snapshot: &'a ClusterSnapshot,
     pub pod_states: &'a PodStates,
     pub roll_action: &'a RollAction,
+    pub scale_down: Option<&'a ScaleDownStatus>,
 }
 
 impl HasConditions for KafkaClusterStatus {
@@ -88,7 +90,8 @@ impl StatusInputs<'_> {
             pools: self.pools.iter().map(|pool| self.pool(pool)).collect(),
             brokers: self.brokers(),
             roll: self.roll(before.roll.as_ref(), at),
-            replicas: self.pools.iter().map(|pool| pool.replicas).sum(),
+            scale_down: self.scale_down.cloned(),
+            replicas: self.count(true),
             selector: Some(selector.collect::<Vec<_>>().join(",")),
         };
         self.set_conditions(&mut status, at);
@@ -108,6 +111,7 @@ impl StatusInputs<'_> {
             reason: "Refused",
             message: self.rejections.join("; "),
         });
+        let stalled = stalled.or_else(|| self.scale_down_detail(true));
         match stalled.as_ref().or(reconciling.as_ref()) {
             Some(detail) => set_condition(conditions, READY, false, detail),
             None => set_condition(conditions, READY, true, &self.ready_detail()),
@@ -120,11 +124,40 @@ impl StatusInputs<'_> {
         }
     }
 
+    /// Counts the brokers, or else the dedicated controllers.
+    fn count(&self, is_broker: bool) -> i32 {
+        let pools = self
+            .pools
+            .iter()
+            .filter(|pool| pool.spec.is_broker() == is_broker);
+        pools.map(|pool| pool.replicas).sum()
+    }
+
+    fn scale_down_detail(&self, is_blocked: bool) -> Option<ConditionDetail> {
+        let status = self
+            .scale_down
+            .filter(|it| (it.phase == ScaleDownPhase::Blocked) == is_blocked)?;
+        Some(ConditionDetail {
+            reason: if is_blocked {
+                "ScaleDownBlocked"
+            } else {
+                "ScalingDown"
+            },
+            message: format!(
+                "removing {}: {}",
+                format_brokers(&status.brokers),
+                status.message
+            ),
+        })
+    }
+
     fn ready_detail(&self) -> ConditionDetail {
-        let brokers: i32 = self.pools.iter().map(|pool| pool.replicas).sum();
-        let message = match brokers {
-            1 => "the broker is ready".to_owned(),
-            brokers => format!("all {brokers} brokers are ready"),
+        let message = match (self.count(true), self.count(false)) {
+            (1, 0) => "the broker is ready".to_owned(),
+            (brokers, 0) => format!("all {brokers} brokers are ready"),
+            (brokers, controllers) => {
+                format!("{brokers} broker(s) and {controllers} controller(s) are ready")
+            }
         };
         let message = match self.cluster.spec.paused {
             true => format!("{message}; changes wait until spec.paused is false"),
@@ -181,7 +214,7 @@ impl StatusInputs<'_> {
             });
         }
         if unavailable.is_empty() && outdated.is_empty() {
-            return None;
+            return self.scale_down_detail(false);
         }
         let unavailable: Vec<i32> = unavailable.iter().copied().collect();
         let mut pods = self.snapshot.pods.values();
@@ -263,6 +296,7 @@ impl StatusInputs<'_> {
         PoolStatus {
             name: pool.spec.name.clone(),
             first_id: pool.first_id,
+            roles: pool.spec.roles.clone(),
             replicas: pool.replicas,
             ready_replicas: i32::try_from(ready.count()).unwrap_or(i32::MAX),
         }
@@ -359,6 +393,7 @@ mod tests {
                 ..PodStates::default()
             },
             roll_action: &roll_action,
+            scale_down: None,
         };
         let status = inputs.status(Timestamp::UNIX_EPOCH);
         let conditions = status.conditions.iter();

@@ -112,14 +112,11 @@ mod tests {
             first_id: 0,
             replicas: 1,
             spec: Pool {
-                name: "broker".to_owned(),
-                replicas: 1,
                 storage: Storage {
                     size: Quantity(size.to_owned()),
                     ..Storage::default()
                 },
-                resources: None,
-                template: None,
+                ..Pool::new("broker", 1)
             },
         }
     }

@@ -13,7 +13,7 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
     let mut data = Map::from_iter([
         (
             SETTINGS_FILE.to_owned(),
-            Value::from(settings::render(&settings::shared_settings(plan))),
+            Value::from(settings::render(&settings::shared_settings(plan, pool))),
         ),
         (
             INITIAL_CONTROLLERS_KEY.to_owned(),
@@ -25,7 +25,7 @@ pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
         ),
     ]);
     for id in pool.ids() {
-        let file = settings::render(&settings::format_settings(plan, id));
+        let file = settings::render(&settings::format_settings(plan, pool, id));
         data.insert(format_file_name(&id.to_string()), Value::from(file));
     }
     let name = names::pool(&plan.name(), &pool.spec.name);

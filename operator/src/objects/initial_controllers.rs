@@ -15,7 +15,11 @@ const MAX_INITIAL_CONTROLLERS: usize = 3;
 
 /// Returns the list in the form `0@host:9093:<directory id>,...`.
 pub fn list(plan: &ClusterPlan<'_>) -> String {
-    let first = plan.pools.iter().min_by_key(|pool| pool.first_id);
+    let pools = plan
+        .pools
+        .iter()
+        .filter(|pool| pool.spec.is_controller() && pool.replicas > 0);
+    let first = pools.min_by_key(|pool| pool.first_id);
     let controllers = first.into_iter().flat_map(|pool| {
         let ids = pool.ids().enumerate().take(MAX_INITIAL_CONTROLLERS);
         ids.map(|(_, id)| {

@@ -60,11 +60,17 @@ pub struct PlannedPool {
     pub spec: Pool,
     /// The ID of the pool's first broker. The other brokers have consecutive IDs.
     pub first_id: i32,
-    /// The number of brokers to run, which exceeds `spec.replicas` if a scale-down was rejected.
+    /// The number of brokers to run, which exceeds `spec.replicas` until the surplus is drained.
     pub replicas: i32,
 }
 
 impl PlannedPool {
+    /// Returns whether the pool is no longer in the spec. Its objects are then left as they are until
+    /// it is drained, because its template and storage are unknown.
+    pub fn is_removed(&self) -> bool {
+        self.spec.replicas == 0
+    }
+
     pub fn ids(&self) -> std::ops::Range<i32> {
         self.first_id..self.first_id.saturating_add(self.replicas)
     }
@@ -82,23 +88,29 @@ impl ClusterPlan<'_> {
     /// Returns all manifests in creation order: objects that pods depend on come before the pods.
     pub fn manifests(&self) -> Vec<Manifest> {
         let mut all = vec![service_account::build(self)];
-        all.extend(self.pools.iter().map(|pool| config_map::build(self, pool)));
+        all.extend(
+            self.specified_pools()
+                .map(|pool| config_map::build(self, pool)),
+        );
         all.extend(services::build(self));
         all.extend(network_policy::build(self));
         all.push(disruption_budget::build(self));
         all.extend(pod_monitor::build(self));
         all.extend(
-            self.pools
-                .iter()
+            self.specified_pools()
                 .map(|pool| stateful_set::build(self, pool)),
         );
         all
     }
 
-    /// Returns the desired revision of each broker.
+    fn specified_pools(&self) -> impl Iterator<Item = &PlannedPool> {
+        self.pools.iter().filter(|pool| !pool.is_removed())
+    }
+
+    /// Returns the desired revision of each node, except in removed pools.
     pub fn revisions(&self) -> BTreeMap<i32, String> {
-        let pools = self.pools.iter().flat_map(|pool| {
-            let revision = revision::compute(self, &pod::template(self, pool));
+        let pools = self.specified_pools().flat_map(|pool| {
+            let revision = revision::compute(self, pool, &pod::template(self, pool));
             pool.ids().map(move |id| (id, revision.clone()))
         });
         pools.collect()
@@ -106,7 +118,7 @@ impl ClusterPlan<'_> {
 
     /// Returns the paths of the pod template fields that ask for host access or privileges.
     pub fn privileged_pod_fields(&self) -> Vec<String> {
-        let templates = self.pools.iter().map(|pool| pod::template(self, pool));
+        let templates = self.specified_pools().map(|pool| pod::template(self, pool));
         let fields = templates.flat_map(|template| privileges::find(&template, &self.name()));
         fields.collect::<BTreeSet<_>>().into_iter().collect()
     }
@@ -116,12 +128,15 @@ impl ClusterPlan<'_> {
         settings::dynamic_settings(self)
     }
 
-    /// Returns the ID and the pod name of each broker.
+    /// Returns the ID and the pod name of each node with the broker role.
     pub fn brokers(&self) -> impl Iterator<Item = (i32, String)> {
-        self.pools.iter().flat_map(|pool| {
-            let set = names::pool(&self.name(), &pool.spec.name);
-            pool.ids().map(move |id| (id, format!("{set}-{id}")))
-        })
+        self.pools
+            .iter()
+            .filter(|pool| pool.spec.is_broker())
+            .flat_map(|pool| {
+                let set = names::pool(&self.name(), &pool.spec.name);
+                pool.ids().map(move |id| (id, format!("{set}-{id}")))
+            })
     }
 
     /// Returns the listeners for which the operator assigns each broker's address.
@@ -151,11 +166,6 @@ impl ClusterPlan<'_> {
     fn image(&self) -> &str {
         let configured = self.cluster.spec.image.as_deref();
         configured.unwrap_or(self.default_image)
-    }
-
-    /// Returns the total number of brokers in all pools.
-    fn total_brokers(&self) -> i32 {
-        self.pools.iter().map(|pool| pool.replicas).sum()
     }
 
     /// Builds a manifest from the common metadata, with `fields` merged over it.

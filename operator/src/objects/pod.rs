@@ -5,6 +5,7 @@ use super::config_map::{INITIAL_CONTROLLERS_KEY, SETTINGS_FILE, format_file_name
 use super::{
     ClusterPlan, PlannedPool, TLS_MODE_ANNOTATION, merge, names, security, services, settings,
 };
+use crate::api::listener::Listener;
 use crate::api::template::{PodTemplate, Template};
 use serde_json::{Value, json};
 
@@ -49,13 +50,7 @@ fn metadata(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTempl
     let mut labels = custom.labels;
     labels.extend(names::labels(&plan.name()));
     labels.insert(names::POOL_LABEL.to_owned(), pool.spec.name.clone());
-    labels.extend(
-        plan.cluster
-            .spec
-            .listeners
-            .iter()
-            .filter_map(services::listener_label),
-    );
+    labels.extend(client_listeners(plan, pool).filter_map(services::listener_label));
     let mut annotations = custom.annotations;
     // Lets `kubectl logs` and `kubectl exec` pick the broker container without `-c` or a notice.
     annotations
@@ -86,7 +81,18 @@ fn pod_spec(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTempl
         "containers": [broker_container(plan, pool)],
         "volumes": volumes(plan, pool),
     });
-    merge::merge_json(base, placement(plan, custom))
+    merge::merge_json(base, placement(plan, pool, custom))
+}
+
+fn client_listeners<'a>(
+    plan: &'a ClusterPlan<'_>,
+    pool: &'a PlannedPool,
+) -> impl Iterator<Item = &'a Listener> {
+    plan.cluster
+        .spec
+        .listeners
+        .iter()
+        .filter(|_| pool.spec.is_broker())
 }
 
 fn volumes(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<Value> {
@@ -97,14 +103,14 @@ fn volumes(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<Value> {
         secret("peers", names::peers_secret(&name)),
         secret("broker-certs", names::certificates_secret(&name)),
     ];
-    if plan.assigned_listeners().next().is_some() {
+    if client_listeners(plan, pool).any(Listener::has_assigned_addresses) {
         // Not an `emptyDir`, which `kubectl drain` and autoscalers treat as data.
         volumes.push(json!({ "name": ADDRESSES_VOLUME, "downwardAPI": {} }));
     }
     volumes
 }
 
-fn placement(plan: &ClusterPlan<'_>, custom: Option<&PodTemplate>) -> Value {
+fn placement(plan: &ClusterPlan<'_>, pool: &PlannedPool, custom: Option<&PodTemplate>) -> Value {
     let mut placement = json!({
         "affinity": custom.and_then(|custom| custom.affinity.as_ref()).map_or_else(|| default_anti_affinity(plan), |affinity| json!(affinity)),
     });
@@ -114,7 +120,7 @@ fn placement(plan: &ClusterPlan<'_>, custom: Option<&PodTemplate>) -> Value {
         None => {
             if let Some(rack) = &plan.cluster.spec.rack {
                 placement["topologySpreadConstraints"] =
-                    json!([default_rack_spread(plan, &rack.topology_key)]);
+                    json!([default_rack_spread(plan, pool, &rack.topology_key)]);
             }
         }
     }
@@ -149,13 +155,18 @@ fn default_anti_affinity(plan: &ClusterPlan<'_>) -> Value {
 
 /// Returns the default spread across racks. It is a soft constraint, because a broker must be
 /// scheduled where its volume is, even if racks have been added since.
-fn default_rack_spread(plan: &ClusterPlan<'_>, topology_key: &str) -> Value {
+fn default_rack_spread(plan: &ClusterPlan<'_>, pool: &PlannedPool, topology_key: &str) -> Value {
+    // Brokers and dedicated controllers must each be in every rack.
+    let peers = match pool.spec.is_broker() && pool.spec.is_controller() {
+        true => names::selector(&plan.name()),
+        false => names::pool_selector(&plan.name(), &pool.spec.name),
+    };
     json!({
         "maxSkew": 1,
         "topologyKey": topology_key,
         "whenUnsatisfiable": "ScheduleAnyway",
         "nodeTaintsPolicy": "Honor",
-        "labelSelector": { "matchLabels": names::selector(&plan.name()) },
+        "labelSelector": { "matchLabels": peers },
     })
 }
 
@@ -199,17 +210,17 @@ fn format_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
 fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
     let spec = &plan.cluster.spec;
     let mut args = vec!["server".to_owned(), format!("{CONFIG_DIR}/{SETTINGS_FILE}")];
-    args.extend(settings::overrides(plan));
-    let mut ports: Vec<Value> = spec
-        .listeners
-        .iter()
+    args.extend(settings::overrides(plan, pool));
+    let mut ports: Vec<Value> = client_listeners(plan, pool)
         .map(|listener| json!({ "name": listener.name, "containerPort": listener.port, "protocol": "TCP" }))
         .collect();
     ports.push(json!({ "name": "peers", "containerPort": names::PEER_PORT, "protocol": "TCP" }));
     ports.push(json!({ "name": "admin", "containerPort": names::ADMIN_PORT, "protocol": "TCP" }));
-    ports.push(
-        json!({ "name": "operator", "containerPort": names::OPERATOR_PORT, "protocol": "TCP" }),
-    );
+    if pool.spec.is_broker() {
+        ports.push(
+            json!({ "name": "operator", "containerPort": names::OPERATOR_PORT, "protocol": "TCP" }),
+        );
+    }
     let mut env = vec![broker_id_env(), env_from_field("POD_NAME", "metadata.name")];
     if spec.rack.is_some() {
         let annotation = format!("metadata.annotations['{RACK_ANNOTATION}']");
@@ -221,7 +232,8 @@ fn broker_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
         json!({ "name": "peers", "mountPath": settings::PEER_SECRET_DIR, "readOnly": true }),
         json!({ "name": "broker-certs", "mountPath": security::CERTIFICATES_DIR, "readOnly": true }),
     ];
-    for name in plan.assigned_listeners().map(|listener| &listener.name) {
+    let assigned = client_listeners(plan, pool).filter(|it| it.has_assigned_addresses());
+    for name in assigned.map(|listener| &listener.name) {
         let variable = address_variable(name);
         let annotation = format!("metadata.annotations['{ADDRESS_ANNOTATION_PREFIX}{name}']");
         env.push(env_from_field(&variable, &annotation));

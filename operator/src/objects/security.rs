@@ -1,6 +1,6 @@
 //! The broker settings for listeners, TLS, authentication and authorization.
 
-use super::{ClusterPlan, TlsMode, names};
+use super::{ClusterPlan, PlannedPool, TlsMode, names};
 use crate::api::listener::{AuthenticationType, Listener, ListenerAuthentication};
 use crate::pki::ORGANIZATION;
 use std::collections::BTreeMap;
@@ -24,8 +24,9 @@ pub struct BrokerListener {
     settings: Settings,
 }
 
-/// Returns the user's listeners, followed by the two internal ones.
-pub fn listeners(plan: &ClusterPlan<'_>) -> Vec<BrokerListener> {
+/// Returns the user's listeners, followed by the two internal ones. A dedicated controller has only
+/// the last.
+pub fn listeners(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<BrokerListener> {
     let internal = |name: &str, port, uses_tls| BrokerListener {
         name: name.to_owned(),
         port,
@@ -42,6 +43,7 @@ pub fn listeners(plan: &ClusterPlan<'_>) -> Vec<BrokerListener> {
         names::OPERATOR_PORT.into(),
         true,
     ));
+    all.retain(|_| pool.spec.is_broker());
     all.push(internal(
         names::PEER_LISTENER,
         names::PEER_PORT,
@@ -50,8 +52,8 @@ pub fn listeners(plan: &ClusterPlan<'_>) -> Vec<BrokerListener> {
     all
 }
 
-pub fn settings(plan: &ClusterPlan<'_>) -> BTreeMap<String, String> {
-    let listeners = listeners(plan);
+pub fn settings(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> BTreeMap<String, String> {
+    let listeners = listeners(plan, pool);
     let join = |render: fn(&BrokerListener) -> String| {
         Vec::from_iter(listeners.iter().map(render)).join(",")
     };

@@ -36,10 +36,17 @@ fn headless(plan: &ClusterPlan<'_>) -> Manifest {
 
 fn bootstrap(plan: &ClusterPlan<'_>) -> Manifest {
     let name = plan.name();
+    let mut ports = internal_ports(plan);
+    // A named target port leaves out the pods that lack it, which are the dedicated controllers.
+    if plan.pools.iter().any(|pool| !pool.spec.is_broker()) {
+        ports
+            .iter_mut()
+            .for_each(|port| port["targetPort"] = port["name"].clone());
+    }
     let fields = json!({ "spec": {
         "type": "ClusterIP",
         "selector": names::selector(&name),
-        "ports": internal_ports(plan),
+        "ports": ports,
     }});
     plan.manifest(Kind::Service, names::bootstrap_service(&name), fields)
 }

@@ -1,7 +1,7 @@
 //! Generates the brokers' settings file. In increasing precedence, it contains defaults for the
 //! cluster's size, the user's settings, and the settings that the operator manages.
 
-use super::{ClusterPlan, names, pod, security};
+use super::{ClusterPlan, PlannedPool, names, pod, security};
 use millrace_settings::{Scope, Support, table};
 use std::collections::BTreeMap;
 
@@ -12,20 +12,20 @@ const LOG_DIRECTORY: &str = "/var/lib/millrace/log";
 pub const PEER_SECRET_DIR: &str = "/etc/millrace/peers";
 
 /// The default replication factor, if the cluster has enough brokers.
-const DEFAULT_REPLICATION_FACTOR: i32 = 3;
+const DEFAULT_REPLICATION_FACTOR: usize = 3;
 
 type Properties = BTreeMap<String, String>;
 
 /// Returns the settings that all brokers of a pool share.
-pub fn shared_settings(plan: &ClusterPlan<'_>) -> Properties {
-    let mut all = replication_defaults(plan.total_brokers());
+pub fn shared_settings(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Properties {
+    let mut all = replication_defaults(plan.brokers().count());
     if plan.cluster.spec.rack.is_some() {
         let selector = "org.apache.kafka.common.replica.RackAwareReplicaSelector";
         all.insert("replica.selector.class".to_owned(), selector.to_owned());
     }
     let user_settings = plan.cluster.spec.config.iter();
     all.extend(user_settings.map(|(name, value)| (name.clone(), value.to_string())));
-    all.extend(managed_settings(plan));
+    all.extend(managed_settings(plan, pool));
     all
 }
 
@@ -43,8 +43,8 @@ pub fn dynamic_settings(plan: &ClusterPlan<'_>) -> Properties {
 }
 
 /// Returns the settings that require a restart when they change.
-pub fn static_settings(plan: &ClusterPlan<'_>) -> Properties {
-    let mut all = shared_settings(plan);
+pub fn static_settings(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Properties {
+    let mut all = shared_settings(plan, pool);
     for name in dynamic_settings(plan).keys() {
         all.remove(name);
     }
@@ -53,13 +53,13 @@ pub fn static_settings(plan: &ClusterPlan<'_>) -> Properties {
 
 /// Returns the settings that `kafka-storage.sh format` reads. They include `node.id`, because that
 /// tool takes the broker's identity only from a file.
-pub fn format_settings(plan: &ClusterPlan<'_>, id: i32) -> Properties {
+pub fn format_settings(plan: &ClusterPlan<'_>, pool: &PlannedPool, id: i32) -> Properties {
     let required = [
         "controller.quorum.bootstrap.servers",
         "log.dirs",
         "process.roles",
     ];
-    let mut all = managed_settings(plan);
+    let mut all = managed_settings(plan, pool);
     all.retain(|name, _| required.contains(&name.as_str()));
     all.insert("node.id".to_owned(), id.to_string());
     all
@@ -67,9 +67,9 @@ pub fn format_settings(plan: &ClusterPlan<'_>, id: i32) -> Properties {
 
 /// Returns the `--override` arguments for the settings that depend on the pod's name, ordinal or
 /// rack.
-pub fn overrides(plan: &ClusterPlan<'_>) -> Vec<String> {
+pub fn overrides(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<String> {
     let host = plan.pod_host("$(POD_NAME)");
-    let advertised = security::listeners(plan).into_iter().map(|listener| {
+    let advertised = security::listeners(plan, pool).into_iter().map(|listener| {
         let name = listener.name;
         match plan.assigned_listeners().any(|it| it.port == listener.port) {
             true => format!("{name}://$({})", pod::address_variable(&name)),
@@ -91,7 +91,7 @@ pub fn overrides(plan: &ClusterPlan<'_>) -> Vec<String> {
 
 /// Returns replication defaults with which one broker can fail without data loss, and one can
 /// restart without interrupting writes.
-fn replication_defaults(brokers: i32) -> Properties {
+fn replication_defaults(brokers: usize) -> Properties {
     let replicas = brokers.clamp(1, DEFAULT_REPLICATION_FACTOR);
     let in_sync = (replicas - 1).max(1);
     let all = [
@@ -105,11 +105,16 @@ fn replication_defaults(brokers: i32) -> Properties {
         .into()
 }
 
-fn managed_settings(plan: &ClusterPlan<'_>) -> Properties {
+fn managed_settings(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Properties {
     let service = names::headless_service(&plan.name());
     let peers = format!("{service}.{}.svc:{}", plan.namespace(), names::PEER_PORT);
+    let roles = match (pool.spec.is_broker(), pool.spec.is_controller()) {
+        (true, true) => "broker,controller",
+        (true, false) => "broker",
+        (false, _) => "controller",
+    };
     let all = [
-        ("process.roles", "broker,controller".to_owned()),
+        ("process.roles", roles.to_owned()),
         ("controller.quorum.bootstrap.servers", peers),
         ("controller.listener.names", names::PEER_LISTENER.to_owned()),
         ("log.dirs", LOG_DIRECTORY.to_owned()),
@@ -123,7 +128,9 @@ fn managed_settings(plan: &ClusterPlan<'_>) -> Properties {
         ),
     ];
     let all = all.map(|(name, value)| (name.to_owned(), value));
-    all.into_iter().chain(security::settings(plan)).collect()
+    all.into_iter()
+        .chain(security::settings(plan, pool))
+        .collect()
 }
 
 /// Renders a Java properties file. Unlike Java, it leaves colons unescaped for readability.

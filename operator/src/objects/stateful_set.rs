@@ -16,7 +16,7 @@ pub const CLUSTER_ID_ANNOTATION: &str = "millrace.dev/cluster-id";
 pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
     let name = names::pool(&plan.name(), &pool.spec.name);
     let template = pod::template(plan, pool);
-    let revision = revision::compute(plan, &template);
+    let revision = revision::compute(plan, pool, &template);
     let revision_patch =
         json!({ "metadata": { "annotations": { (REVISION_ANNOTATION): revision } } });
     let when_deleted = match pool.spec.storage.deletion_policy {

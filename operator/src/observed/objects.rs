@@ -152,6 +152,7 @@ impl From<StatefulSet> for ObservedStatefulSet {
 /// The cached summary of a broker's volume claim, which outlives its cluster if it is retained.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct ObservedClaim {
+    pub uid: String,
     pub pool: String,
     /// The broker ID. `None` if the name does not end in an ordinal, and so is not a broker's
     /// claim.
@@ -166,6 +167,7 @@ impl From<Claim> for ObservedClaim {
         let name = claim.name_any();
         let cluster_id = claim.annotations().get(CLUSTER_ID_ANNOTATION);
         ObservedClaim {
+            uid: claim.uid().unwrap_or_default(),
             pool: label(&claim, POOL_LABEL),
             id: name.rsplit_once('-').and_then(|(_, id)| id.parse().ok()),
             cluster_id: cluster_id.cloned(),

@@ -18,10 +18,10 @@ const THROTTLE_SETTINGS: [&str; 2] = [
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct TopicState {
     pub id: String,
-    /// The replicas of each partition.
+    /// The replicas of each partition, without those that are being removed.
     pub partitions: Vec<Vec<i32>>,
-    /// Whether a reassignment is in progress.
-    pub is_reassigning: bool,
+    /// Whether a reassignment that changes the replication factor is in progress.
+    pub is_resizing: bool,
     /// Brokers with a replica that is not in sync.
     pub out_of_sync: BTreeSet<i32>,
     /// The settings that are set on the topic itself.
@@ -45,6 +45,15 @@ pub enum TopicAction {
         reason: &'static str,
         message: String,
     },
+}
+
+impl TopicAction {
+    pub fn wait_for_reassignment() -> TopicAction {
+        TopicAction::Wait {
+            reason: "Moving",
+            message: "a partition reassignment is in progress".to_owned(),
+        }
+    }
 }
 
 /// The brokers on which replicas can be placed.
@@ -173,11 +182,8 @@ fn update(
         )),
         _ => {}
     }
-    if state.is_reassigning {
-        return TopicAction::Wait {
-            reason: "Moving",
-            message: "a partition reassignment is in progress".to_owned(),
-        };
+    if state.is_resizing {
+        return TopicAction::wait_for_reassignment();
     }
     let Some(replicas) = topic.spec.replicas else {
         return TopicAction::Idle;
@@ -254,7 +260,7 @@ mod tests {
             settings: settings
                 .map(|(name, value)| (name.into(), value.into()))
                 .into(),
-            is_reassigning: false,
+            is_resizing: false,
             out_of_sync: BTreeSet::new(),
         }
     }

@@ -3,7 +3,9 @@
 use super::decide::{TopicAction, TopicState};
 use crate::clients::{BrokerRacks, ClusterEndpoint, KafkaClients, brokers};
 use crate::kafka_settings;
-use millrace_client::admin::{ConfigResource, ConfigSource, NewPartitions, TopicRef};
+use millrace_client::admin::{
+    BrokerState, ConfigResource, ConfigSource, NewPartitions, Reassignment, TopicRef,
+};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, Topic, TopicPartition, TopicSelection, uuid};
 use std::collections::{BTreeMap, BTreeSet};
@@ -59,24 +61,34 @@ async fn describe(client: &Client, name: &str) -> Result<Option<TopicState>, Err
     let settings =
         kafka_settings::describe_overrides(client, &resource, ConfigSource::DynamicTopic).await?;
     let out_of_sync = out_of_sync(&topic);
+    // Skip the request if all replicas are in sync, since a reassignment usually implies that some
+    // are not.
+    let reassignments = match out_of_sync.is_empty() {
+        true => BTreeMap::new(),
+        false => reassignments(client, name).await?,
+    };
+    let partitions = (0..).zip(topic.partitions).map(|(index, mut partition)| {
+        let removing = reassignments.get(&index).map_or(&[][..], |it| &it.removing);
+        partition.replicas.retain(|id| !removing.contains(id));
+        partition.replicas
+    });
     Ok(Some(TopicState {
         id: uuid::to_text(topic.id),
-        // Skip the request if all replicas are in sync, since a reassignment implies that some are
-        // not.
-        is_reassigning: !out_of_sync.is_empty() && is_reassigning(client, name).await?,
+        is_resizing: reassignments
+            .values()
+            .any(|it| it.adding.len() != it.removing.len()),
         out_of_sync,
-        partitions: topic
-            .partitions
-            .into_iter()
-            .map(|partition| partition.replicas)
-            .collect(),
+        partitions: partitions.collect(),
         settings,
     }))
 }
 
-async fn is_reassigning(client: &Client, topic: &str) -> Result<bool, Error> {
-    let reassignments = client.list_reassignments().await?;
-    Ok(reassignments.keys().any(|tp| *tp.topic == *topic))
+async fn reassignments(client: &Client, topic: &str) -> Result<BTreeMap<i32, Reassignment>, Error> {
+    let all = client.list_reassignments().await?.into_iter();
+    Ok(all
+        .filter(|(tp, _)| *tp.topic == *topic)
+        .map(|(tp, it)| (tp.partition, it))
+        .collect())
 }
 
 fn out_of_sync(topic: &Topic) -> BTreeSet<i32> {
@@ -131,4 +143,36 @@ async fn delete_topic(client: &Client, id: uuid::Uuid) -> Result<(), Error> {
         Err(error) if error.code() == Some(ErrorCode::UnknownTopicId) => Ok(()),
         deleted => deleted,
     }
+}
+
+/// Returns those `brokers` that accept new replicas, or `None` if a reassignment is in progress or has
+/// changed `partitions`. During a move, a partition seems to have too many replicas.
+pub async fn prepare_reassignment(
+    clients: &KafkaClients,
+    cluster: &ClusterEndpoint,
+    topic: &str,
+    partitions: Vec<Vec<i32>>,
+    mut brokers: BrokerRacks,
+) -> Option<BrokerRacks> {
+    let topic = topic.to_owned();
+    let operation = async move |client: Client| {
+        let is_settled = reassignments(&client, &topic).await?.is_empty()
+            && describe(&client, &topic)
+                .await?
+                .is_some_and(|state| state.partitions == partitions);
+        // A cluster of an older release has no balancer.
+        let nodes = client
+            .describe_balancer(false)
+            .await
+            .unwrap_or_default()
+            .nodes;
+        for node in nodes
+            .iter()
+            .filter(|node| node.state != BrokerState::Active)
+        {
+            brokers.remove(&node.id);
+        }
+        Ok(is_settled.then_some(brokers))
+    };
+    clients.call(cluster, operation).await.ok()?
 }

@@ -107,7 +107,30 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             brokers: &brokers,
             expected: status.map_or(0, |status| status.replicas),
         };
-        let Decision { action, rejections } = decide::decide(topic, state.as_ref(), available);
+        let mut decision = decide::decide(topic, state.as_ref(), available);
+        if let (TopicAction::Reassign(_), Some(state)) = (&decision.action, &state) {
+            let prepared = kafka::prepare_reassignment(
+                &self.clients,
+                &endpoint,
+                name,
+                state.partitions.clone(),
+                brokers.clone(),
+            );
+            match &prepared.await {
+                Some(brokers) => {
+                    decision = decide::decide(
+                        topic,
+                        Some(state),
+                        AvailableBrokers {
+                            brokers,
+                            ..available
+                        },
+                    )
+                }
+                None => decision.action = TopicAction::wait_for_reassignment(),
+            }
+        }
+        let Decision { action, rejections } = decision;
         let state = state.filter(|_| !matches!(action, TopicAction::SkipAdoption));
         let outcome = match &action {
             TopicAction::Idle if rejections.is_empty() => Outcome::Ready,

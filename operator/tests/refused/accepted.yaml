@@ -26,6 +26,33 @@
 # before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 5, storage: {size: 20Gi}}}
 ---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 5}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 3}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 1}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 5}]}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}, {name: small, replicas: 1}]}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: fast, replicas: 3, storage: {storageClass: ssd}}]}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 3}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: controller, replicas: 3, roles: [controller]}, {name: large, replicas: 3, roles: [broker]}]}}
+---
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 5}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: broker, replicas: 3}]}}
+---
+# becomes: {"pools": [{"roles": ["broker", "controller"]}]}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}}
+---
+# becomes: {"pools": [{"roles": ["controller"]}, {"roles": ["broker"]}]}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: controller, replicas: 3, roles: [controller]}, {name: broker, replicas: 3, roles: [broker]}], config: {default.replication.factor: 3}}}
+---
 # before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 3}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: broker, replicas: 4, storage: {size: 20Gi}}, {name: large, replicas: 1}]}}
 ---

@@ -141,25 +141,39 @@
 # says: spec.grants[0].prefixes: Required value
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {grants: [{namespace: shop}]}}
 ---
-# says: spec.replicas: Forbidden: scaling down is not supported yet
-# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 5}}
+# says: must include a pool with the broker role and a pool with the controller role
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: controller, replicas: 3, roles: [controller]}]}}
+---
+# says: must include a pool with the broker role and a pool with the controller role
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: broker, replicas: 3, roles: [broker]}]}}
+---
+# says: spec.pools[1].roles in body should have at least 1 items
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}, {name: small, replicas: 1, roles: []}]}}
+---
+# says: spec.pools[1].roles[0]: Unsupported value: "observer"
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}, {name: small, replicas: 1, roles: [observer]}]}}
+---
+# says: spec.pools[1].roles[1]: Duplicate value: "broker"
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}, {name: small, replicas: 1, roles: [broker, broker]}]}}
+---
+# says: ["default.replication.factor"]: must not exceed the number of brokers
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: controller, replicas: 3, roles: [controller]}, {name: broker, replicas: 1, roles: [broker]}], config: {default.replication.factor: 3}}}
+---
+# says: spec.pools[0].roles: Forbidden: cannot be changed; add a pool with the new roles
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3, roles: [broker]}, {name: controller, replicas: 3, roles: [controller]}]}}
+---
+# says: spec.pools: Forbidden: cannot be removed once set; keep at least one pool
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}}
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 3}}
 ---
-# says: spec.replicas: Forbidden: scaling down is not supported yet
-# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {}}
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 1}}
----
-# says: spec.pools[0].replicas: Forbidden: scaling down is not supported yet
-# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 5}]}}
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}}
----
-# says: spec.pools: Forbidden: removing a pool is not supported yet
-# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}, {name: small, replicas: 1}]}}
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}}
----
-# says: spec.pools: Forbidden: the existing brokers form the pool `broker`; include it in spec.pools
+# says: spec.pools: Forbidden: the existing brokers form the pool `broker`; give it both roles and its current storage
 # before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 3}}
-{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: large, replicas: 3}]}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: broker, replicas: 3, roles: [broker]}, {name: controller, replicas: 3, roles: [controller]}]}}
+---
+# says: spec.pools: Forbidden: the existing brokers form the pool `broker`; give it both roles and its current storage
+# before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: 20Gi}}}
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {pools: [{name: broker, replicas: 3}]}}
 ---
 # says: spec.storage.size: Forbidden: volumes cannot shrink; keep or increase the size
 # before: {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {storage: {size: 20Gi}}}

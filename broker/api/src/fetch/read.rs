@@ -475,6 +475,7 @@ async fn add_records(
     range.max_bytes = range.max_bytes.min(progress.remaining);
     let records = read(ctx, replica, range, progress.is_first).await?;
     replica.topic.counters.fetched(records.len());
+    replica.handle.count_fetched(records.len());
     if !progress.is_oversubscribed {
         prefetch_next(ctx, replica, range, &records);
     }

@@ -257,6 +257,7 @@ fn append(
 ) -> AppendState {
     let (sender, completion) = oneshot::channel();
     let (counters, bytes) = (leader_replica.topic.counters.clone(), batch.len());
+    leader_replica.handle.count_produced(bytes);
     let is_replicated = leader_replica.handle.members().len() > 1;
     leader_replica.handle.append_from(
         AppendOrigin::Client,

@@ -10,7 +10,7 @@ use super::dispatcher::{BrokerInfo, decode};
 use crate::InitialController;
 use crate::context::{Context, lock};
 use backon::{BackoffBuilder as _, ExponentialBuilder};
-use millrace_metadata::BrokerId;
+use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_rpc::{PeerAddress, ProbeResult, ProbedBroker};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -146,9 +146,12 @@ impl Discovery {
         self.has_joined.store(true, Ordering::Relaxed);
     }
 
-    /// Returns the minimum expected cluster size, which is the number of initial controllers.
-    pub fn initial_controller_count(&self) -> usize {
-        self.controllers.len()
+    /// Returns how many initial controllers have yet to register in a new cluster.
+    pub fn unregistered_controller_count(&self, image: &MetadataImage) -> usize {
+        let controllers = self.controllers.iter().map(|controller| controller.id);
+        controllers
+            .filter(|id| !image.brokers.contains_key(id) && !was_removed(image, *id))
+            .count()
     }
 
     /// Dials all known brokers.
@@ -171,8 +174,9 @@ impl Discovery {
                 addresses.push(address);
             }
         };
-        if let Some(metadata) = self.context.metadata.get() {
-            for broker in metadata.image().brokers.values() {
+        let image = self.context.metadata.get().map(|metadata| metadata.image());
+        if let Some(image) = &image {
+            for broker in image.brokers.values() {
                 if let Some(peer) = &broker.peer {
                     let (host, port) = (peer.host.clone(), peer.port);
                     add(broker.id, PeerAddress { host, port });
@@ -180,7 +184,14 @@ impl Discovery {
             }
         }
         for controller in &self.controllers {
-            add(controller.id, controller.address.clone());
+            let has_joined = self.has_joined.load(Ordering::Relaxed);
+            if !has_joined
+                || !image
+                    .as_ref()
+                    .is_some_and(|image| was_removed(image, controller.id))
+            {
+                add(controller.id, controller.address.clone());
+            }
         }
         others.remove(&self.context.me);
         others
@@ -206,6 +217,12 @@ impl Discovery {
         let count = self.bootstrap.len();
         (count > 0).then(|| (self.book.count_reached(), count))
     }
+}
+
+/// Returns whether an initial controller has left the cluster. They all register at its start, long
+/// before any replica is fenced.
+fn was_removed(image: &MetadataImage, controller: BrokerId) -> bool {
+    !image.brokers.contains_key(&controller) && !image.fenced_replicas.is_empty()
 }
 
 async fn probe_loop(this: &Arc<Discovery>, server: &PeerAddress) {

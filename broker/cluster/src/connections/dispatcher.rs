@@ -36,6 +36,8 @@ pub(crate) const PING: u16 = 9;
 pub(crate) const SURVEY_REPLICA: u16 = 10;
 pub(crate) const METADATA_SNAPSHOT: u16 = 11;
 pub(crate) const TRANSACTION: u16 = 12;
+pub(crate) const LOAD_REPORT: u16 = 13;
+pub(crate) const BALANCER: u16 = 14;
 
 /// The information that a broker sends about itself in the handshake. Later releases may add
 /// fields.
@@ -261,6 +263,12 @@ impl PeerHandler for Dispatcher {
                         None => Bytes::new(),
                     };
                     responder.send(response);
+                }
+                LOAD_REPORT => responder.send(encode(&cluster.balancer.report_load().await)),
+                BALANCER => {
+                    if let Some(request) = decode(from, &body) {
+                        responder.send(encode(&cluster.balancer.handle_request(request).await));
+                    }
                 }
                 PING => responder.send(encode(&())),
                 _ => tracing::debug!(from, kind, "ignoring a request of unknown kind"),

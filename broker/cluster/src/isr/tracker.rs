@@ -128,10 +128,7 @@ impl IsrManager {
             return;
         };
         let image = metadata.image();
-        // There are usually no reassignments, so one scan is cheaper than a lookup for each
-        // partition led here.
-        let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
-        let reassigned = partitions.filter(|partition| partition.is_reassigning());
+        let reassigned = image.topics.reassigning();
         let reassigned: HashSet<GroupId> = reassigned.map(|partition| partition.group).collect();
         let (sender, mut statuses) = mpsc::unbounded_channel();
         let mut members = HashMap::new();

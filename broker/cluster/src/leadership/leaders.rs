@@ -212,17 +212,14 @@ impl LeaderCache {
     /// metadata has partitions. The metadata may lag behind the announcements, but not by that
     /// much.
     fn prune_deleted(&self, image: &MetadataImage) {
-        let topics = image.topics.values();
-        let partitions: usize = topics.clone().map(|topic| topic.partitions.len()).sum();
+        let partitions = image.usage.partitions();
         let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
         if known.len() <= 2 * partitions + MAX_ANNOUNCEMENTS_PER_MESSAGE {
             return;
         }
-        let partitions = topics.flat_map(|topic| &topic.partitions);
-        let existing: BTreeSet<GroupId> = partitions.map(|partition| partition.group).collect();
-        known.retain(|group, _| existing.contains(group));
-        self.stepped_down()
-            .retain(|group, _| existing.contains(group));
+        let exists = |group: &GroupId| image.partition_of(*group).is_some();
+        known.retain(|group, _| exists(group));
+        self.stepped_down().retain(|group, _| exists(group));
     }
 }
 
@@ -421,7 +418,8 @@ mod tests {
         let image = MetadataImage::with(Topic {
             id: uuid::Uuid::from_u128(7),
             name: "known".to_owned(),
-            partitions: vec![partition],
+            partitions: [partition].into_iter().collect(),
+            is_pinned: false,
             configs: Default::default(),
         });
         leaders.confirm(&image);

@@ -5,7 +5,7 @@ use super::LeaderAndIsr;
 use super::Leadership;
 use crate::connections::dispatcher::{TRANSFER_LEADERSHIP, encode};
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_metadata::{BrokerId, Partition};
+use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::Role;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -56,7 +56,7 @@ impl Leadership {
         }
     }
 
-    fn live_leader(&self, group: GroupId) -> Option<LeaderAndIsr> {
+    pub(crate) fn live_leader(&self, group: GroupId) -> Option<LeaderAndIsr> {
         let leader = self.leaders.get(group);
         leader.filter(|leader| self.context.is_up(leader.broker))
     }
@@ -67,34 +67,12 @@ impl Leadership {
         partition: &Partition,
         deadline: Instant,
     ) -> Result<(), PreferredElectionError> {
-        let (Some(broker), Some(peer)) = (partition.replicas.first(), partition.peers.first())
-        else {
-            return Err(PreferredElectionError::NotAvailable);
-        };
-        let leader = self.wait_for_leader(partition.group, deadline).await;
-        let leader = leader.ok_or(PreferredElectionError::NotAvailable)?;
-        if leader.broker == *broker {
-            return Err(PreferredElectionError::NotNeeded);
-        }
-        let is_eligible = self.context.is_up(*broker) && !self.health.is_slow(*broker);
-        if !is_eligible || !leader.in_sync.contains(broker) {
-            return Err(PreferredElectionError::NotAvailable);
-        }
-        let transfer = TransferRequest {
-            group: partition.group,
-            to: *peer,
-        };
-        if leader.broker == self.context.me {
-            self.transfer(&transfer);
-        } else {
-            self.context
-                .peers()
-                .notify(leader.broker, TRANSFER_LEADERSHIP, encode(&transfer));
-        }
+        self.wait_for_leader(partition.group, deadline).await;
+        let broker = self.request_preferred_leader(partition)?;
         let deadline = deadline.min(Instant::now() + LEADER_WAIT_TIMEOUT);
         let is_leader = || {
             let leader = self.leaders.get(partition.group);
-            leader.is_some_and(|leader| leader.broker == *broker)
+            leader.is_some_and(|leader| leader.broker == broker)
         };
         while !is_leader() {
             if Instant::now() >= deadline {
@@ -103,6 +81,49 @@ impl Leadership {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
         Ok(())
+    }
+
+    /// Asks the partition's leader to hand over to the first replica, and returns that replica's
+    /// broker.
+    pub(crate) fn request_preferred_leader(
+        &self,
+        partition: &Partition,
+    ) -> Result<BrokerId, PreferredElectionError> {
+        let preferred = partition
+            .members()
+            .next()
+            .zip(self.live_leader(partition.group));
+        let ((to, broker), leader) = preferred.ok_or(PreferredElectionError::NotAvailable)?;
+        if leader.broker == broker {
+            return Err(PreferredElectionError::NotNeeded);
+        }
+        let is_eligible = self.context.is_up(broker) && !self.health.is_slow(broker);
+        if !is_eligible || !leader.in_sync.contains(&broker) {
+            return Err(PreferredElectionError::NotAvailable);
+        }
+        let transfer = TransferRequest {
+            group: partition.group,
+            to,
+        };
+        match leader.broker == self.context.me {
+            true => self.transfer(&transfer),
+            false => {
+                self.context
+                    .peers()
+                    .notify(leader.broker, TRANSFER_LEADERSHIP, encode(&transfer));
+            }
+        }
+        Ok(broker)
+    }
+
+    /// Requests preferred leaders for the partitions that the balancer may have moved.
+    pub(crate) fn restore_leaders_of_moved_partitions(&self, image: &MetadataImage) {
+        let unpinned = image.topics.values().filter(|topic| !topic.is_pinned);
+        let moved = unpinned
+            .flat_map(|topic| &topic.partitions)
+            .filter(|it| !it.is_original && !it.is_reassigning());
+        let requested = moved.filter_map(|partition| self.request_preferred_leader(partition).ok());
+        requested.take(MAX_TRANSFERS_PER_ROUND).for_each(drop);
     }
 
     /// Spawns the task that transfers this broker's leaderships to their preferred replicas every

@@ -38,7 +38,7 @@ const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a waiting broker logs that it is still waiting.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
-const FENCED_REASON: &str = "its metadata replica was abandoned by `millrace recover`, and the \
+pub const FENCED_REASON: &str = "it was decommissioned or abandoned by `millrace recover`, and the \
      cluster continued without its data";
 
 #[derive(Debug, thiserror::Error)]
@@ -294,7 +294,7 @@ impl Quorum {
         }
     }
 
-    /// Tells `broker` to stop if its replica was fenced by a recovery. Fenced brokers that return
+    /// Tells `broker` to stop if it was decommissioned or fenced by a recovery. Fenced brokers that return
     /// together could otherwise form their own cluster. The notice is sent on connect and repeated
     /// until the broker disconnects.
     pub(crate) fn notify_if_fenced(&self, broker: BrokerId, replica: PeerId) {
@@ -302,11 +302,11 @@ impl Quorum {
             return;
         };
         if metadata.image().fenced_replicas.contains(&replica) {
-            tracing::error!(
+            tracing::warn!(
                 broker,
                 replica,
-                "a broker that was abandoned by a recovery has returned with its old data; telling \
-                 it to stop"
+                "a broker that was decommissioned or abandoned by a recovery is running with its \
+                 old data; telling it to stop"
             );
             self.context
                 .peers()
@@ -319,10 +319,10 @@ impl Quorum {
         if replica != self.context.metadata_replica {
             return;
         }
-        tracing::error!(
+        tracing::warn!(
             from,
             replica,
-            "this broker was fenced while it was down: {FENCED_REASON}; reformat its log \
+            "this broker was fenced: {FENCED_REASON}; reformat its log \
              directories and start it as a new member"
         );
         match self.context.engine() {

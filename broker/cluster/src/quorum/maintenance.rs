@@ -1,11 +1,14 @@
 //! Periodic maintenance of the metadata quorum. The active controller replaces voters that stay
-//! down, promotes learners that have caught up, and spreads the voters across racks.
+//! down, promotes learners that have caught up, spreads the voters across racks, and removes the
+//! votes of draining nodes.
 
-use super::{Quorum, voters};
+use super::Quorum;
+use super::voters::{self, VoteHandover};
 use crate::isr::members;
 use millrace_common::ports::PeerId;
-use millrace_metadata::BrokerId;
+use millrace_metadata::{self as metadata, BrokerId, BrokerState};
 use millrace_raft::{MembershipChangeError, PeerProgress, RaftError, RaftRole};
+use raft::eraftpb::ConfChangeType;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -88,22 +91,58 @@ impl Quorum {
             .copied()
             .filter(is_lost)
             .collect();
+        let image = metadata.image();
+        let hosts = BTreeMap::from_iter(self.context.metadata_members());
         let ready = status.progress.iter().filter(|progress| {
             !progress.is_voter
                 && is_alive(progress)
-                && self.may_vote(progress.peer)
+                && !image.fenced_replicas.contains(&progress.peer)
+                && hosts
+                    .get(&progress.peer)
+                    .is_some_and(|broker| self.may_vote(*broker))
                 && progress.matched > 0
                 && members::is_caught_up(progress, &status)
         });
         let ready: Vec<PeerId> = ready.map(|progress| progress.peer).collect();
-        let image = metadata.image();
         let racks: voters::Racks<'_> = image
             .brokers
             .values()
             .filter_map(|broker| Some((broker.metadata_replica, broker.rack.as_deref()?)))
             .collect();
         let current = &status.membership.voters;
-        let mut changes = voters::plan_voter_changes(current, &lost, &ready, &racks);
+        let draining = image
+            .brokers
+            .values()
+            .filter(|it| image.broker_state(it.id) == BrokerState::Draining);
+        let mut draining = Vec::from_iter(draining.map(|broker| broker.metadata_replica));
+        // A voter that was unregistered without a drain cannot be removed by hand.
+        draining.extend(lost.iter().filter(|peer| !hosts.contains_key(peer)));
+        let is_up = |peer| !down_since.contains_key(&peer);
+        let mut changes =
+            match voters::plan_handover(current, status.peer, &draining, &ready, is_up, &racks) {
+                Some(VoteHandover::Change(changes)) => changes,
+                Some(VoteHandover::TransferLeadership(successor)) => {
+                    tracing::info!(
+                        successor = hosts.get(&successor),
+                        "this node is draining; handing over the active controller role"
+                    );
+                    if let Some(engine) = self.context.engine() {
+                        engine.transfer_leadership(metadata::GROUP, successor);
+                    }
+                    return;
+                }
+                None => voters::plan_voter_changes(current, &lost, &ready, &racks),
+            };
+        if changes.is_empty() {
+            let decommissioned = status
+                .membership
+                .learners
+                .iter()
+                .filter(|it| image.fenced_replicas.contains(it));
+            changes.extend(
+                decommissioned.map(|peer| members::single(ConfChangeType::RemoveNode, *peer)),
+            );
+        }
         // While a voter is down, demoting another one could leave the quorum without a margin.
         if changes.is_empty() && !current.iter().any(|voter| down_since.contains_key(voter)) {
             changes = voters::plan_rack_swap(current, status.peer, &ready, &racks);
@@ -126,15 +165,21 @@ impl Quorum {
         }
     }
 
-    fn may_vote(&self, replica: PeerId) -> bool {
-        let up = self.context.up();
-        let mut hosts = up
-            .iter()
-            .filter(|(_, info)| info.metadata_replica == replica);
-        let is_excluded = |broker: &BrokerId| {
-            let metadata = self.context.metadata.get();
-            metadata.is_some_and(|metadata| metadata.image().excluded_from_voting.contains(broker))
+    /// Returns whether a node is up and may be chosen as a voter.
+    pub(crate) fn may_vote(&self, broker: BrokerId) -> bool {
+        let is_controller = match broker == self.context.me {
+            true => self.context.is_controller,
+            false => self
+                .context
+                .up()
+                .get(&broker)
+                .is_some_and(|info| info.is_controller),
         };
-        hosts.any(|(broker, info)| info.is_controller && !is_excluded(broker))
+        let image = self.context.metadata.get().map(|metadata| metadata.image());
+        is_controller
+            && image.is_some_and(|image| {
+                !image.excluded_from_voting.contains(&broker)
+                    && image.broker_state(broker) != BrokerState::Draining
+            })
     }
 }

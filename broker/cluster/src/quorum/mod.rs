@@ -10,7 +10,7 @@ mod status;
 mod voter_admin;
 pub mod voters;
 
-pub use bootstrap::Error as BootstrapError;
+pub use bootstrap::{Error as BootstrapError, FENCED_REASON};
 pub use status::{LocalQuorumStatus, QuorumDescription, QuorumReplica};
 pub use voter_admin::{VoterChange, VoterChangeError, VoterKey};
 

@@ -129,6 +129,11 @@ impl Quorum {
                 if voters.iter().any(|(_, voter)| voter.broker == new.broker) {
                     return Err(VoterChangeError::Duplicate(new.broker));
                 }
+                if image.broker_state(new.broker) == metadata::BrokerState::Draining {
+                    let reason =
+                        format!("broker {} is being drained: cancel that first", new.broker);
+                    return Err(VoterChangeError::Invalid(reason));
+                }
                 let registered = image.brokers.get(&new.broker);
                 let replica =
                     self.check_can_vote(registered.map(|registered| &**registered), new, &status)?;

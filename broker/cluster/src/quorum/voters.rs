@@ -127,6 +127,50 @@ pub fn plan_rack_swap(
     }
 }
 
+/// The next step in taking the votes of draining nodes away.
+#[derive(Clone, Debug, PartialEq)]
+pub enum VoteHandover {
+    Change(Vec<ConfChangeSingle>),
+    TransferLeadership(PeerId),
+}
+
+/// Demotes one `draining` voter at a time, and replaces it with a `ready` learner if there is one.
+/// Waits if the remaining voters that are up would not be a majority.
+pub fn plan_handover(
+    voters: &[PeerId],
+    leader: PeerId,
+    draining: &[PeerId],
+    ready: &[PeerId],
+    is_up: impl Fn(PeerId) -> bool,
+    racks: &Racks<'_>,
+) -> Option<VoteHandover> {
+    let (leaving, staying): (Vec<PeerId>, Vec<PeerId>) =
+        voters.iter().partition(|voter| draining.contains(voter));
+    let new = ready
+        .iter()
+        .copied()
+        .min_by_key(|peer| voters_in_rack(&staying, *peer, racks));
+    let promotion = new.map(|new| single(ConfChangeType::AddNode, new));
+    let followers = leaving.iter().copied().filter(|voter| *voter != leader);
+    let Some(old) = followers.min_by_key(|voter| is_up(*voter)) else {
+        leaving.first()?;
+        return match staying.into_iter().find(|voter| is_up(*voter)) {
+            Some(successor) => Some(VoteHandover::TransferLeadership(successor)),
+            None => Some(VoteHandover::Change(vec![promotion?])),
+        };
+    };
+    let after = Vec::from_iter(
+        voters
+            .iter()
+            .copied()
+            .filter(|voter| *voter != old)
+            .chain(new),
+    );
+    let has_majority = after.iter().filter(|voter| is_up(**voter)).count() > after.len() / 2;
+    let changes = std::iter::once(single(ConfChangeType::AddLearnerNode, old)).chain(promotion);
+    has_majority.then(|| VoteHandover::Change(changes.collect()))
+}
+
 /// Counts the voters in the rack of `peer`.
 fn voters_in_rack(voters: &[PeerId], peer: PeerId, racks: &Racks<'_>) -> usize {
     let is_same = |voter: &&PeerId| racks.get(*voter) == racks.get(&peer);
@@ -167,6 +211,37 @@ mod tests {
         assert_eq!(swap(&[1, 2, 3, 4, 5], &[6, 7]), [(false, 2), (true, 7)]);
         assert_eq!(swap(&[1, 3, 4, 5, 7], &[2, 6, 8]), []);
         assert_eq!(swap(&[1, 2, 3], &[10]), [], "replica 10 has no rack");
+    }
+
+    #[test]
+    fn draining_voters_hand_over_without_losing_the_majority() {
+        let step = |voters: &[PeerId], draining: &[PeerId], ready: &[PeerId], down: PeerId| {
+            match plan_handover(
+                voters,
+                1,
+                draining,
+                ready,
+                |peer| peer != down,
+                &Racks::new(),
+            ) {
+                Some(VoteHandover::Change(changes)) => format!("{:?}", kinds(&changes)),
+                other => format!("{other:?}"),
+            }
+        };
+        assert_eq!(step(&[1, 2, 3], &[], &[4], 0), "None");
+        assert_eq!(step(&[1, 2, 3], &[3], &[4], 0), "[(false, 3), (true, 4)]");
+        assert_eq!(step(&[1, 2, 3, 4, 5], &[4, 5], &[], 5), "[(false, 5)]");
+        assert_eq!(
+            step(&[1, 2, 3], &[3], &[], 2),
+            "None",
+            "one of two voters would be up"
+        );
+        assert_eq!(
+            step(&[1, 2, 3], &[1], &[], 2),
+            "Some(TransferLeadership(3))"
+        );
+        assert_eq!(step(&[1], &[1], &[4], 0), "[(true, 4)]");
+        assert_eq!(step(&[1], &[1], &[], 0), "None");
     }
 
     fn kinds(changes: &[ConfChangeSingle]) -> Vec<(bool, PeerId)> {

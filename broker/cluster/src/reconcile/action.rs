@@ -3,7 +3,6 @@
 
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, UncleanElection};
-use std::collections::HashSet;
 
 /// The replicas stored on a broker's disks.
 pub trait LocalReplicas {
@@ -12,6 +11,11 @@ pub trait LocalReplicas {
 
     /// Returns true if the local replica was created for a raft peer other than `peer`.
     fn belongs_to_another_peer(&self, group: GroupId, peer: PeerId) -> bool;
+
+    /// Returns the raft peer as which the local replica runs.
+    fn running_peer(&self, _group: GroupId) -> Option<PeerId> {
+        None
+    }
 
     /// Returns true if the group's local data is corrupt, even if all that exists is an unreadable
     /// part.
@@ -93,6 +97,14 @@ pub fn replica_action(
         partition.created.contains(&broker),
     ) {
         (_, true) if is_corrupt => ReplicaAction::AwaitRebuild,
+        // The broker was removed and added again, and a late command marked the old replica.
+        (true, true)
+            if local
+                .running_peer(group)
+                .is_some_and(|running| running < peer) =>
+        {
+            ReplicaAction::DeleteStale
+        }
         (true, true) => ReplicaAction::Run,
         (exists, false) if (exists || is_corrupt) && local.belongs_to_another_peer(group, peer) => {
             ReplicaAction::DeleteStale
@@ -113,14 +125,14 @@ pub fn unassigned(
     broker: BrokerId,
     local_groups: impl IntoIterator<Item = GroupId>,
 ) -> Vec<GroupId> {
-    let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
-    let assigned: HashSet<GroupId> = partitions
-        .filter(|partition| partition.replicas.contains(&broker))
-        .map(|partition| partition.group)
-        .collect();
-    let local_groups = local_groups.into_iter();
+    let is_assigned = |group: &GroupId| {
+        image
+            .partition_of(*group)
+            .is_some_and(|it| it.replicas.contains(&broker))
+    };
     local_groups
-        .filter(|group| !assigned.contains(group))
+        .into_iter()
+        .filter(|group| !is_assigned(group))
         .collect()
 }
 
@@ -142,6 +154,10 @@ mod tests {
 
         fn belongs_to_another_peer(&self, _: GroupId, peer: PeerId) -> bool {
             self.stored_peer != Some(peer)
+        }
+
+        fn running_peer(&self, _: GroupId) -> Option<PeerId> {
+            self.stored_peer
         }
 
         fn predates(&self, _: GroupId, election: UncleanElection) -> bool {
@@ -221,6 +237,8 @@ mod tests {
         check(&partition, None, true, ReplicaAction::Create(Vec::new()));
         check(&partition, Some(2), true, ReplicaAction::DeleteStale);
         check(&partition, Some(4), true, ReplicaAction::MarkCreated);
+        partition.created = vec![7, 8];
+        check(&partition, Some(2), true, ReplicaAction::DeleteStale);
     }
 
     #[test]

@@ -6,6 +6,7 @@
 //! [`Replicas::caught_up`].
 
 pub mod action;
+mod changes;
 mod directory_jobs;
 mod effective_config;
 mod reconciler;

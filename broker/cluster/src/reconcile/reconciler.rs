@@ -1,6 +1,7 @@
 //! Applies one metadata image to the replica engine.
 
 use super::action::{LocalReplicas, ReplicaAction, replica_action, unassigned};
+use super::changes::{Changes, UpdatedTopic};
 use super::directory_jobs::DirectoryJobs;
 use super::effective_config::EffectiveConfig;
 use super::topic::{HostedTopic, HostedTopics};
@@ -8,12 +9,13 @@ use crate::{Cluster, ReplicationThrottles, ThrottleSpec};
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_config::{self as config, BrokerConfig, ThrottledReplicas, TopicSettings};
-use millrace_metadata::features::MILLRACE_VERSION;
-use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage, Topic};
+use millrace_config::{self as config, BrokerConfig, ThrottledReplicas};
+use millrace_metadata::features::{MILLRACE_VERSION, MillraceVersion};
+use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
 use millrace_partition::{Role, TopicConfig};
 use millrace_replica::{self as replica, Engine, ReplicaSpec};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
@@ -23,6 +25,9 @@ use uuid::Uuid;
 /// How long a reconciliation waits for a metadata command to commit. The wait is short so that
 /// existing replicas keep working when there is no active controller.
 const SUBMIT_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// The replicas of a topic that are throttled as leaders, and as followers.
+type ThrottledLists = (ThrottledReplicas, ThrottledReplicas);
 
 pub struct Reconciler {
     engine: Arc<Engine>,
@@ -36,7 +41,11 @@ pub struct Reconciler {
     cluster: Cluster,
     broker: BrokerId,
     metrics: Arc<Metrics>,
-    hosted: HashMap<Arc<str>, Arc<HostedTopic>>,
+    hosted: HostedTopics,
+    /// The replicas that still needed action after the previous reconciliation.
+    pending: BTreeSet<GroupId>,
+    /// The topics that have throttled replicas.
+    throttled_topics: BTreeMap<Uuid, ThrottledLists>,
     /// A command submitted by an earlier reconciliation that has not completed yet.
     in_flight: Option<JoinHandle<Result<metadata::MetadataOutput, metadata::MetadataError>>>,
 }
@@ -62,7 +71,9 @@ impl Reconciler {
             config: EffectiveConfig::new(config),
             millrace_version: MILLRACE_VERSION.min,
             metrics,
-            hosted: HashMap::new(),
+            hosted: HostedTopics::default(),
+            pending: BTreeSet::new(),
+            throttled_topics: BTreeMap::new(),
             in_flight: None,
         }
     }
@@ -70,51 +81,65 @@ impl Reconciler {
     /// Deletes, creates and starts replicas to match `image`, and returns the hosted topics.
     pub fn reconcile(&mut self, image: &MetadataImage) -> HostedTopics {
         let level = image.level(MILLRACE_VERSION.name);
-        let is_same = !self.config.update(image) && level == self.millrace_version;
+        let is_full = self.config.update(image) || level != self.millrace_version;
         self.millrace_version = level;
         let config = self.config.current().clone();
-        let deferred = self.jobs.begin();
-        let was_deferred = |topic: &Topic| {
-            let mut partitions = topic.partitions.iter();
-            !deferred.is_empty() && partitions.any(|partition| deferred.contains(&partition.group))
+        let mut retried = self.jobs.begin();
+        retried.append(&mut self.pending);
+        let changes = Changes::find(image, &self.hosted, &config, &retried, is_full);
+        let changed = &changes.updated;
+        let local = match is_full || !self.hosted.is_complete || self.hosted.has_deferred {
+            true => self.local_groups(),
+            false => changes
+                .groups()
+                .filter(|group| self.engine.has_replica(*group) || self.engine.is_corrupt(*group))
+                .collect(),
         };
-        let changed = image.topics.values().filter(|topic| {
-            !is_same
-                || was_deferred(topic)
-                || self.hosted.get(topic.name.as_str()).is_none_or(|hosted| {
-                    !Arc::ptr_eq(&hosted.topic, topic) || self.has_pending_replica(hosted)
-                })
-        });
-        let changed: Vec<(Arc<Topic>, config::TopicConfig)> = changed
-            .map(|topic| (topic.clone(), topic_config(topic, &config)))
-            .collect();
-        let mut is_complete = self.delete_unassigned(image);
-        is_complete &= self.delete_stale(&changed);
-        is_complete &= self.create_replicas(&changed);
-        let is_marked = self.mark_created(&changed);
+        // Throttle a new replica before it starts.
+        self.apply_throttles(image, &changes, &config);
+        let mut is_complete = self.delete(unassigned(image, self.broker, local));
+        is_complete &= self.delete_stale(changed);
+        is_complete &= self.create_replicas(changed, &config);
+        let is_marked = self.mark_created(changed);
         is_complete &= is_marked;
-        is_complete &= self.start(&changed, &config, is_marked);
-        // Remove the metrics of deleted topics first, to free slots for new topics.
-        self.metrics
-            .topics
-            .retain(|name| image.topics.contains_key(name));
-        for (topic, topic_config) in changed {
-            self.update_hosted_topic(topic, topic_config, &config);
-        }
-        self.hosted
-            .retain(|name, _| image.topics.contains_key(&**name));
-        self.apply_throttles(&config);
-        let names = self
-            .hosted
+        is_complete &= self.start(changed, &config, is_marked);
+        is_complete &= self.record_cordon(image, &config);
+        // Remove deleted topics first, to free their names and metric slots for new topics.
+        changes
+            .deleted
             .iter()
-            .map(|(name, hosted)| (hosted.topic.id, name.clone()));
-        HostedTopics {
-            version: image.version,
-            is_complete,
-            has_deferred: self.jobs.end(),
-            names: names.collect(),
-            topics: self.hosted.clone(),
+            .for_each(|topic| self.hosted.remove(topic));
+        if !changes.deleted.is_empty() {
+            self.metrics
+                .topics
+                .retain(|name| image.topics.contains_key(name));
         }
+        for updated in changes.updated {
+            self.update_hosted_topic(updated, &config);
+        }
+        self.hosted.version = image.version;
+        self.hosted.is_complete = is_complete;
+        self.hosted.has_deferred = self.jobs.end();
+        self.hosted.clone()
+    }
+
+    /// Tells the controller whether all log directories are cordoned. Returns false if this must be
+    /// retried.
+    fn record_cordon(&mut self, image: &MetadataImage, config: &BrokerConfig) -> bool {
+        let (broker, is_cordoned) = (self.broker, config.are_all_log_dirs_cordoned());
+        let is_recorded = image
+            .brokers
+            .get(&broker)
+            .is_none_or(|it| it.is_cordoned == is_cordoned);
+        is_recorded
+            || self.millrace_version < MillraceVersion::Elasticity as i16
+            || self.submit_command(
+                MetadataCommand::SetLogDirsCordoned {
+                    broker,
+                    is_cordoned,
+                },
+                "cordoned log directories",
+            )
     }
 
     /// Submits a metadata command, with at most one in flight. Returns false if it has not been
@@ -141,28 +166,25 @@ impl Reconciler {
         }
     }
 
-    fn is_mine(&self, replicas: &[BrokerId]) -> bool {
-        replicas.contains(&self.broker)
-    }
-
-    /// Returns true if the topic has an assigned replica that still needs action.
-    fn has_pending_replica(&self, hosted: &HostedTopic) -> bool {
-        let needs_action = |partition: &metadata::Partition| {
-            self.engine.has_replica(partition.group)
-                // An earlier attempt failed.
-                || matches!(self.action(partition), ReplicaAction::Create(_) | ReplicaAction::Replace)
-        };
-        let mut partitions = hosted.topic.partitions.iter().zip(&hosted.partitions);
-        partitions.any(|(partition, handle)| {
-            match handle {
-                // An unclean election has not been applied yet.
-                Some(handle) => partition.peer_of(self.broker) != Some(handle.peer()),
-                None => self.is_mine(&partition.replicas) && needs_action(partition),
+    /// Returns true if the partition has a replica here that still needs action.
+    fn is_pending(
+        &self,
+        partition: &metadata::Partition,
+        handle: Option<&replica::PartitionHandle>,
+    ) -> bool {
+        match (partition.peer_of(self.broker), handle) {
+            // An unclean election has not been applied yet.
+            (peer, Some(handle)) => peer != Some(handle.peer()),
+            (None, None) => false,
+            (Some(_), None) => {
+                self.engine.has_replica(partition.group)
+                    // An earlier attempt failed.
+                    || matches!(self.action(partition), ReplicaAction::Create(_) | ReplicaAction::Replace | ReplicaAction::DeleteStale)
             }
-        }) || hosted.partitions.len() < hosted.topic.partitions.len()
+        }
     }
 
-    fn delete_unassigned(&mut self, image: &MetadataImage) -> bool {
+    fn local_groups(&self) -> BTreeSet<GroupId> {
         let local = self.engine.partitions().into_iter();
         let mut local: BTreeSet<GroupId> = local.map(|handle| handle.group()).collect();
         local.extend(self.engine.dormant());
@@ -174,7 +196,7 @@ impl Reconciler {
                 .map(|(group, _)| group),
         );
         local.remove(&metadata::GROUP);
-        self.delete(unassigned(image, self.broker, local))
+        local
     }
 
     fn delete(&mut self, groups: Vec<GroupId>) -> bool {
@@ -185,8 +207,11 @@ impl Reconciler {
 
     /// Deletes the data of raft peers that were replaced. The new peer cannot reuse that log,
     /// because its membership is obsolete.
-    fn delete_stale(&mut self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
-        let partitions = changed.iter().flat_map(|(topic, _)| &topic.partitions);
+    fn delete_stale(&mut self, changed: &[UpdatedTopic]) -> bool {
+        let partitions = changed
+            .iter()
+            .flat_map(UpdatedTopic::partitions)
+            .map(|(_, partition)| partition);
         let stale = partitions.filter(|it| self.action(it) == ReplicaAction::DeleteStale);
         let stale: Vec<GroupId> = stale.map(|partition| partition.group).collect();
         let is_complete = self.delete(stale.clone());
@@ -199,11 +224,11 @@ impl Reconciler {
     }
 
     /// Creates new replicas, and requests replacements for lost replicas.
-    fn create_replicas(&mut self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
+    fn create_replicas(&mut self, changed: &[UpdatedTopic], config: &BrokerConfig) -> bool {
         let mut new = Vec::new();
         let mut lost: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
-        for (topic, _) in changed {
-            for (index, partition) in topic.partitions.iter().enumerate() {
+        for updated @ UpdatedTopic { topic, .. } in changed {
+            for (index, partition) in updated.partitions() {
                 match self.action(partition) {
                     ReplicaAction::Create(voters) => new.push((partition.group, voters)),
                     ReplicaAction::Replace if injected::is_active(InjectedBug::EmptyVoter) => {
@@ -228,9 +253,15 @@ impl Reconciler {
             }
         }
         let mut is_complete = self.replace_lost(lost);
+        if new.is_empty() {
+            return is_complete;
+        }
         let jobs = &mut self.jobs;
         // An engine has at least one directory, so placement does not fail.
-        let placed = self.engine.place_replicas(&new, |path| jobs.is_hung(path));
+        let is_cordoned = |path: &str| config.is_cordoned(Path::new(path));
+        let placed = self
+            .engine
+            .place_replicas(&new, |path| jobs.is_hung(path), is_cordoned);
         for (path, new) in placed.unwrap_or_default() {
             let groups = new.iter().map(|(group, _)| *group).collect();
             let created = jobs.run(path.clone(), groups, move |engine| {
@@ -266,12 +297,12 @@ impl Reconciler {
 
     /// Records newly created replicas in the metadata, which is required before they can run.
     /// Returns false if this must be retried.
-    fn mark_created(&mut self, changed: &[(Arc<Topic>, config::TopicConfig)]) -> bool {
+    fn mark_created(&mut self, changed: &[UpdatedTopic]) -> bool {
         let mut topics: BTreeMap<Uuid, Vec<u32>> = BTreeMap::new();
-        for (topic, _) in changed {
-            for (index, partition) in (0..).zip(&topic.partitions) {
+        for updated @ UpdatedTopic { topic, .. } in changed {
+            for (index, partition) in updated.partitions() {
                 if self.action(partition) == ReplicaAction::MarkCreated {
-                    topics.entry(topic.id).or_default().push(index);
+                    topics.entry(topic.id).or_default().push(index as u32);
                 }
             }
         }
@@ -294,18 +325,13 @@ impl Reconciler {
     }
 
     /// Starts dormant replicas and updates the members of running replicas.
-    fn start(
-        &mut self,
-        changed: &[(Arc<Topic>, config::TopicConfig)],
-        broker: &BrokerConfig,
-        is_marked: bool,
-    ) -> bool {
+    fn start(&mut self, changed: &[UpdatedTopic], broker: &BrokerConfig, is_marked: bool) -> bool {
         let mut specs = Vec::new();
         let mut survivors = Vec::new();
         let mut leaderless = Vec::new();
         let mut is_complete = true;
-        for (topic, config) in changed {
-            for partition in &topic.partitions {
+        for updated @ UpdatedTopic { config, .. } in changed {
+            for (_, partition) in updated.partitions() {
                 let group = partition.group;
                 let Some(peer) = partition.peer_of(self.broker) else {
                     continue;
@@ -362,25 +388,45 @@ impl Reconciler {
     }
 
     /// Applies the replication throttles that Kafka's reassignment tool sets on topics and brokers.
-    fn apply_throttles(&self, broker: &BrokerConfig) {
-        let me = self.broker;
-        let throttled =
-            |rate, select: fn(&config::TopicConfig) -> &ThrottledReplicas| -> ThrottleSpec {
-                let groups = self.hosted.values().flat_map(|hosted| {
-                    let replicas = select(&hosted.config);
-                    let partitions = (0..).zip(&hosted.topic.partitions);
-                    let mine = partitions.filter(move |(at, _)| replicas.contains(*at, me));
-                    mine.map(|(_, partition)| partition.group)
-                });
-                (rate, groups.collect())
+    fn apply_throttles(&mut self, image: &MetadataImage, changes: &Changes, broker: &BrokerConfig) {
+        for topic in &changes.deleted {
+            self.throttled_topics.remove(&topic.id);
+        }
+        for UpdatedTopic { topic, config, .. } in &changes.updated {
+            let lists = (
+                config.leader_throttled.clone(),
+                config.follower_throttled.clone(),
+            );
+            match lists.0.is_empty() && lists.1.is_empty() {
+                true => self.throttled_topics.remove(&topic.id),
+                false => self.throttled_topics.insert(topic.id, lists),
             };
+        }
+        let me = self.broker;
+        let throttled = |rate, select: fn(&ThrottledLists) -> &ThrottledReplicas| -> ThrottleSpec {
+            let topics = self
+                .throttled_topics
+                .iter()
+                .filter_map(|(id, lists)| Some((image.topic_by_id(id)?, select(lists))));
+            let groups = topics.flat_map(|(topic, replicas)| {
+                let mine = (0..)
+                    .zip(&topic.partitions)
+                    .filter(move |(at, _)| replicas.contains(*at, me));
+                mine.map(|(_, partition)| partition.group)
+            });
+            (rate, groups.collect())
+        };
+        let added = image
+            .topics
+            .reassigning()
+            .filter(|partition| partition.adding.contains(&me));
         self.cluster.set_throttles(ReplicationThrottles {
-            sent: throttled(broker.leader_replication_throttled_rate, |topic| {
-                &topic.leader_throttled
-            }),
-            received: throttled(broker.follower_replication_throttled_rate, |topic| {
-                &topic.follower_throttled
-            }),
+            reassigned: (
+                broker.reassignment_bytes_per_second,
+                added.map(|partition| partition.group).collect(),
+            ),
+            sent: throttled(broker.leader_replication_throttled_rate, |lists| &lists.0),
+            received: throttled(broker.follower_replication_throttled_rate, |lists| &lists.1),
         });
     }
 
@@ -392,28 +438,32 @@ impl Reconciler {
         }
     }
 
-    fn update_hosted_topic(
-        &mut self,
-        topic: Arc<Topic>,
-        config: config::TopicConfig,
-        broker: &BrokerConfig,
-    ) {
-        let for_engine = self.engine_config(&config, broker);
-        let partitions = topic.partitions.iter().map(|partition| {
-            let handle = self.engine.partition(partition.group)?;
-            if *handle.config() != for_engine {
+    fn update_hosted_topic(&mut self, updated: UpdatedTopic, broker: &BrokerConfig) {
+        let for_engine = self.engine_config(&updated.config, broker);
+        let before = self.hosted.topic_by_id(&updated.topic.id);
+        let mut partitions = before
+            .map(|before| before.partitions.clone())
+            .unwrap_or_default();
+        partitions.extend((partitions.len()..updated.topic.partitions.len()).map(|_| None));
+        for (index, partition) in updated.partitions() {
+            let handle = self.engine.partition(partition.group);
+            if handle
+                .as_ref()
+                .is_some_and(|handle| *handle.config() != for_engine)
+            {
                 self.engine.set_config(partition.group, for_engine.clone());
             }
-            Some(handle)
+            if self.is_pending(partition, handle.as_ref()) {
+                self.pending.insert(partition.group);
+            }
+            partitions[index] = handle;
+        }
+        self.hosted.insert(HostedTopic {
+            partitions,
+            counters: self.metrics.topics.for_topic(&updated.topic.name),
+            config: updated.config,
+            topic: updated.topic,
         });
-        let hosted = HostedTopic {
-            partitions: partitions.collect(),
-            counters: self.metrics.topics.for_topic(&topic.name),
-            config,
-            topic: topic.clone(),
-        };
-        self.hosted
-            .insert(topic.name.as_str().into(), Arc::new(hosted));
     }
 }
 
@@ -446,6 +496,10 @@ impl LocalReplicas for Engine {
         Engine::belongs_to_another_peer(self, group, peer)
     }
 
+    fn running_peer(&self, group: GroupId) -> Option<PeerId> {
+        Some(self.partition(group)?.peer())
+    }
+
     fn predates(&self, group: GroupId, election: metadata::UncleanElection) -> bool {
         Engine::predates(self, group, election)
     }
@@ -457,22 +511,6 @@ impl LocalReplicas for Engine {
     fn is_complete(&self) -> bool {
         Engine::is_complete(self)
     }
-}
-
-/// Returns the effective configuration of a topic.
-pub fn topic_config(topic: &Topic, broker: &BrokerConfig) -> config::TopicConfig {
-    config::TopicConfig::new(&settings(&topic.name, &topic.configs), broker)
-}
-
-fn settings(name: &str, configs: &BTreeMap<String, String>) -> TopicSettings {
-    let pairs = configs
-        .iter()
-        .map(|(name, value)| (name.as_str(), value.as_str()));
-    let (settings, skipped) = TopicSettings::from_stored(pairs);
-    for error in skipped {
-        tracing::warn!(topic = name, %error, "skipping an invalid stored topic setting");
-    }
-    settings
 }
 
 /// Restarts the winners of unclean elections. Returns false if any must be retried.

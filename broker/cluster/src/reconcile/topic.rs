@@ -2,13 +2,13 @@
 
 use millrace_common::metrics::TopicCounters;
 use millrace_config::TopicConfig;
-use millrace_metadata as metadata;
+use millrace_metadata::{self as metadata, ChunkedVec};
 use millrace_replica as replica;
-use std::collections::HashMap;
+use rpds::HashTrieMapSync;
 use std::sync::Arc;
 use uuid::Uuid;
 
-/// A point-in-time view of all topics.
+/// A point-in-time view of all topics. Clones share their contents.
 #[derive(Clone, Default)]
 pub struct HostedTopics {
     /// The version of the metadata image that this view reflects.
@@ -17,8 +17,8 @@ pub struct HostedTopics {
     pub is_complete: bool,
     /// Whether changes to some replicas wait for a log directory that is not responding.
     pub has_deferred: bool,
-    pub topics: HashMap<Arc<str>, Arc<HostedTopic>>,
-    pub(super) names: HashMap<Uuid, Arc<str>>,
+    pub topics: HashTrieMapSync<Arc<str>, Arc<HostedTopic>>,
+    by_id: HashTrieMapSync<Uuid, Arc<HostedTopic>>,
 }
 
 pub struct HostedTopic {
@@ -27,7 +27,7 @@ pub struct HostedTopic {
     pub config: TopicConfig,
     /// The local replica of each partition. `None` if the partition has no replica here, or the
     /// replica is not created yet or is offline.
-    pub partitions: Vec<Option<replica::PartitionHandle>>,
+    pub partitions: ChunkedVec<Option<replica::PartitionHandle>>,
     pub counters: Arc<TopicCounters>,
 }
 
@@ -37,7 +37,19 @@ impl HostedTopics {
     }
 
     pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<HostedTopic>> {
-        self.names.get(id).and_then(|name| self.topics.get(name))
+        self.by_id.get(id)
+    }
+
+    pub(super) fn insert(&mut self, hosted: HostedTopic) {
+        let hosted = Arc::new(hosted);
+        self.by_id.insert_mut(hosted.topic.id, hosted.clone());
+        self.topics
+            .insert_mut(hosted.topic.name.as_str().into(), hosted);
+    }
+
+    pub(super) fn remove(&mut self, topic: &metadata::Topic) {
+        self.by_id.remove_mut(&topic.id);
+        self.topics.remove_mut(topic.name.as_str());
     }
 }
 

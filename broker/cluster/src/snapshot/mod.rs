@@ -100,6 +100,8 @@ pub type ThrottleSpec = (u64, HashSet<GroupId>);
 pub struct ReplicationThrottles {
     pub sent: ThrottleSpec,
     pub received: ThrottleSpec,
+    /// The replicas being added to this broker. It applies to those that `received` lacks.
+    pub reassigned: ThrottleSpec,
 }
 
 /// Totals since startup.
@@ -138,6 +140,7 @@ struct Inner {
     /// Additional limits for the throttled partitions, outgoing and incoming.
     throttled_out: ReplicationThrottle,
     throttled_in: ReplicationThrottle,
+    reassigned_in: ReplicationThrottle,
     counters: Counters,
     warnings: LogLimiter,
     runtime: tokio::runtime::Handle,
@@ -162,6 +165,7 @@ impl SnapshotTransfer {
                 rate_limiter: RateLimiter::new(settings.bytes_per_second),
                 throttled_out: ReplicationThrottle::new(),
                 throttled_in: ReplicationThrottle::new(),
+                reassigned_in: ReplicationThrottle::new(),
                 settings,
                 counters: Counters::default(),
                 warnings: LogLimiter::default(),
@@ -184,11 +188,17 @@ impl SnapshotTransfer {
     }
 
     pub fn set_throttles(&self, throttles: ReplicationThrottles) {
-        let ReplicationThrottles { sent, received } = throttles;
+        let ReplicationThrottles {
+            sent,
+            received,
+            reassigned,
+        } = throttles;
         let (rate, groups) = sent;
         self.inner.throttled_out.set(rate, groups);
         let (rate, groups) = received;
         self.inner.throttled_in.set(rate, groups);
+        let (rate, groups) = reassigned;
+        self.inner.reassigned_in.set(rate, groups);
     }
 
     pub fn stats(&self) -> SnapshotTransferStats {

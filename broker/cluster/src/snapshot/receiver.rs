@@ -321,7 +321,11 @@ impl Inner {
         received.fetch_add(data.len() as u64, Ordering::Relaxed);
         // Delaying the response throttles the sender, which waits for it before sending the next
         // chunk.
-        let throttled = self.throttled_in.wait_for(chunk.group, data.len() as u64);
+        let throttle = match self.throttled_in.applies_to(chunk.group) {
+            true => &self.throttled_in,
+            false => &self.reassigned_in,
+        };
+        let throttled = throttle.wait_for(chunk.group, data.len() as u64);
         let _ = tokio::time::timeout(MAX_THROTTLE_DELAY, throttled).await;
         let Some(complete) = complete else {
             return Ok(TransferResponse::More);

@@ -277,6 +277,15 @@ metrics! {
         "Other brokers' addresses in `controller.quorum.bootstrap.servers`, by whether the last \
          probe found a broker of this cluster there. They are probed at startup and while no other \
          broker is up.",
+    REASSIGNMENTS: Gauge "millrace_reassignments" []
+        "Partitions in the cluster that are being reassigned.",
+    BALANCER_MOVES: Counter "millrace_balancer_moves" []
+        "Moves of replicas or preferred leaders that this node started as the active controller.",
+    BALANCER_QUEUED: Gauge "millrace_balancer_queued_moves" []
+        "Planned moves that have not started yet. 0 unless this node is the active controller.",
+    BALANCER_BLOCKED: Gauge "millrace_balancer_blocked_replicas" []
+        "Replicas on draining or dead brokers that cannot be moved. 0 unless this node is the \
+         active controller.",
     PEER_UP: Gauge "millrace_peer_up" ["broker"]
         "1 while this broker is connected to the other broker in both directions.",
     PEER_SENT_BYTES: Counter "millrace_peer_sent_bytes" ["broker"]

@@ -24,7 +24,11 @@ pub(super) fn set_level(level: i16, direction: Direction) -> MetadataCommand {
 }
 
 #[track_caller]
-fn assert_rejected(controller: &mut TestController, command: MetadataCommand, reason: &str) {
+pub(super) fn assert_rejected(
+    controller: &mut TestController,
+    command: MetadataCommand,
+    reason: &str,
+) {
     let rejection = controller.propose(command).unwrap_err().to_string();
     assert!(rejection.contains(reason), "{rejection}");
 }

@@ -116,6 +116,16 @@ pub fn cluster(
             cluster.leadership().unclean_elections(),
         ),
     ]);
+    let balancer = cluster.balancer().stats();
+    families.extend([
+        MetricFamily::single(
+            &table::REASSIGNMENTS,
+            image.topics.reassigning().count() as u64,
+        ),
+        MetricFamily::single(&table::BALANCER_MOVES, balancer.started_moves),
+        MetricFamily::single(&table::BALANCER_QUEUED, balancer.queued_moves),
+        MetricFamily::single(&table::BALANCER_BLOCKED, balancer.blocked_replicas),
+    ]);
     metadata(families, quorum);
     families.push(by_state(
         &table::BOOTSTRAP_SERVERS,

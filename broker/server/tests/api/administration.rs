@@ -392,12 +392,9 @@ async fn election_is_not_needed_when_preferred_replica_leads() {
 async fn register_dead_broker(broker: &Broker) {
     let dead = Registered {
         id: 2,
-        endpoints: Vec::new(),
-        rack: None,
-        peer: None,
         metadata_replica: 2,
-        metadata_directory: Uuid::nil(),
         features: millrace_metadata::features::supported(),
+        ..Registered::default()
     };
     let command = MetadataCommand::RegisterBroker(dead);
     broker.server.broker.metadata.submit(command).await.unwrap();

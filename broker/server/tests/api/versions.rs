@@ -25,6 +25,7 @@ async fn supported_apis_are_advertised_in_every_version() {
             .map(|api| (api.api_key, api.max_version));
         let served = SERVED
             .iter()
+            .filter(|api| !api.is_extension())
             .map(|api| (*api as i16, *api.versions().end()));
         assert!(advertised.eq(served), "version {version}");
     }

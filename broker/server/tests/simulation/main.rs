@@ -12,8 +12,9 @@
 //! MILLRACE_SEED=n cargo test -p millrace-server --test simulation replay
 //! ```
 //!
-//! Add `MILLRACE_FULL_CLUSTER=1 MILLRACE_BROKERS=n` for a full-cluster run. `MILLRACE_SEEDS=k` sets
-//! the number of seeds per test, and `MILLRACE_TEST_FULL=1` raises it to 10,000.
+//! Add `MILLRACE_FULL_CLUSTER=1 MILLRACE_BROKERS=n` for a full-cluster run, or
+//! `MILLRACE_BALANCER=1` for one with the balancer. `MILLRACE_SEEDS=k` sets the number of seeds per
+//! test, and `MILLRACE_TEST_FULL=1` raises it to 10,000.
 //!
 //! - `world.rs` holds the cluster and the event loop. `plan.rs` derives the parameters of a run
 //!   from its seed and lists the injected bugs.
@@ -22,7 +23,7 @@
 //! - The events are in `produce.rs`, `reads.rs`, `delivery.rs`, `maintenance.rs` (log writes,
 //!   sealing, compaction), `control.rs` (membership), `metadata.rs` (topics and producer IDs),
 //!   `snapshot_transfer.rs`, `faults.rs` and `corruption.rs`.
-//! - `cluster/` implements full-cluster mode.
+//! - `cluster/` implements full-cluster mode. Its `balancing.rs` balances and drains brokers.
 //! - `oracle/` checks the safety invariants. Its `history.rs` tracks every record, key and
 //!   transaction.
 //! - `uncommitted_tail.rs` checks that a group without a quorum does not make the log grow.
@@ -174,6 +175,13 @@ fn full_cluster(brokers: usize) -> Scenario {
     }
 }
 
+fn with_balancer() -> Scenario {
+    Scenario {
+        has_balancer: true,
+        ..full_cluster(5)
+    }
+}
+
 fn uncommitted_tail() -> Scenario {
     Scenario {
         has_uncommitted_tail: true,
@@ -223,9 +231,15 @@ fn full_cluster_of_five_brokers_keeps_acknowledged_writes() {
     check(full_cluster(5));
 }
 
+#[test]
+fn balancing_and_draining_keep_acknowledged_writes() {
+    check(with_balancer());
+}
+
 /// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
-/// `MILLRACE_FULL_CLUSTER`, `MILLRACE_UNCOMMITTED_TAIL` or `MILLRACE_TRANSACTIONS` for those
-/// scenarios. Without a seed, checks determinism by running several seeds twice and comparing their traces.
+/// `MILLRACE_FULL_CLUSTER`, `MILLRACE_BALANCER`, `MILLRACE_UNCOMMITTED_TAIL` or
+/// `MILLRACE_TRANSACTIONS` for those scenarios. Without a seed, checks determinism by running
+/// several seeds twice and comparing their traces.
 #[test]
 fn replay() {
     let mut scenario =
@@ -233,6 +247,9 @@ fn replay() {
     scenario.is_full_cluster = env_number("MILLRACE_FULL_CLUSTER").is_some();
     scenario.has_uncommitted_tail = env_number("MILLRACE_UNCOMMITTED_TAIL").is_some();
     scenario.has_transactions = env_number("MILLRACE_TRANSACTIONS").is_some();
+    if env_number("MILLRACE_BALANCER").is_some() {
+        scenario = with_balancer();
+    }
     match env_number("MILLRACE_SEED") {
         Some(seed) => {
             if let Err((message, trace)) = run(seed, scenario) {
@@ -244,7 +261,8 @@ fn replay() {
         }
         None => {
             let scenarios = (0..10).map(|seed| (seed, simulated_placement(None)));
-            for (seed, scenario) in scenarios.chain([(0, full_cluster(3)), (1, full_cluster(5))]) {
+            let full_clusters = [full_cluster(3), full_cluster(5), with_balancer()];
+            for (seed, scenario) in scenarios.chain((0..).zip(full_clusters)) {
                 let trace = || {
                     let trace = Trace::default();
                     let mut world = World::new(seed, scenario, trace.clone())

@@ -141,7 +141,7 @@ impl World {
                 peer: None,
                 metadata_replica: self.rng.random_range(1..4),
                 metadata_directory: Uuid::nil(),
-                features: Default::default(),
+                ..Default::default()
             }),
             2..=3 if !created.is_empty() => {
                 let id = created[self.rng.random_range(0..created.len())];

@@ -55,6 +55,8 @@ pub struct Scenario {
     /// Whether the brokers bootstrap and join a cluster whose metadata places the replicas.
     /// Otherwise the simulation places them.
     pub is_full_cluster: bool,
+    /// Whether a full cluster of five brokers runs the balancer, and has brokers drained.
+    pub has_balancer: bool,
     /// Whether the run continues with the scenario of `uncommitted_tail.rs`.
     pub has_uncommitted_tail: bool,
     /// Whether the workload is that of `transactions/`.
@@ -101,6 +103,19 @@ pub enum Event {
     RunClusterTasks,
     /// A broker starts a graceful shutdown.
     ShutDown,
+    /// An administrator drains, cordons or reactivates a broker, or unpins the main topic.
+    BalancerRequest,
+}
+
+/// The parameters of a run with the balancer.
+#[derive(Clone, Copy, Debug)]
+pub struct BalancerPlan {
+    /// Only this broker and the next one are drained or cordoned, so three brokers always remain.
+    pub first_drainable: usize,
+    pub has_racks: bool,
+    pub max_moves_per_broker: usize,
+    /// The number of steps after which a broker that is down counts as dead.
+    pub dead_after_steps: usize,
 }
 
 #[derive(Clone, Debug)]
@@ -128,6 +143,7 @@ pub struct Plan {
     pub small_batches_in_flight: usize,
     pub quiet_ticks: u32,
     pub append_bytes: u64,
+    pub balancer: Option<BalancerPlan>,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -137,6 +153,7 @@ impl Plan {
     pub fn generate(rng: &mut SmallRng, scenario: Scenario) -> Plan {
         let Scenario {
             is_full_cluster,
+            has_balancer,
             injected_bug,
             ..
         } = scenario;
@@ -253,6 +270,14 @@ impl Plan {
                 (Event::ShutDown, rng.random_range(0..3)),
             ]);
         }
+        if has_balancer {
+            // Every new topic adds moves, which must fit in the final phase.
+            weights.retain(|(event, _)| *event != Event::AdminRequest);
+            weights.extend([
+                (Event::AdminRequest, rng.random_range(0..15)),
+                (Event::BalancerRequest, rng.random_range(3..12)),
+            ]);
+        }
         let total_weight = weights.iter().map(|(_, weight)| weight).sum();
         let segment_kib = [12, 16, 24, 32][rng.random_range(0..4)];
         let run_kib = [2, 8, 64][rng.random_range(0..3)];
@@ -273,7 +298,8 @@ impl Plan {
                     .random_range(2..=6)
                     .min(if brokers == 5 { 3 } else { 6 }),
             },
-            steps: rng.random_range(600..2600),
+            // A move takes many steps, and several should complete while there are faults.
+            steps: rng.random_range(600..2600) * if has_balancer { 2 } else { 1 },
             weights,
             total_weight,
             drop_permille: [0, 0, 10, 50, 150][rng.random_range(0..5)],
@@ -296,6 +322,12 @@ impl Plan {
             small_batches_in_flight: [0, 8][rng.random_range(0..2)],
             quiet_ticks: rng.random_range(1..=5),
             append_bytes: [600, 4 << 10, 1 << 20][rng.random_range(0..3)],
+            balancer: has_balancer.then(|| BalancerPlan {
+                first_drainable: rng.random_range(0..brokers),
+                has_racks: rng.random_bool(0.5),
+                max_moves_per_broker: [2, 8][rng.random_range(0..2)],
+                dead_after_steps: [100, 400, usize::MAX][rng.random_range(0..3)],
+            }),
             injected_bug,
         }
     }

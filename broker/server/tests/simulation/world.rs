@@ -245,6 +245,7 @@ impl World {
             Event::Deliver => self.deliver_some(),
             Event::RunClusterTasks => self.run_cluster_tasks(broker),
             Event::ShutDown => self.shut_down(broker),
+            Event::BalancerRequest => self.send_balancer_request(broker),
             Event::Write | Event::Sync if self.is_disk_stalled(broker) => Ok(()),
             Event::Write => {
                 let batches = self.rng.random_range(1..=3);

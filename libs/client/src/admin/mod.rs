@@ -5,6 +5,7 @@
 
 mod acl_types;
 mod acls;
+mod balancer;
 mod cluster;
 mod configs;
 pub(crate) mod group_offsets;
@@ -22,6 +23,7 @@ pub use acl_types::{
     AclBinding, AclEntry, AclFilter, AclOperation, AclPermission, AclResourceType, PatternType,
     ResourcePattern,
 };
+pub use balancer::{BalancerDescription, BalancerNode, BrokerState, PlannedMove};
 pub use cluster::{ClusterDescription, DescribedBroker, LogDir, LogDirReplica};
 pub use configs::{
     AlterConfig, ConfigEntry, ConfigResource, ConfigSource, ConfigSynonym, ResourceType,

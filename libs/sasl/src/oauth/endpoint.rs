@@ -217,7 +217,7 @@ impl HttpEndpoint {
         let request = Request::builder()
             .uri(target)
             .header(HOST, self.uri.authority().map_or("", |host| host.as_str()))
-            .header(ACCEPT, "application/json")
+            .header(ACCEPT, "application/json, application/jwk-set+json")
             .header(USER_AGENT, "millrace");
         match post {
             None => request.body(Full::default()),

@@ -11,8 +11,8 @@ settings! {
     "broker.id", Int, "-1", Any, High, ReadOnly, Supported,
         "A legacy alias for node.id.";
     "process.roles", List, none, Items(&["broker", "controller"]), High, ReadOnly, Supported,
-        "Either broker or broker,controller. Only controllers can vote in the metadata quorum, but \
-         every broker keeps a copy of the metadata.";
+        "broker, controller, or both. Only brokers hold partitions, and only controllers vote in the \
+         metadata quorum. Every node keeps a copy of the metadata.";
     "broker.rack", String, none, Any, Medium, ReadOnly, Supported,
         "The rack or zone of this broker. The replicas of a partition are spread across racks.";
     "broker.heartbeat.interval.ms", Int, "2000", Any, Medium, ReadOnly, Ignored(LIVENESS),

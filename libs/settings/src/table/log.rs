@@ -10,10 +10,9 @@ settings! {
         "The directories that store records. Use one for each disk.";
     "log.dir", List, "/tmp/kafka-logs", Any, High, ReadOnly, Supported,
         "The directory that stores records if log.dirs is not set.";
-    "cordoned.log.dirs", List, "", Any, Medium, PerBroker,
-        Rejected("log directories cannot be cordoned yet; remove the directory from log.dirs while \
-             it is empty"),
-        "The log directories that receive no new partitions.";
+    "cordoned.log.dirs", List, "", Any, Medium, PerBroker, Supported,
+        "The log directories that receive no new replicas, or * for all. A broker whose \
+         directories are all cordoned is not assigned any.";
     "log.dir.failure.timeout.ms", Long, "30000", AtLeast(1), Low, ReadOnly,
         Ignored("replicas in a failed log directory go offline immediately, and the broker keeps \
              running"),

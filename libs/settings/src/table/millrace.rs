@@ -47,7 +47,8 @@ settings! {
          progress for this long.";
     "millrace.peer.secret.files", List, "", Any, High, ReadOnly, Supported,
         "The files that hold the shared secret with which brokers authenticate each other. The \
-         first secret is used. A second one is also accepted, to allow rotation.";
+         first secret is used. A second one is also accepted, to allow rotation. The files are \
+         reloaded when they change.";
     "millrace.peer.allow.plaintext", Boolean, "false", Any, Medium, ReadOnly, Supported,
         "Whether brokers that use TLS also connect to and accept brokers that do not. Enable it \
          while switching inter-broker TLS on or off.";
@@ -63,4 +64,20 @@ settings! {
     "millrace.catch.up.bytes.per.second", Long, "104857600", AtLeast(1_048_576), Medium, ReadOnly, Supported,
         "The limit on the total rate at which this broker sends records to replicas that are far \
          behind. Records that are produced while a replica catches up do not count against it.";
+    "millrace.reassignment.bytes.per.second", Long, "52428800", AtLeast(1_048_576), Medium, ClusterWide, Supported,
+        "The limit on the total rate at which a broker receives the sealed records of partitions \
+         that are being reassigned to it. follower.replication.throttled.rate takes precedence.";
+    "millrace.balancer.enabled", Boolean, "true", Any, High, ClusterWide, Supported,
+        "Whether the active controller moves replicas and leaders to even out the brokers' load, \
+         and rebuilds the replicas of dead brokers. Brokers are drained even if it is false.";
+    "millrace.balancer.interval.ms", Long, "10000", AtLeast(100), Low, ClusterWide, Supported,
+        "How often the balancer plans, and how long it waits after a broker joins or returns.";
+    "millrace.balancer.tolerance.percent", Int, "5", Between(0, 100), Medium, ClusterWide, Supported,
+        "How far a broker's number of replicas or leaders may be from the average. For disk use \
+         and traffic, the tolerance is four times as large.";
+    "millrace.balancer.max.moves.per.broker", Int, "8", Between(1, 1000), Low, ClusterWide, Supported,
+        "How many replicas the balancer moves to one broker at a time.";
+    "millrace.balancer.dead.broker.timeout.ms", Long, "900000", AtLeast(-1), High, ClusterWide, Supported,
+        "How long a broker may be down before its replicas are rebuilt on other brokers. With -1, \
+         they never are.";
 }

@@ -119,7 +119,7 @@ pub struct MessageShape {
 
 /// Returns the schema of an API's request.
 pub fn request_schema(api: ApiKey) -> &'static Message {
-    &schema::REQUESTS[api as usize]
+    &schema::REQUESTS[api.index()]
 }
 
 /// Validates a request like [`request`], and measures it.
@@ -135,7 +135,7 @@ pub fn request(api: ApiKey, version: i16, body: &[u8]) -> Result<usize, Error> {
 
 /// Validates that `body` is exactly one response of this API and version.
 pub fn response(api: ApiKey, version: i16, body: &[u8]) -> Result<(), Error> {
-    message(&schema::RESPONSES[api as usize], api, version, body, true).map(|_| ())
+    message(&schema::RESPONSES[api.index()], api, version, body, true).map(|_| ())
 }
 
 /// Returns the positions of the length prefixes of all bytes and records fields in a valid
@@ -146,7 +146,7 @@ pub(crate) fn bytes_field_positions(
     body: &[u8],
 ) -> Result<Vec<usize>, Error> {
     let mut positions = Vec::new();
-    let message = &schema::RESPONSES[api as usize];
+    let message = &schema::RESPONSES[api.index()];
     check_body_collecting(message, version, body, true, Some(&mut positions))?;
     Ok(positions)
 }

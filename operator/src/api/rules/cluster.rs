@@ -92,7 +92,7 @@ pub fn spec() -> Value {
     let storage_added_or_removed =
         format!("{has_no_pools} && {had_no_pools} && has(self.storage) != has(oldSelf.storage)");
     let total = format!(
-        "(has(self.pools) ? self.pools.map(p, p.replicas).sum() : {})",
+        "(has(self.pools) ? self.pools.map(p, 'broker' in p.roles ? p.replicas : 0).sum() : {})",
         brokers(new)
     );
     let replica_settings = list([
@@ -123,16 +123,12 @@ pub fn spec() -> Value {
             "cannot be set together with spec.pools; set spec.pools[].storage instead",
         )
         .at(".storage"),
-        Rule::forbidden(
-            format!(
-                "!({has_no_pools} && {had_no_pools}) || {} >= {}",
-                brokers(new),
-                brokers(old)
-            ),
-            "scaling down is not supported yet, because a broker may hold the only replica of a \
-             partition; keep or increase the number of brokers",
+        Rule::invalid(
+            "!has(self.pools) || (self.pools.exists(p, 'broker' in p.roles) && \
+             self.pools.exists(p, 'controller' in p.roles))",
+            "must include a pool with the broker role and a pool with the controller role",
         )
-        .at(".replicas"),
+        .at(".pools"),
         Rule::forbidden(
             format!(
                 "!({storage_added_or_removed}) || {}.compareTo({}) >= 0",
@@ -152,29 +148,24 @@ pub fn spec() -> Value {
              add a pool with the new class",
         )
         .at(".storage"),
-        // A cluster without pools can switch to pools if it lists its implicit pool by name.
+        // In a switch to pools, the implicit pool is either listed by name or removed.
         Rule::forbidden(
             format!(
-                "{has_no_pools} || {had_pools} || self.pools.exists(p, p.name == '{DEFAULT_POOL}' \
-                 && p.replicas >= {} && quantity(p.storage.size).compareTo({}) >= 0 && \
-                 {pool_class} == {})",
-                brokers(old),
+                "{has_no_pools} || {had_pools} || self.pools.all(p, p.name != '{DEFAULT_POOL}' \
+                 || (p.roles.size() == 2 && quantity(p.storage.size).compareTo({}) >= 0 && \
+                 {pool_class} == {}))",
                 size(old),
                 class(old)
             ),
             format!(
-                "the existing brokers form the pool `{DEFAULT_POOL}`; include it in spec.pools \
-                 with its current replicas and storage"
+                "the existing brokers form the pool `{DEFAULT_POOL}`; give it both roles and its \
+                 current storage"
             ),
         )
         .at(".pools"),
         Rule::forbidden(
-            format!(
-                "{had_no_pools} || has(self.pools) && oldSelf.pools.all(o, \
-                 self.pools.exists(p, p.name == o.name))"
-            ),
-            "removing a pool is not supported yet, because its brokers may hold the only replica \
-             of a partition; restore the pool",
+            format!("{had_no_pools} || has(self.pools)"),
+            "cannot be removed once set; keep at least one pool",
         )
         .at(".pools"),
         Rule::invalid(
@@ -207,11 +198,10 @@ pub fn spec() -> Value {
 
 pub fn pool() -> Value {
     rule_set([Rule::forbidden(
-        "self.replicas >= oldSelf.replicas",
-        "scaling down is not supported yet, because a broker may hold the only replica of a \
-         partition; keep or increase the number of brokers",
+        "self.roles == oldSelf.roles",
+        "cannot be changed; add a pool with the new roles, and remove this one",
     )
-    .at(".replicas")])
+    .at(".roles")])
 }
 
 pub fn pool_name() -> Value {

@@ -95,8 +95,14 @@ async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
         () = either_signal(&mut terminate, &mut interrupt) => None,
         failure = server.failed() => Some(failure),
     };
+    let is_decommissioned = failure
+        .as_ref()
+        .is_some_and(|it| server.is_decommissioned(it));
     match &failure {
         None => tracing::info!("stopping"),
+        Some(_) if is_decommissioned => {
+            tracing::info!("stopping, because this broker was decommissioned")
+        }
         Some(failure) => tracing::error!("stopping: {failure}"),
     }
     let shutdown_timeout = match failure {
@@ -113,8 +119,10 @@ async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
         }
     }
     match failure {
-        None => Ok(()),
-        Some(_) => Err("stopped because of a failure; see the log for details".to_owned()),
+        Some(_) if !is_decommissioned => {
+            Err("stopped because of a failure; see the log for details".to_owned())
+        }
+        _ => Ok(()),
     }
 }
 

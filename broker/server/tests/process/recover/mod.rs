@@ -147,10 +147,7 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
                 broker.log().contains("\nmillrace: ")
             });
             let log = broker.log();
-            assert!(
-                log.contains("this broker was fenced while it was down"),
-                "{log}"
-            );
+            assert!(log.contains("this broker was fenced"), "{log}");
         }
     });
     drop(returned);

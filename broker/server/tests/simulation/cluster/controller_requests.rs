@@ -5,7 +5,7 @@ use super::{StartupStage, World};
 use crate::oracle::{CheckResult, violation};
 use crate::state_machine::{self, Command as SimCommand, into_metadata_result};
 use millrace_common::ports::Ack;
-use millrace_metadata::{GROUP, MetadataCommand, MetadataOutput, MetadataRejection};
+use millrace_metadata::{GROUP, MetadataCommand, MetadataOutput, MetadataRejection, features};
 use millrace_raft::{RaftError, RaftRole, Reply};
 use rand::Rng;
 use std::sync::{Arc, Mutex};
@@ -154,14 +154,26 @@ impl World {
     }
 
     pub(super) fn register(&mut self, broker: usize) -> CheckResult {
+        let has_balancer = self.plan.balancer.is_some();
+        if has_balancer && !self.process(broker).has_bootstrapped_features {
+            let levels = features::bootstrap_levels(&Default::default());
+            if self.submit_and_await(broker, MetadataCommand::BootstrapFeatures(levels))? {
+                self.process(broker).has_bootstrapped_features = true;
+            }
+            return Ok(());
+        }
         let registered = MetadataCommand::RegisterBroker(millrace_metadata::Broker {
             id: broker as i32,
             endpoints: Vec::new(),
-            rack: None,
+            rack: self.rack(broker),
             peer: None,
             metadata_replica: self.brokers[broker].metadata_replica,
             metadata_directory: Uuid::nil(),
-            features: Default::default(),
+            features: match has_balancer {
+                true => features::supported(),
+                false => Default::default(),
+            },
+            ..Default::default()
         });
         if self.submit_and_await(broker, registered)? {
             self.trace_event(format!("broker {broker} is registered"));

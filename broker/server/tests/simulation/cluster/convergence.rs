@@ -3,8 +3,9 @@
 use super::{StartupStage, World};
 use crate::oracle::CheckResult;
 use millrace_cluster::isr::members;
-use millrace_common::ports::{GroupId, PeerId};
-use millrace_metadata::{BrokerId, GROUP, MetadataImage};
+use millrace_common::ports::{GroupId, PeerId, all_members};
+use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataImage};
+use millrace_raft::RaftStatus;
 use rand::Rng;
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -33,13 +34,11 @@ impl World {
             return false;
         };
         if group == GROUP {
-            let replicas = self.brokers.iter().map(|broker| broker.metadata_replica);
-            let replicas: Vec<PeerId> = replicas.collect();
             let is_active = |broker: &crate::broker::Broker| {
                 let running = broker.running.as_ref();
                 running.is_some_and(|running| running.process.stage == StartupStage::Active)
             };
-            return members::is_converged(&status, &replicas) && self.brokers.iter().all(is_active);
+            return self.is_quorum_converged(&status, &image) && self.brokers.iter().all(is_active);
         }
         let Some(partition) = image.partition_of(group) else {
             return false;
@@ -51,6 +50,25 @@ impl World {
         !partition.is_reassigning()
             && members::is_converged(&status, &partition.peers)
             && (0..self.brokers.len()).all(is_placed_correctly)
+    }
+
+    /// Returns whether every broker is in the metadata quorum, no draining broker votes, and the
+    /// other brokers provide the largest possible odd number of voters, or more.
+    fn is_quorum_converged(&self, status: &RaftStatus, image: &MetadataImage) -> bool {
+        let mut replicas = BTreeSet::new();
+        let mut staying: Vec<PeerId> = Vec::new();
+        for (id, broker) in (0..).zip(&self.brokers) {
+            replicas.insert(broker.metadata_replica);
+            if image.broker_state(id) != BrokerState::Draining {
+                staying.push(broker.metadata_replica);
+            }
+        }
+        let members = &status.membership;
+        status.is_membership_durable
+            && members.voters_outgoing.is_empty()
+            && BTreeSet::from_iter(all_members(members)) == replicas
+            && members.voters.iter().all(|voter| staying.contains(voter))
+            && members.voters.len().div_ceil(2) == staying.len().div_ceil(2)
     }
 
     /// Suspends fault injection until the cluster has converged.

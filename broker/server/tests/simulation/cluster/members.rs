@@ -5,9 +5,9 @@ use super::{ELECTION_SLOTS, World};
 use crate::oracle::CheckResult;
 use millrace_cluster::isr::members::{change, is_caught_up, is_converged, next_change};
 use millrace_cluster::leadership::election_slots::is_own_slot;
-use millrace_cluster::quorum::voters::plan_voter_changes;
+use millrace_cluster::quorum::voters::{VoteHandover, plan_handover, plan_voter_changes};
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_metadata::{BrokerId, GROUP, MetadataCommand};
+use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataCommand};
 use millrace_raft::{PeerProgress, RaftRole, Reply};
 use std::time::Duration;
 
@@ -66,7 +66,8 @@ impl World {
         Ok(())
     }
 
-    /// On the active controller, keeps the metadata quorum at its target number of voters.
+    /// On the active controller, keeps the metadata quorum at its target number of voters, and
+    /// takes the votes of draining brokers away.
     pub(super) fn reconcile_voters(&mut self, broker: usize) -> CheckResult {
         let now = self.start_time + STEP_DURATION * self.step as u32;
         let status = self.status(broker, GROUP);
@@ -88,10 +89,32 @@ impl World {
             since.is_some_and(|since| now.duration_since(*since) >= VOTER_REPLACEMENT_TIMEOUT)
         };
         let lost: Vec<PeerId> = voters.iter().copied().filter(is_lost).collect();
-        let ready = alive.iter();
+        let Some(image) = self.image(broker) else {
+            return Ok(());
+        };
+        let is_draining = |id: BrokerId| image.broker_state(id) == BrokerState::Draining;
+        let draining = image.brokers.values().filter(|it| is_draining(it.id));
+        let draining: Vec<PeerId> = draining.map(|it| it.metadata_replica).collect();
+        let ready = alive.iter().filter(|replica| {
+            let host = self.locate_peer(broker, GROUP, replica.peer);
+            host.is_none_or(|host| !is_draining(host as BrokerId))
+        });
         let ready = ready.filter(|replica| !replica.is_voter && is_caught_up(replica, &status));
         let ready: Vec<PeerId> = ready.map(|replica| replica.peer).collect();
-        let changes = plan_voter_changes(voters, &lost, &ready, &Default::default());
+        let is_up = |peer| alive.iter().any(|replica| replica.peer == peer);
+        let racks = Default::default();
+        let changes = match plan_handover(voters, status.peer, &draining, &ready, is_up, &racks) {
+            Some(VoteHandover::Change(changes)) => changes,
+            Some(VoteHandover::TransferLeadership(successor)) => {
+                self.trace_event(format!(
+                    "draining broker {broker} transfers the metadata leadership to {successor}"
+                ));
+                let worker = &mut self.running(broker).worker;
+                worker.transfer_leader(GROUP, successor);
+                return self.drive_worker(broker);
+            }
+            None => plan_voter_changes(voters, &lost, &ready, &racks),
+        };
         if changes.is_empty() {
             return Ok(());
         }

@@ -2,10 +2,11 @@
 //! cluster, register, apply the metadata, reconcile group members and controller voters, and start
 //! elections.
 //!
-//! The broker's real code makes all decisions (voter selection, membership changes, election slots
-//! and replica actions). This module supplies its inputs and executes its results, at arbitrary
-//! times and with faults in between.
+//! The broker's real code makes all decisions (voter selection, membership changes, election slots,
+//! replica actions and moves). This module supplies its inputs and executes its results, at
+//! arbitrary times and with faults in between.
 
+mod balancing;
 mod controller_requests;
 mod convergence;
 mod joining;
@@ -15,6 +16,7 @@ mod replicas;
 use crate::broker::RunningBroker;
 use crate::oracle::CheckResult;
 use crate::world::World;
+use balancing::BalancerState;
 use controller_requests::PendingRequest;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, GROUP, MetadataImage};
@@ -47,6 +49,9 @@ pub struct ProcessState {
     election_slots_left: usize,
     /// On the active controller: since when each unreachable metadata replica has been down.
     down_since: BTreeMap<PeerId, Instant>,
+    /// Whether it has proposed the initial feature levels, which the balancer's commands need.
+    has_bootstrapped_features: bool,
+    balancer: BalancerState,
 }
 
 impl World {
@@ -59,6 +64,7 @@ impl World {
                 World::reconcile_replicas,
                 World::reconcile_members,
                 World::reconcile_voters,
+                World::run_balancer,
                 World::start_elections,
             ],
         };

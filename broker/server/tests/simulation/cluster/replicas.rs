@@ -240,7 +240,8 @@ impl World {
         for item in self.partition_actions(broker, image) {
             let group = item.partition.group;
             let peer = item.partition.peer_of(broker as BrokerId);
-            let Some(peer) = peer.filter(|_| item.action.may_run(true)) else {
+            let is_marked = self.is_marked_in_time(broker, group, peer);
+            let Some(peer) = peer.filter(|_| item.action.may_run(is_marked)) else {
                 continue;
             };
             if !self.is_same_incarnation(broker, incarnation) {
@@ -257,6 +258,17 @@ impl World {
             self.update_visible_peers(broker);
         }
         Ok(true)
+    }
+
+    /// The real reconciler waits only briefly for `MarkCreated`, and then continues with a newer
+    /// image. The simulated wait is unbounded, so the balancer may meanwhile remove the replica and
+    /// add it again with another peer ID. That counts as a timeout.
+    fn is_marked_in_time(&self, broker: usize, group: GroupId, peer: Option<PeerId>) -> bool {
+        let current_peer = || {
+            let image = self.image(broker)?;
+            image.partition_of(group)?.peer_of(broker as BrokerId)
+        };
+        self.plan.balancer.is_none() || current_peer() == peer
     }
 
     /// Adds a created replica to the raft worker.

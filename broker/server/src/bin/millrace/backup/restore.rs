@@ -8,10 +8,9 @@
 use super::file::Backup;
 use crate::recover::OfflineLogDirs;
 use millrace_common::ports::{GroupId, StateMachine as _};
-use millrace_metadata::{BrokerId, GROUP, MetadataImage, Partition, Topic};
+use millrace_metadata::{BrokerId, GROUP, MetadataImage, Partition};
 use raft::eraftpb::ConfState;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// How far each counter skips ahead: more than a cluster uses between two backups.
 const SKIPPED_GROUPS: u64 = 1_000_000;
@@ -129,18 +128,14 @@ fn amend(image: &mut MetadataImage, mode: RestoreMode) {
     image.next_group += SKIPPED_GROUPS;
     let replicas = image.brokers.values().map(|broker| broker.metadata_replica);
     image.fenced_replicas.extend(replicas.collect::<Vec<_>>());
-    for topic in image.topics.values_mut() {
-        let topic: &mut Topic = Arc::make_mut(topic);
-        for partition in &mut topic.partitions {
-            match mode {
-                RestoreMode::KeepRecords => partition.last_peer += SKIPPED_PEERS,
-                RestoreMode::RecreateEmpty => {
-                    recreate(partition, image.next_group);
-                    image.next_group += 1;
-                }
-            }
+    let mut next_group = image.next_group;
+    image.amend_partitions(|partition| match mode {
+        RestoreMode::KeepRecords => partition.last_peer += SKIPPED_PEERS,
+        RestoreMode::RecreateEmpty => {
+            recreate(partition, next_group);
+            next_group += 1;
         }
-    }
+    });
 }
 
 /// Resets a partition to a new raft group, so that leftovers of the old group are never mistaken

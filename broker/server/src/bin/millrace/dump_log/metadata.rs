@@ -95,6 +95,20 @@ pub fn to_json(change: &MetadataChange) -> Value {
         ChangeKind::FeaturesChanged(record) => {
             ("FeaturesChanged", json!({ "levels": record.levels }))
         }
+        ChangeKind::BrokerStatesChanged(record) => {
+            let brokers = record
+                .brokers
+                .iter()
+                .map(|it| json!({ "brokerId": it.id, "state": it.state }));
+            (
+                "BrokerStatesChanged",
+                json!({ "brokers": Vec::from_iter(brokers) }),
+            )
+        }
+        ChangeKind::TopicPinChanged(record) => (
+            "TopicPinChanged",
+            json!({ "topicId": id(&record.id), "isPinned": record.is_pinned }),
+        ),
         ChangeKind::BrokerUnregistered(record) => {
             ("BrokerUnregistered", json!({ "brokerId": record.id }))
         }

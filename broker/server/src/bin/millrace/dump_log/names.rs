@@ -138,6 +138,7 @@ mod tests {
             record(ChangeKind::PartitionsAdded(PartitionsAdded {
                 id: vec![7; 16],
                 partitions: partitions(groups),
+                is_manual: false,
             }))
         };
         names.load_record(&record(ChangeKind::TopicCreated(created(&[1, 2]))));

@@ -1,0 +1,150 @@
+//! Moves all replicas off draining and dead brokers, or explains why that is not possible.
+
+use crate::model::{Model, Node, NodeRole};
+use crate::{Blocker, Mobility};
+use millrace_metadata::BrokerId;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+pub fn run(model: &mut Model<'_>) -> BTreeMap<BrokerId, Blocker> {
+    let mut replicas = Vec::new();
+    for (from, node) in model.nodes.iter().enumerate() {
+        if let NodeRole::Evacuated(goal) = node.role {
+            replicas.extend(
+                node.partitions
+                    .iter()
+                    .map(|partition| (*partition, from, goal)),
+            );
+        }
+    }
+    // Large replicas go first, while there is still a choice of brokers with enough space.
+    replicas.sort_by_key(|(partition, ..)| {
+        (Reverse(model.partitions[*partition].load.bytes), *partition)
+    });
+    let targets = model.balanced_nodes();
+    let mut blocked: BTreeMap<BrokerId, Blocker> = BTreeMap::new();
+    let mut last_cancelled = None;
+    for (partition, from, goal) in replicas {
+        let id = model.nodes[from].id;
+        if should_cancel(model, partition, from) {
+            if last_cancelled.replace(partition) != Some(partition) {
+                model.cancel_reassignment(partition, goal);
+            }
+            continue;
+        }
+        let target = best_target(model, &targets, partition, from);
+        let is_offline = model.partitions[partition].mobility == Mobility::Offline;
+        if let Some(to) = target.filter(|_| !is_offline) {
+            model.move_replica(partition, from, to, goal);
+            continue;
+        }
+        let blocker = blocked.entry(id).or_default();
+        blocker.replicas += 1;
+        if blocker.reason.is_empty() || (target.is_none() && !blocker.lacks_capacity) {
+            blocker.lacks_capacity = target.is_none();
+            blocker.reason = explain(model, &targets, partition, from);
+        }
+    }
+    report_stalled_moves(model, &mut blocked);
+    blocked
+}
+
+/// Reports the replicas whose move waits for a broker that is down. Cancelling it would discard the
+/// progress on a broker that is only restarting.
+fn report_stalled_moves(model: &Model<'_>, blocked: &mut BTreeMap<BrokerId, Blocker>) {
+    let is_evacuated = |node: &&Node| matches!(node.role, NodeRole::Evacuated(_));
+    let evacuated =
+        BTreeSet::from_iter(model.nodes.iter().filter(is_evacuated).map(|node| node.id));
+    for node in model
+        .nodes
+        .iter()
+        .filter(|node| !node.is_up && !is_evacuated(node))
+    {
+        let partitions = node.partitions.iter().map(|at| &model.partitions[*at]);
+        for partition in partitions.filter(|it| it.current().adding.contains(&node.id)) {
+            for id in partition
+                .current()
+                .removing
+                .iter()
+                .filter(|id| evacuated.contains(id))
+            {
+                let blocker = blocked.entry(*id).or_default();
+                blocker.replicas += 1;
+                if blocker.reason.is_empty() {
+                    blocker.reason = format!(
+                        "partition {}-{} is moving to broker {}, which is down; start that broker, or \
+                         cancel the reassignment",
+                        partition.topic.name, partition.index, node.id
+                    );
+                }
+            }
+        }
+    }
+}
+
+/// A reassignment that adds a replica on an evacuated broker is cancelled. If that would change the
+/// number of replicas and the broker is up, it completes instead, and the replica is moved later.
+fn should_cancel(model: &Model<'_>, partition: usize, from: usize) -> bool {
+    let (subject, node) = (&model.partitions[partition], &model.nodes[from]);
+    let current = subject.current();
+    current.adding.contains(&node.id)
+        && (!node.is_up || current.original_replicas().len() == subject.replicas.len())
+}
+
+/// Prefers a new rack, and then the fewest replicas of a wide topic, replicas, leaders and bytes.
+fn best_target(
+    model: &Model<'_>,
+    targets: &[usize],
+    partition: usize,
+    from: usize,
+) -> Option<usize> {
+    let is_leader = model.partitions[partition].replicas[0] == from;
+    let possible = targets
+        .iter()
+        .copied()
+        .filter(|to| model.can_move(partition, from, *to));
+    let topic = model.wide_topic(partition);
+    possible.min_by_key(|to| {
+        let node = &model.nodes[*to];
+        let leaders = if is_leader { node.totals.leaders } else { 0 };
+        (
+            model.has_rack(partition, from, node.rack),
+            topic.map(|it| it.replicas[*to]),
+            node.partitions.len(),
+            leaders,
+            node.totals.bytes,
+        )
+    })
+}
+
+fn explain(model: &Model<'_>, targets: &[usize], partition: usize, from: usize) -> String {
+    let subject = &model.partitions[partition];
+    let name = format!("{}-{}", subject.topic.name, subject.index);
+    let mut candidates = targets.to_vec();
+    let mut excludes_all = |is_suitable: &dyn Fn(usize) -> bool| {
+        candidates.retain(|node| is_suitable(*node));
+        candidates.is_empty()
+    };
+    if excludes_all(&|node| !subject.replicas.contains(&node)) {
+        format!(
+            "partition {name} has {} replica(s), and no other broker is up and accepts replicas; add \
+             a broker, or lower the topic's replication factor",
+            subject.replicas.len()
+        )
+    } else if excludes_all(&|node| model.keeps_racks(partition, from, model.nodes[node].rack)) {
+        format!(
+            "partition {name} would be in fewer racks; add a broker in the rack of broker {}",
+            model.nodes[from].id
+        )
+    } else if excludes_all(&|node| model.has_space(node, partition)) {
+        format!(
+            "no remaining broker has space for partition {name} ({} bytes); add disk space or \
+             brokers, delete data, or raise millrace.max.replicas.per.broker",
+            subject.load.bytes
+        )
+    } else {
+        format!(
+            "partition {name} has no leader to copy it from; start its brokers, or delete the topic"
+        )
+    }
+}

@@ -1,0 +1,202 @@
+//! Plans the moves that balance a cluster and drain its brokers. The planner is a pure function of
+//! the metadata image and the brokers' load. `docs/design/balancing.md` explains the design.
+//!
+//! It pursues these goals in order, and no goal undoes an earlier one:
+//!
+//! 1. Move all replicas off draining and dead brokers (`evacuate`).
+//! 2. Spread each partition over as many racks as possible (`racks`).
+//! 3. Even out the number of replicas (`replicas`).
+//! 4. Even out disk use, and then write traffic, by swapping replicas (`swaps`).
+//! 5. Even out the number of preferred leaders, in each wide topic and overall (`leaders`).
+//! 6. Even out client traffic, by swapping preferred leaders (`swaps`).
+//!
+//! **Invariants:**
+//!
+//! - A move keeps the partition's number of replicas, and never lowers its number of racks.
+//! - Every move brings its goal strictly closer, so under a steady load the plans become empty.
+//! - Pinned topics are moved only for the first goal.
+
+mod evacuate;
+mod leaders;
+mod model;
+mod racks;
+mod replicas;
+mod schedule;
+mod swaps;
+#[cfg(test)]
+mod test_cluster;
+#[cfg(test)]
+mod tests;
+
+pub use schedule::take_startable;
+
+use millrace_common::ports::GroupId;
+use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
+use model::Model;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// The maximum length of a plan. The next plan continues where it ends.
+pub const MAX_MOVES: usize = 2_000;
+
+pub struct PlannerInput<'a> {
+    pub image: &'a MetadataImage,
+    /// A registered broker that is not listed counts as down.
+    pub brokers: &'a BTreeMap<BrokerId, BrokerStatus>,
+    pub partition: &'a dyn Fn(GroupId) -> PartitionStatus,
+    /// Whether to pursue any goal besides the first.
+    pub is_balancing: bool,
+    /// `millrace.balancer.tolerance.percent`
+    pub tolerance_percent: u32,
+    /// `millrace.max.replicas.per.broker`
+    pub max_replicas: usize,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum BrokerStatus {
+    Up {
+        /// The disk space that new replicas may take.
+        available_bytes: u64,
+    },
+    Down,
+    /// Down for so long that its replicas are to be rebuilt elsewhere.
+    Dead,
+    /// To be planned for as if it were draining, to find out whether it could be.
+    AboutToDrain,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct PartitionStatus {
+    pub load: PartitionLoad,
+    pub mobility: Mobility,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PartitionLoad {
+    pub bytes: u64,
+    /// Bytes per second.
+    pub write_rate: u64,
+    pub read_rate: u64,
+}
+
+/// The goals for which a partition may be moved now, from none to all.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Mobility {
+    /// It has no leader that could fill a new replica.
+    Offline,
+    /// For example, because a replica is out of sync.
+    EvacuationOnly,
+    /// Not for disk use or traffic, because it was moved recently and those may fluctuate.
+    ExceptForLoad,
+    #[default]
+    Free,
+}
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct Plan {
+    /// At most one for each partition. They can be made in any order.
+    pub moves: Vec<Move>,
+    /// The draining and dead brokers that have replicas which cannot be moved.
+    pub blocked: BTreeMap<BrokerId, Blocker>,
+    /// The load of each broker before the moves, with the reassignments in progress completed.
+    pub totals: BTreeMap<BrokerId, BrokerTotals>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Move {
+    pub topic_id: Uuid,
+    pub partition: u32,
+    pub is_pinned: bool,
+    /// The replicas before and after, preferred leader first.
+    pub from: Vec<BrokerId>,
+    pub to: Vec<BrokerId>,
+    /// The bytes to copy.
+    pub bytes: u64,
+    pub goal: Goal,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Goal {
+    Drain,
+    Rebuild,
+    Racks,
+    Replicas,
+    Disk,
+    WriteTraffic,
+    Leaders,
+    LeaderTraffic,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Blocker {
+    pub replicas: usize,
+    /// Why one of them cannot be moved, and what would help.
+    pub reason: String,
+    /// False if the replicas only wait for a leader, or for a broker to return.
+    pub lacks_capacity: bool,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BrokerTotals {
+    pub leaders: usize,
+    pub bytes: u64,
+    pub write_rate: u64,
+    /// The reads and writes of the partitions whose preferred leader it is.
+    pub leader_rate: u64,
+}
+
+pub fn plan(input: &PlannerInput<'_>) -> Plan {
+    let mut model = Model::new(input);
+    let totals = model
+        .nodes
+        .iter()
+        .map(|node| (node.id, node.totals))
+        .collect();
+    let blocked = evacuate::run(&mut model);
+    if input.is_balancing && model.is_stable() {
+        racks::run(&mut model);
+        replicas::run(&mut model);
+        swaps::run(&mut model, swaps::Metric::Disk);
+        swaps::run(&mut model, swaps::Metric::Writes);
+        leaders::run(&mut model);
+        swaps::run(&mut model, swaps::Metric::LeaderTraffic);
+    }
+    Plan {
+        moves: model.into_moves(),
+        blocked,
+        totals,
+    }
+}
+
+impl Move {
+    pub fn command(&self) -> MetadataCommand {
+        MetadataCommand::MovePartition {
+            id: self.topic_id,
+            partition: self.partition,
+            is_pinned: self.is_pinned,
+            from: self.from.clone(),
+            to: self.to.clone(),
+        }
+    }
+
+    /// Returns the brokers that get a new replica.
+    pub fn added(&self) -> impl Iterator<Item = BrokerId> {
+        self.to.iter().copied().filter(|id| !self.from.contains(id))
+    }
+}
+
+impl Goal {
+    pub fn name(self) -> &'static str {
+        match self {
+            Goal::Drain => "drain",
+            Goal::Rebuild => "dead-broker",
+            Goal::Racks => "racks",
+            Goal::Replicas => "replica-count",
+            Goal::Disk => "disk-use",
+            Goal::WriteTraffic => "write-traffic",
+            Goal::Leaders => "leader-count",
+            Goal::LeaderTraffic => "leader-traffic",
+        }
+    }
+}

@@ -1,0 +1,384 @@
+//! The planner's working copy of the cluster, on which it tries out moves. Brokers and partitions are
+//! referred to by their positions.
+
+use crate::{
+    BrokerStatus, BrokerTotals, Goal, MAX_MOVES, Mobility, Move, PartitionLoad, PlannerInput,
+};
+use millrace_metadata::{BrokerId, BrokerState, Partition, Topic};
+use std::collections::{BTreeMap, HashMap};
+use std::ops::Range;
+
+/// A tenth of a broker's available space is left for its existing partitions to grow.
+const HEADROOM_DIVISOR: u64 = 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NodeRole {
+    /// Gives and takes replicas.
+    Balanced,
+    /// Cordoned: keeps its replicas and takes none.
+    Fixed,
+    /// Like `Fixed`, and postpones balancing until it returns or is dead.
+    Down,
+    Evacuated(Goal),
+}
+
+pub struct Node {
+    pub id: BrokerId,
+    /// Brokers without a rack count as one rack.
+    pub rack: usize,
+    pub role: NodeRole,
+    pub is_up: bool,
+    pub partitions: Vec<usize>,
+    pub totals: BrokerTotals,
+    /// Moves onto the broker lower this. Moves off it do not raise it, since they may come later.
+    pub available_bytes: u64,
+    /// Its replicas' bytes plus the available space.
+    pub capacity_bytes: u64,
+}
+
+pub struct PartitionModel<'a> {
+    pub topic: &'a Topic,
+    /// The topic's position among all topics.
+    pub topic_number: usize,
+    pub index: usize,
+    /// Preferred leader first.
+    pub replicas: Vec<usize>,
+    pub load: PartitionLoad,
+    pub mobility: Mobility,
+}
+
+impl<'a> PartitionModel<'a> {
+    pub fn current(&self) -> &'a Partition {
+        &self.topic.partitions[self.index]
+    }
+
+    pub fn may_balance(&self) -> bool {
+        self.mobility >= Mobility::ExceptForLoad
+    }
+}
+
+/// A topic with at least as many partitions as there are brokers to balance. Its partitions tend to
+/// be alike, so it should be spread evenly by itself.
+pub struct WideTopic {
+    pub partitions: Range<usize>,
+    /// For each broker.
+    pub leaders: Vec<usize>,
+    pub replicas: Vec<usize>,
+}
+
+pub struct Model<'a> {
+    pub nodes: Vec<Node>,
+    pub partitions: Vec<PartitionModel<'a>>,
+    pub topic_count: usize,
+    /// By topic number.
+    pub wide_topics: BTreeMap<usize, WideTopic>,
+    pub tolerance_percent: u32,
+    max_replicas: usize,
+    /// The partitions that have been moved, each with the first goal that did so.
+    moved: BTreeMap<usize, Goal>,
+    /// The reassignments in progress that are to be cancelled.
+    cancelled: Vec<Move>,
+}
+
+impl WideTopic {
+    fn count(&mut self, replicas: &[usize], change: isize) {
+        let add = |count: &mut usize| *count = count.saturating_add_signed(change);
+        add(&mut self.leaders[replicas[0]]);
+        replicas
+            .iter()
+            .for_each(|node| add(&mut self.replicas[*node]));
+    }
+}
+
+impl<'a> Model<'a> {
+    pub fn new(input: &PlannerInput<'a>) -> Model<'a> {
+        let image = input.image;
+        let mut model = Model {
+            nodes: Vec::new(),
+            partitions: Vec::with_capacity(image.usage.partitions()),
+            topic_count: image.topics.len(),
+            wide_topics: BTreeMap::new(),
+            tolerance_percent: input.tolerance_percent,
+            max_replicas: input.max_replicas,
+            moved: BTreeMap::new(),
+            cancelled: Vec::new(),
+        };
+        let mut racks = HashMap::new();
+        let mut positions = HashMap::new();
+        for broker in image
+            .brokers
+            .values()
+            .filter(|it| !it.is_dedicated_controller)
+        {
+            let next_rack = racks.len();
+            let rack = *racks.entry(&broker.rack).or_insert(next_rack);
+            positions.insert(broker.id, model.add_node(input, broker.id, rack));
+        }
+        for (topic_number, topic) in image.topics.values().enumerate() {
+            for (index, partition) in topic.partitions.iter().enumerate() {
+                // An older release could unregister a broker that held replicas.
+                let replicas = partition.target_members().map(|(_, id)| {
+                    *positions
+                        .entry(id)
+                        .or_insert_with(|| model.add_node(input, id, 0))
+                });
+                let replicas = replicas.collect();
+                let status = (input.partition)(partition.group);
+                let limit = match () {
+                    () if !partition.can_be_reassigned() => Mobility::Offline,
+                    () if topic.is_pinned || partition.is_reassigning() => Mobility::EvacuationOnly,
+                    () => Mobility::Free,
+                };
+                model.add_partition(PartitionModel {
+                    topic,
+                    topic_number,
+                    index,
+                    replicas,
+                    load: status.load,
+                    mobility: status.mobility.min(limit),
+                });
+            }
+        }
+        model.find_wide_topics();
+        for node in &mut model.nodes {
+            node.capacity_bytes = node.totals.bytes.saturating_add(node.available_bytes);
+            node.available_bytes -= node.available_bytes / HEADROOM_DIVISOR;
+        }
+        model
+    }
+
+    fn find_wide_topics(&mut self) {
+        let (min_partitions, mut start) = (self.balanced_nodes().len(), 0);
+        for partitions in self
+            .partitions
+            .chunk_by(|a, b| a.topic_number == b.topic_number)
+        {
+            let range = start..start + partitions.len();
+            start = range.end;
+            if partitions.len() >= min_partitions {
+                let zeros = vec![0; self.nodes.len()];
+                let mut topic = WideTopic {
+                    partitions: range,
+                    leaders: zeros.clone(),
+                    replicas: zeros,
+                };
+                partitions
+                    .iter()
+                    .for_each(|partition| topic.count(&partition.replicas, 1));
+                self.wide_topics.insert(partitions[0].topic_number, topic);
+            }
+        }
+    }
+
+    pub fn wide_topic(&self, partition: usize) -> Option<&WideTopic> {
+        self.wide_topics
+            .get(&self.partitions[partition].topic_number)
+    }
+
+    /// Returns whether the leaders of the partition's topic stay as even if `to` leads it.
+    pub fn keeps_topic_leaders_even(&self, partition: usize, to: usize) -> bool {
+        let from = self.partitions[partition].replicas[0];
+        self.wide_topic(partition)
+            .is_none_or(|topic| topic.leaders[from] > topic.leaders[to])
+    }
+
+    fn add_node(&mut self, input: &PlannerInput<'_>, id: BrokerId, rack: usize) -> usize {
+        let status = input.brokers.get(&id).copied();
+        let role = match (
+            status.unwrap_or(BrokerStatus::Down),
+            input.image.broker_state(id),
+        ) {
+            (BrokerStatus::AboutToDrain, _) | (_, BrokerState::Draining) => {
+                NodeRole::Evacuated(Goal::Drain)
+            }
+            (BrokerStatus::Dead, _) => NodeRole::Evacuated(Goal::Rebuild),
+            _ if !input.image.brokers.contains_key(&id) => NodeRole::Evacuated(Goal::Rebuild),
+            _ if !input.image.accepts_replicas(id) => NodeRole::Fixed,
+            (BrokerStatus::Down, _) => NodeRole::Down,
+            (BrokerStatus::Up { .. }, _) => NodeRole::Balanced,
+        };
+        self.nodes.push(Node {
+            id,
+            rack,
+            role,
+            is_up: matches!(
+                status,
+                Some(BrokerStatus::Up { .. } | BrokerStatus::AboutToDrain)
+            ),
+            partitions: Vec::new(),
+            totals: BrokerTotals::default(),
+            available_bytes: match status {
+                Some(BrokerStatus::Up { available_bytes }) => available_bytes,
+                _ => 0,
+            },
+            capacity_bytes: 0,
+        });
+        self.nodes.len() - 1
+    }
+
+    fn add_partition(&mut self, partition: PartitionModel<'a>) {
+        let at = self.partitions.len();
+        for node in &partition.replicas {
+            let node = &mut self.nodes[*node];
+            node.partitions.push(at);
+            // The space of a replica that is being filled is not taken yet.
+            if partition.current().adding.contains(&node.id) {
+                node.available_bytes = node.available_bytes.saturating_sub(partition.load.bytes);
+            }
+        }
+        self.partitions.push(partition);
+        self.count(at, u64::saturating_add);
+    }
+
+    /// Adds a partition to the totals of its brokers, or subtracts it.
+    fn count(&mut self, partition: usize, apply: fn(u64, u64) -> u64) {
+        let PartitionModel { replicas, load, .. } = &self.partitions[partition];
+        for (position, node) in replicas.iter().enumerate() {
+            let totals = &mut self.nodes[*node].totals;
+            totals.bytes = apply(totals.bytes, load.bytes);
+            totals.write_rate = apply(totals.write_rate, load.write_rate);
+            if position == 0 {
+                totals.leaders = apply(totals.leaders as u64, 1) as usize;
+                totals.leader_rate = apply(
+                    totals.leader_rate,
+                    load.write_rate.saturating_add(load.read_rate),
+                );
+            }
+        }
+    }
+
+    /// Returns whether it makes sense to balance: no broker is expected to return, and no evacuation
+    /// is about to change the load.
+    pub fn is_stable(&self) -> bool {
+        let is_any_down = self.nodes.iter().any(|node| node.role == NodeRole::Down);
+        !is_any_down && self.moved.is_empty() && self.cancelled.is_empty()
+    }
+
+    pub fn is_plan_full(&self) -> bool {
+        self.moved.len() >= MAX_MOVES
+    }
+
+    pub fn balanced_nodes(&self) -> Vec<usize> {
+        let nodes = 0..self.nodes.len();
+        nodes
+            .filter(|node| self.nodes[*node].role == NodeRole::Balanced)
+            .collect()
+    }
+
+    /// Returns the lowest and the highest count that is close enough to the average.
+    pub fn count_bounds(&self, count: impl Fn(usize) -> usize) -> (usize, usize) {
+        let nodes = self.balanced_nodes();
+        let total: usize = nodes.iter().map(|node| count(*node)).sum();
+        let (nodes, tolerance) = (nodes.len().max(1), self.tolerance_percent.min(100) as usize);
+        let lowest = (total * (100 - tolerance)).div_ceil(nodes * 100);
+        let highest = total * (100 + tolerance) / (nodes * 100);
+        (
+            lowest.min(total / nodes),
+            highest.max(total.div_ceil(nodes)),
+        )
+    }
+
+    /// Returns whether a replica of the partition other than the one on `except` is in `rack`.
+    pub fn has_rack(&self, partition: usize, except: usize, rack: usize) -> bool {
+        let mut replicas = self.partitions[partition].replicas.iter();
+        replicas.any(|node| *node != except && self.nodes[*node].rack == rack)
+    }
+
+    /// Returns whether the partition is in as many racks as before if its replica on `from` moves to
+    /// `rack`.
+    pub fn keeps_racks(&self, partition: usize, from: usize, rack: usize) -> bool {
+        !self.has_rack(partition, from, rack)
+            || self.has_rack(partition, from, self.nodes[from].rack)
+    }
+
+    pub fn has_space(&self, node: usize, partition: usize) -> bool {
+        let node = &self.nodes[node];
+        node.partitions.len() < self.max_replicas
+            && node.available_bytes > self.partitions[partition].load.bytes
+    }
+
+    pub fn can_move(&self, partition: usize, from: usize, to: usize) -> bool {
+        self.nodes[to].role == NodeRole::Balanced
+            && !self.partitions[partition].replicas.contains(&to)
+            && self.keeps_racks(partition, from, self.nodes[to].rack)
+            && self.has_space(to, partition)
+    }
+
+    pub fn move_replica(&mut self, partition: usize, from: usize, to: usize, goal: Goal) {
+        self.change(partition, goal, |replicas| {
+            replicas
+                .iter_mut()
+                .filter(|node| **node == from)
+                .for_each(|node| *node = to);
+        });
+        let source = &mut self.nodes[from].partitions;
+        if let Some(at) = source.iter().rposition(|other| *other == partition) {
+            source.swap_remove(at);
+        }
+        let target = &mut self.nodes[to];
+        target.partitions.push(partition);
+        let bytes = self.partitions[partition].load.bytes;
+        target.available_bytes = target.available_bytes.saturating_sub(bytes);
+    }
+
+    /// Makes the replica on `to` the preferred leader.
+    pub fn move_leader(&mut self, partition: usize, to: usize, goal: Goal) {
+        self.change(partition, goal, |replicas| {
+            replicas.sort_by_key(|node| *node != to)
+        });
+    }
+
+    fn change(&mut self, partition: usize, goal: Goal, change: impl FnOnce(&mut Vec<usize>)) {
+        self.count(partition, u64::saturating_sub);
+        let PartitionModel {
+            replicas,
+            topic_number,
+            ..
+        } = &mut self.partitions[partition];
+        let mut topic = self.wide_topics.get_mut(topic_number);
+        topic.iter_mut().for_each(|topic| topic.count(replicas, -1));
+        change(replicas);
+        topic.iter_mut().for_each(|topic| topic.count(replicas, 1));
+        self.count(partition, u64::saturating_add);
+        self.moved.entry(partition).or_insert(goal);
+    }
+
+    pub fn cancel_reassignment(&mut self, partition: usize, goal: Goal) {
+        let original = self.partitions[partition].current().original_replicas();
+        self.cancelled.push(self.to_move(partition, original, goal));
+    }
+
+    pub fn into_moves(self) -> Vec<Move> {
+        let moved = self.moved.iter().filter_map(|(at, goal)| {
+            let partition = &self.partitions[*at];
+            let to = partition.replicas.iter().map(|node| self.nodes[*node].id);
+            let planned = self.to_move(*at, to.collect(), *goal);
+            // The move of a partition that is being reassigned only shows that there will be space.
+            (planned.from != planned.to && !partition.current().is_reassigning()).then_some(planned)
+        });
+        self.cancelled
+            .iter()
+            .cloned()
+            .chain(moved)
+            .take(MAX_MOVES)
+            .collect()
+    }
+
+    fn to_move(&self, partition: usize, to: Vec<BrokerId>, goal: Goal) -> Move {
+        let partition = &self.partitions[partition];
+        let mut planned = Move {
+            topic_id: partition.topic.id,
+            partition: partition.index as u32,
+            is_pinned: partition.topic.is_pinned,
+            from: partition.current().replicas.clone(),
+            to,
+            bytes: 0,
+            goal,
+        };
+        planned.bytes = partition
+            .load
+            .bytes
+            .saturating_mul(planned.added().count() as u64);
+        planned
+    }
+}

@@ -1,0 +1,485 @@
+//! The task that plans and starts moves while this node is the active controller.
+
+use super::load::{ClusterLoad, LoadReporter};
+use super::moves::StartedMoves;
+use super::{
+    BalancerError, BalancerReport, BalancerRequest, BalancerResult, Counters, QueuedRequest,
+};
+use crate::context::{Context, lock};
+use crate::leadership::{Leadership, PreferredElectionError};
+use crate::quorum::Quorum;
+use crate::reconcile::EffectiveConfig;
+use futures_util::future::join_all;
+use millrace_balancer::{
+    self as planner, BrokerStatus, Goal, Mobility, Move, PartitionStatus, Plan, PlannerInput,
+};
+use millrace_common::ports::GroupId;
+use millrace_config::BrokerConfig;
+use millrace_metadata::features::{MILLRACE_VERSION, MillraceVersion};
+use millrace_metadata::{
+    BrokerId, BrokerState, MetadataCommand, MetadataHandle, MetadataImage, MetadataRejection,
+};
+use millrace_raft::{RaftError, RaftRole, RaftStatus};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::{Duration, Instant};
+use tokio::sync::mpsc;
+
+const ROUND_INTERVAL: Duration = Duration::from_millis(250);
+const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// These are multiples of `millrace.balancer.interval.ms`: the time constant of the traffic averages,
+/// the age at which a plan is abandoned, and the cooldown of a moved partition.
+const AVERAGING_INTERVALS: u32 = 30;
+const PLAN_TTL_INTERVALS: u32 = 30;
+const COOLDOWN_INTERVALS: u32 = 60;
+
+/// A status request reuses an evaluation until this multiple of its duration has passed, so that
+/// polling cannot keep the controller busy.
+const EVALUATION_REUSE_FACTOR: u32 = 20;
+
+pub(super) struct Executor {
+    pub context: Arc<Context>,
+    pub metadata: MetadataHandle,
+    pub leadership: Arc<Leadership>,
+    pub quorum: Arc<Quorum>,
+    pub reporter: Arc<LoadReporter>,
+    pub counters: Arc<Counters>,
+    /// A broker that has never connected counts as down since this time.
+    pub started_at: Instant,
+}
+
+/// The state of one term as the active controller.
+struct Term {
+    number: u64,
+    elected_at: Instant,
+    config: Arc<BrokerConfig>,
+    conditions: Conditions,
+    conditions_since: Instant,
+    load: Arc<ClusterLoad>,
+    measured_at: Option<Instant>,
+    /// The latest plan without its moves, and until when it may be reported.
+    evaluation: Option<(Plan, Instant)>,
+    planned_at: Option<Instant>,
+    /// The last plan had moves, so the next one is due as soon as they are done.
+    is_converging: bool,
+    queue: Vec<Move>,
+    started: StartedMoves,
+}
+
+/// A plan is abandoned when any of this changes.
+#[derive(Default, PartialEq)]
+struct Conditions {
+    is_enabled: bool,
+    /// The state of each broker, and whether it is up and accepts replicas.
+    brokers: Vec<(BrokerId, BrokerState, bool, bool)>,
+}
+
+impl Term {
+    fn new(number: u64, config: Arc<BrokerConfig>) -> Term {
+        Term {
+            number,
+            elected_at: Instant::now(),
+            config,
+            conditions: Conditions::default(),
+            conditions_since: Instant::now(),
+            load: Arc::default(),
+            measured_at: None,
+            evaluation: None,
+            planned_at: None,
+            is_converging: false,
+            queue: Vec::new(),
+            started: StartedMoves::default(),
+        }
+    }
+
+    fn interval(&self) -> Duration {
+        Duration::from_millis(self.config.balancer_interval_ms)
+    }
+
+    fn is_plan_due(&self) -> bool {
+        let Some(age) = self.planned_at.map(|at| at.elapsed()) else {
+            return true;
+        };
+        match self.queue.is_empty() {
+            true => age >= self.interval() || (self.is_converging && self.started.is_idle()),
+            false => age >= self.interval().saturating_mul(PLAN_TTL_INTERVALS),
+        }
+    }
+}
+
+impl Executor {
+    pub async fn run(self, config: Arc<BrokerConfig>, mut requests: mpsc::Receiver<QueuedRequest>) {
+        let mut config = EffectiveConfig::new(config);
+        let mut current: Option<Term> = None;
+        let mut rounds = tokio::time::interval(ROUND_INTERVAL);
+        rounds.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+        loop {
+            let request = tokio::select! {
+                _ = rounds.tick() => None,
+                request = requests.recv() => request,
+            };
+            let image = self.metadata.image();
+            let is_supported =
+                image.level(MILLRACE_VERSION.name) >= MillraceVersion::Elasticity as i16;
+            // A single node has nothing to balance.
+            let is_needed = is_supported && (request.is_some() || image.brokers.len() > 1);
+            let status = if is_needed {
+                self.metadata.status().await
+            } else {
+                None
+            };
+            let Some(status) = status.filter(|status| status.role == RaftRole::Leader) else {
+                // A request is dropped, which tells its sender to find the controller again.
+                current = None;
+                self.counters.queued_moves.store(0, Ordering::Relaxed);
+                self.counters.blocked_replicas.store(0, Ordering::Relaxed);
+                continue;
+            };
+            config.update(&image);
+            current.take_if(|term| term.number != status.term);
+            let term =
+                current.get_or_insert_with(|| Term::new(status.term, config.current().clone()));
+            term.config = config.current().clone();
+            match request {
+                Some((request, response)) if !response.is_closed() => {
+                    let _ = response.send(self.respond(term, request, &status).await);
+                }
+                Some(_) => {}
+                None => self.run_round(term, &image).await,
+            }
+        }
+    }
+
+    async fn run_round(&self, term: &mut Term, image: &MetadataImage) {
+        let brokers = image
+            .brokers
+            .values()
+            .filter(|it| !it.is_dedicated_controller);
+        let describe = |id| {
+            (
+                id,
+                image.broker_state(id),
+                self.context.is_up(id),
+                image.accepts_replicas(id),
+            )
+        };
+        let conditions = Conditions {
+            is_enabled: term.config.balancer_enabled,
+            brokers: brokers.map(|broker| describe(broker.id)).collect(),
+        };
+        if conditions != term.conditions {
+            (term.conditions, term.conditions_since) = (conditions, Instant::now());
+            term.planned_at = None;
+        }
+        term.started.update(image, Instant::now(), |partition| {
+            self.leadership.request_preferred_leader(partition)
+                != Err(PreferredElectionError::NotNeeded)
+        });
+        if term.is_plan_due() {
+            self.replan(term).await;
+        }
+        self.start_moves(term).await;
+        self.counters
+            .queued_moves
+            .store(term.queue.len() as u64, Ordering::Relaxed);
+    }
+
+    async fn replan(&self, term: &mut Term) {
+        // Brokers that start or stop together should be planned for together.
+        let is_balancing =
+            term.config.balancer_enabled && term.conditions_since.elapsed() >= term.interval();
+        let blocked_before = self.counters.blocked_replicas.load(Ordering::Relaxed);
+        let plan = self.evaluate(term, is_balancing, &BTreeSet::new()).await;
+        let blocked = plan
+            .blocked
+            .values()
+            .map(|blocker| blocker.replicas as u64)
+            .sum();
+        self.counters
+            .blocked_replicas
+            .store(blocked, Ordering::Relaxed);
+        if let Some((broker, blocker)) = plan
+            .blocked
+            .first_key_value()
+            .filter(|_| blocked_before == 0)
+        {
+            tracing::warn!(
+                broker,
+                reason = blocker.reason,
+                "cannot move all replicas off a draining or dead broker"
+            );
+        }
+        if let Some(first) = plan.moves.first() {
+            let bytes: u64 = plan.moves.iter().map(|planned| planned.bytes).sum();
+            tracing::info!(
+                moves = plan.moves.len(),
+                bytes,
+                goal = first.goal.name(),
+                "balancer planned moves"
+            );
+        } else if is_balancing && term.config.auto_leader_rebalance_enable {
+            // An earlier controller may have stopped between a move and its leader election.
+            self.leadership
+                .restore_leaders_of_moved_partitions(&self.metadata.image());
+        }
+        (term.planned_at, term.is_converging) = (Some(Instant::now()), false);
+        term.queue = plan.moves;
+    }
+
+    async fn start_moves(&self, term: &mut Term) {
+        if term.queue.is_empty() {
+            return;
+        }
+        let image = self.metadata.image();
+        let startable = planner::take_startable(
+            &mut term.queue,
+            &image,
+            term.config.balancer_max_moves_per_broker,
+        );
+        let start = async |planned: Move| {
+            let group = image
+                .topic_by_id(&planned.topic_id)?
+                .partitions
+                .get(planned.partition as usize)?
+                .group;
+            let needed = match planned.goal {
+                Goal::Drain | Goal::Rebuild => Mobility::EvacuationOnly,
+                _ => Mobility::ExceptForLoad,
+            };
+            (mobility(&self.leadership, &image, group) >= needed).then_some(())?;
+            let submitted = tokio::time::timeout(
+                SUBMIT_TIMEOUT,
+                self.metadata.submit_local(planned.command()),
+            );
+            // The next plan covers a partition that has changed since this one.
+            let rejected = |error: &RaftError<_>| tracing::debug!(%group, %error, "cannot start a planned move");
+            submitted.await.ok()?.inspect_err(rejected).ok()?;
+            Some((group, planned))
+        };
+        let starts = Vec::from_iter(startable.into_iter().map(start));
+        for (group, started) in join_all(starts).await.into_iter().flatten() {
+            self.counters.started_moves.fetch_add(1, Ordering::Relaxed);
+            term.started.insert(group, started);
+            term.is_converging = true;
+        }
+    }
+
+    /// Collects the load and runs the planner, as if `about_to_drain` were draining.
+    async fn evaluate(
+        &self,
+        term: &mut Term,
+        is_balancing: bool,
+        about_to_drain: &BTreeSet<BrokerId>,
+    ) -> Plan {
+        let began_at = Instant::now();
+        let image = self.metadata.image();
+        let up = image
+            .brokers
+            .values()
+            .filter(|it| !it.is_dedicated_controller && self.context.is_up(it.id));
+        let reports = self.reporter.collect(up.map(|it| it.id).collect()).await;
+        let window = term.interval().saturating_mul(AVERAGING_INTERVALS);
+        let weight = match term.measured_at.replace(began_at) {
+            Some(at) => 1.0 - (-(began_at - at).div_duration_f64(window)).exp(),
+            None => 1.0,
+        };
+        let mut brokers = self.dead_brokers(term, &image);
+        brokers.extend(
+            about_to_drain
+                .iter()
+                .map(|id| (*id, BrokerStatus::AboutToDrain)),
+        );
+        let limits = term
+            .started
+            .limits(began_at, term.interval().saturating_mul(COOLDOWN_INTERVALS));
+        let (leadership, load, config) = (
+            self.leadership.clone(),
+            term.load.clone(),
+            term.config.clone(),
+        );
+        let planning = tokio::task::spawn_blocking(move || {
+            let load = load.updated(&reports, weight, |group| {
+                let leader = leadership.live_leader(group);
+                image.partition_of(group).is_some()
+                    && leader.is_none_or(|it| !reports.contains_key(&it.broker))
+            });
+            for (id, available_bytes) in load.available_bytes.clone() {
+                brokers
+                    .entry(id)
+                    .or_insert(BrokerStatus::Up { available_bytes });
+            }
+            let plan = planner::plan(&PlannerInput {
+                image: &image,
+                brokers: &brokers,
+                partition: &|group| PartitionStatus {
+                    load: load.partitions.get(&group).copied().unwrap_or_default(),
+                    mobility: mobility(&leadership, &image, group)
+                        .min(limits.get(&group).copied().unwrap_or_default()),
+                },
+                is_balancing,
+                tolerance_percent: config.balancer_tolerance_percent,
+                max_replicas: millrace_metadata::MetadataLimits::from_config(&config)
+                    .replicas_per_broker,
+            });
+            (load, plan)
+        });
+        // Planning fails only when the runtime shuts down.
+        let (load, plan) = planning.await.unwrap_or_default();
+        term.load = Arc::new(load);
+        if about_to_drain.is_empty() {
+            let summary = Plan {
+                moves: Vec::new(),
+                blocked: plan.blocked.clone(),
+                totals: plan.totals.clone(),
+            };
+            let reusable_for = began_at
+                .elapsed()
+                .saturating_mul(EVALUATION_REUSE_FACTOR)
+                .min(term.interval());
+            term.evaluation = Some((summary, began_at + reusable_for));
+        }
+        plan
+    }
+
+    fn dead_brokers(&self, term: &Term, image: &MetadataImage) -> BTreeMap<BrokerId, BrokerStatus> {
+        let timeout = u64::try_from(term.config.balancer_dead_broker_timeout_ms)
+            .ok()
+            .map(Duration::from_millis);
+        // A controller that was cut off from the others may not have reconnected to all of them yet.
+        let timeout = timeout.filter(|_| {
+            term.config.balancer_enabled && term.elected_at.elapsed() >= term.interval()
+        });
+        let down_since = lock(&self.context.down_since).clone();
+        let is_dead = |id: &BrokerId| {
+            let down_for = down_since.get(id).unwrap_or(&self.started_at).elapsed();
+            !self.context.is_up(*id) && timeout.is_some_and(|timeout| down_for >= timeout)
+        };
+        image
+            .brokers
+            .keys()
+            .copied()
+            .filter(is_dead)
+            .map(|id| (id, BrokerStatus::Dead))
+            .collect()
+    }
+
+    async fn respond(
+        &self,
+        term: &mut Term,
+        request: BalancerRequest,
+        status: &RaftStatus,
+    ) -> BalancerResult {
+        let plan = match (request, &term.evaluation) {
+            (
+                BalancerRequest::Describe {
+                    include_moves: false,
+                },
+                Some((plan, until)),
+            ) if Instant::now() < *until => plan.clone(),
+            (BalancerRequest::Describe { include_moves }, _) => {
+                let mut plan = self.evaluate(term, include_moves, &BTreeSet::new()).await;
+                plan.moves.retain(|_| include_moves);
+                plan
+            }
+            (
+                BalancerRequest::Drain {
+                    brokers,
+                    validate_only,
+                },
+                _,
+            ) => {
+                self.drain(term, brokers, validate_only).await?;
+                Plan::default()
+            }
+        };
+        let image = self.metadata.image();
+        let members = &status.membership;
+        let is_voter =
+            |peer| members.voters.contains(peer) || members.voters_outgoing.contains(peer);
+        Ok(BalancerReport {
+            is_enabled: term.config.balancer_enabled,
+            up: image
+                .brokers
+                .keys()
+                .copied()
+                .filter(|id| self.context.is_up(*id))
+                .collect(),
+            voters: image
+                .brokers
+                .values()
+                .filter(|it| is_voter(&it.metadata_replica))
+                .map(|it| it.id)
+                .collect(),
+            plan,
+            version: image.version,
+        })
+    }
+
+    async fn drain(
+        &self,
+        term: &mut Term,
+        brokers: BTreeSet<BrokerId>,
+        validate_only: bool,
+    ) -> Result<(), BalancerError> {
+        let image = self.metadata.image();
+        let is_draining = |id: &BrokerId| image.broker_state(*id) == BrokerState::Draining;
+        if brokers.iter().all(is_draining) {
+            return Ok(());
+        }
+        let is_leaving = |id: &BrokerId| is_draining(id) || brokers.contains(id);
+        let remaining = Vec::from_iter(image.brokers.values().filter(|it| !is_leaving(&it.id)));
+        let reject = |reason: &str| Err(BalancerError::Rejected(reason.to_owned()));
+        if remaining.iter().all(|it| it.is_dedicated_controller) {
+            return reject("no broker would remain; add a broker first");
+        }
+        if !remaining.iter().any(|it| self.quorum.may_vote(it.id)) {
+            return reject(
+                "no running controller would remain; add a node with the controller role first",
+            );
+        }
+        let plan = self.evaluate(term, false, &brokers).await;
+        if let Some((id, blocker)) = plan
+            .blocked
+            .iter()
+            .find(|(id, it)| it.lacks_capacity && is_leaving(id))
+        {
+            return reject(&format!(
+                "broker {id} cannot be drained: {}",
+                blocker.reason
+            ));
+        }
+        if validate_only {
+            return Ok(());
+        }
+        tracing::info!(?brokers, "draining brokers");
+        term.evaluation = None;
+        let command = MetadataCommand::SetBrokerStates {
+            brokers,
+            state: BrokerState::Draining,
+        };
+        match tokio::time::timeout(SUBMIT_TIMEOUT, self.metadata.submit_local(command)).await {
+            Ok(Ok(_)) => Ok(()),
+            Ok(Err(RaftError::Rejected(rejection @ MetadataRejection::UnknownBroker(_)))) => {
+                reject(&rejection.to_string())
+            }
+            _ => Err(BalancerError::NoController),
+        }
+    }
+}
+
+fn mobility(leadership: &Leadership, image: &MetadataImage, group: GroupId) -> Mobility {
+    match leadership.live_leader(group).zip(image.partition_of(group)) {
+        None => Mobility::Offline,
+        Some((leader, partition))
+            if partition
+                .replicas
+                .iter()
+                .all(|id| leader.in_sync.contains(id)) =>
+        {
+            Mobility::Free
+        }
+        Some(_) => Mobility::EvacuationOnly,
+    }
+}

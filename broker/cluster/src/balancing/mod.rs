@@ -1,0 +1,202 @@
+//! Balancing and draining. The active controller collects the brokers' load (`load`), runs the
+//! planner, and starts its moves as ordinary reassignments (`executor`, `moves`). Other nodes forward
+//! requests to it.
+//!
+//! Only the brokers' states and the reassignments are durable. A new controller plans afresh.
+
+mod executor;
+mod load;
+mod moves;
+
+pub use millrace_balancer::{Blocker, BrokerTotals, Move, Plan};
+
+use crate::connections::dispatcher::{BALANCER, decode, encode};
+use crate::context::Context;
+use crate::leadership::Leadership;
+use crate::quorum::Quorum;
+use executor::Executor;
+use load::{LoadReport, LoadReporter};
+use millrace_config::BrokerConfig;
+use millrace_metadata::BrokerId;
+use millrace_raft::RaftRole;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+use tokio::sync::{mpsc, oneshot};
+use tokio::time::Instant;
+
+/// Further requests fail, and their senders retry.
+const MAX_QUEUED_REQUESTS: usize = 16;
+/// Allows for collecting the load and planning on the largest clusters.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(20);
+const RETRY_BACKOFF: Duration = Duration::from_millis(100);
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub(crate) enum BalancerRequest {
+    Describe {
+        include_moves: bool,
+    },
+    Drain {
+        brokers: BTreeSet<BrokerId>,
+        validate_only: bool,
+    },
+}
+
+/// The active controller's view of the cluster.
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+pub struct BalancerReport {
+    pub is_enabled: bool,
+    pub up: BTreeSet<BrokerId>,
+    pub voters: BTreeSet<BrokerId>,
+    pub plan: Plan,
+    /// The version of the controller's metadata image.
+    pub version: u64,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error, Serialize, Deserialize)]
+pub enum BalancerError {
+    #[error("{0}")]
+    Rejected(String),
+    #[error("no active controller, or it is unreachable")]
+    NoController,
+}
+
+type BalancerResult = Result<BalancerReport, BalancerError>;
+type QueuedRequest = (BalancerRequest, oneshot::Sender<BalancerResult>);
+
+#[derive(Debug, Default)]
+struct Counters {
+    started_moves: AtomicU64,
+    queued_moves: AtomicU64,
+    blocked_replicas: AtomicU64,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub struct BalancerStats {
+    pub started_moves: u64,
+    pub queued_moves: u64,
+    pub blocked_replicas: u64,
+}
+
+pub struct Balancer {
+    context: Arc<Context>,
+    counters: Arc<Counters>,
+    /// Set once the executor runs.
+    started: OnceLock<(mpsc::Sender<QueuedRequest>, Arc<LoadReporter>)>,
+}
+
+impl Balancer {
+    pub(crate) fn new(context: Arc<Context>) -> Balancer {
+        Balancer {
+            context,
+            counters: Arc::default(),
+            started: OnceLock::new(),
+        }
+    }
+
+    pub(crate) fn spawn(
+        &self,
+        config: Arc<BrokerConfig>,
+        leadership: Arc<Leadership>,
+        quorum: Arc<Quorum>,
+    ) {
+        let Some(metadata) = self.context.metadata.get().cloned() else {
+            return;
+        };
+        let (sender, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
+        let reporter = Arc::new(LoadReporter::new(self.context.clone(), config.clone()));
+        let _ = self.started.set((sender, reporter.clone()));
+        let executor = Executor {
+            context: self.context.clone(),
+            metadata,
+            leadership,
+            quorum,
+            reporter,
+            counters: self.counters.clone(),
+            started_at: std::time::Instant::now(),
+        };
+        let stop = self.context.stop.clone();
+        self.context
+            .tasks
+            .spawn(stop.run_until_cancelled_owned(executor.run(config, requests)));
+    }
+
+    /// With `include_moves`, the report has the moves that balancing would make, even if it is paused.
+    pub async fn describe(&self, include_moves: bool, deadline: Instant) -> BalancerResult {
+        self.request(BalancerRequest::Describe { include_moves }, deadline)
+            .await
+    }
+
+    /// Starts draining `brokers`, unless the remaining brokers cannot take over from them.
+    pub async fn drain(
+        &self,
+        brokers: BTreeSet<BrokerId>,
+        validate_only: bool,
+        deadline: Instant,
+    ) -> BalancerResult {
+        self.request(
+            BalancerRequest::Drain {
+                brokers,
+                validate_only,
+            },
+            deadline,
+        )
+        .await
+    }
+
+    pub fn stats(&self) -> BalancerStats {
+        BalancerStats {
+            started_moves: self.counters.started_moves.load(Ordering::Relaxed),
+            queued_moves: self.counters.queued_moves.load(Ordering::Relaxed),
+            blocked_replicas: self.counters.blocked_replicas.load(Ordering::Relaxed),
+        }
+    }
+
+    /// Returns once the local image is as recent as the controller's was.
+    async fn request(&self, request: BalancerRequest, deadline: Instant) -> BalancerResult {
+        let attempts = async {
+            let report = loop {
+                match self.try_request(&request).await {
+                    None | Some(Err(BalancerError::NoController)) => {
+                        tokio::time::sleep(RETRY_BACKOFF).await
+                    }
+                    Some(result) => break result?,
+                }
+            };
+            if let Some(mut images) = self.context.metadata.get().map(|metadata| metadata.watch()) {
+                let _ = images
+                    .wait_for(|image| image.version >= report.version)
+                    .await;
+            }
+            Ok(report)
+        };
+        let result = tokio::time::timeout_at(deadline, attempts).await;
+        result.unwrap_or(Err(BalancerError::NoController))
+    }
+
+    async fn try_request(&self, request: &BalancerRequest) -> Option<BalancerResult> {
+        let status = self.context.metadata.get()?.status().await?;
+        if status.role == RaftRole::Leader {
+            return Some(self.handle_request(request.clone()).await);
+        }
+        let controller = self.context.broker_of(status.leader)?;
+        let response =
+            self.context
+                .peers()
+                .request(controller, BALANCER, encode(request), REQUEST_TIMEOUT);
+        decode(controller, &response.await.ok()?)
+    }
+
+    pub(crate) async fn handle_request(&self, request: BalancerRequest) -> BalancerResult {
+        let (requests, _) = self.started.get().ok_or(BalancerError::NoController)?;
+        let (sender, response) = oneshot::channel();
+        let _ = requests.try_send((request, sender));
+        response.await.unwrap_or(Err(BalancerError::NoController))
+    }
+
+    pub(crate) async fn report_load(&self) -> Option<LoadReport> {
+        self.started.get()?.1.report().await
+    }
+}

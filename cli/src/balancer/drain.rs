@@ -1,0 +1,113 @@
+//! Follows a drain to its end. The cluster drains by itself, so the tool can be interrupted.
+
+use super::format;
+use crate::Output;
+use crate::failure::{CommandError, Failure};
+use millrace_client::admin::{BalancerNode, BrokerState};
+use millrace_client::wire::ErrorCode;
+use millrace_client::{Client, TopicSelection};
+use std::io::IsTerminal as _;
+use std::time::Duration;
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const BAR_WIDTH: i64 = 30;
+/// Returns to the start of the terminal's line and erases it.
+const ERASE_LINE: &str = "\r\x1b[2K";
+
+/// Waits until `brokers` are drained. Shows a progress bar on a terminal, and otherwise a line for
+/// each change.
+pub async fn wait(client: &Client, brokers: &[i32], out: &mut Output) -> Result<(), CommandError> {
+    let is_terminal = std::io::stdout().is_terminal();
+    let erase = if is_terminal { ERASE_LINE } else { "" };
+    let (mut last_line, mut last_blocker) = (String::new(), None);
+    loop {
+        let mut nodes = client.describe_balancer(false).await?.nodes;
+        nodes.retain(|node| brokers.contains(&node.id));
+        if let Some(node) = nodes
+            .iter()
+            .find(|node| node.state != BrokerState::Draining)
+        {
+            write!(out, "{erase}")?;
+            return Err(Failure::on_stderr(format!(
+                "error: the drain of broker {} was cancelled",
+                node.id
+            ))
+            .into());
+        }
+        if nodes.iter().all(BalancerNode::is_drained) {
+            return Ok(write!(out, "{erase}")?);
+        }
+        let blocker = nodes.iter().find_map(format::blocker);
+        if let Some(blocker) = blocker.as_ref().filter(|_| blocker != last_blocker) {
+            writeln!(out, "{erase}{blocker}")?;
+        }
+        let line = progress(&nodes, is_terminal);
+        match is_terminal {
+            true => write!(out, "{erase}{line}")?,
+            false if line != last_line => writeln!(out, "{line}")?,
+            false => {}
+        }
+        out.flush()?;
+        (last_line, last_blocker) = (line, blocker);
+        tokio::time::sleep(POLL_INTERVAL).await;
+    }
+}
+
+pub async fn unregister(
+    client: &Client,
+    brokers: &[i32],
+    out: &mut Output,
+) -> Result<(), CommandError> {
+    // The client may be connected to a broker that is about to stop, and must know the others.
+    client.refresh(TopicSelection::None, false).await?;
+    for broker in brokers {
+        match client.unregister_broker(*broker).await {
+            // A broker can stop before it has sent its response.
+            Err(error) if error.code() != Some(ErrorCode::BrokerIdNotRegistered) => {
+                return Err(error.into());
+            }
+            _ => writeln!(
+                out,
+                "Broker {broker} is removed from the cluster. Its log directories can be deleted."
+            )?,
+        }
+    }
+    Ok(())
+}
+
+fn progress(nodes: &[BalancerNode], has_bar: bool) -> String {
+    let left: i64 = nodes.iter().map(|node| i64::from(node.replicas)).sum();
+    let total: i64 = nodes
+        .iter()
+        .map(|node| i64::from(node.replicas_at_drain_start.max(node.replicas)))
+        .sum();
+    if left == 0 {
+        return "Handing over the metadata vote; a majority of the remaining controllers must be up".to_owned();
+    }
+    let text = format!("{} of {total} replicas moved", total - left);
+    let filled = "#".repeat(((total - left) * BAR_WIDTH / total) as usize);
+    match has_bar {
+        true => format!("[{filled:-<0$}] {text}", BAR_WIDTH as usize),
+        false => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn progress_sums_the_brokers() {
+        let node = |replicas, replicas_at_drain_start| BalancerNode {
+            replicas,
+            replicas_at_drain_start,
+            ..BalancerNode::default()
+        };
+        let nodes = [node(30, 40), node(10, 20)];
+        assert_eq!(progress(&nodes, false), "20 of 60 replicas moved");
+        assert_eq!(
+            progress(&nodes, true),
+            "[##########--------------------] 20 of 60 replicas moved"
+        );
+    }
+}

@@ -1,0 +1,182 @@
+//! Millrace's balancer: broker states, topic pins and the plan.
+
+use crate::Error;
+use crate::client::Client;
+use crate::wire::messages::traits::Request;
+use crate::wire::messages::{
+    AlterBrokerStatesRequest, AlterTopicPinRequest, DescribeBalancerRequest, StrBytes,
+};
+use millrace_wire::ErrorCode;
+use millrace_wire::features::{MILLRACE_VERSION, MillraceVersion};
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum BrokerState {
+    #[default]
+    Active = 0,
+    /// Keeps its replicas, but receives no new ones.
+    Cordoned = 1,
+    /// Also loses its replicas and its vote in the metadata quorum.
+    Draining = 2,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BalancerDescription {
+    pub is_enabled: bool,
+    /// The number of partitions that are being reassigned.
+    pub reassignments: i32,
+    pub nodes: Vec<BalancerNode>,
+    pub pinned_topics: Vec<String>,
+    pub moves: Vec<PlannedMove>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct BalancerNode {
+    pub id: i32,
+    pub rack: Option<String>,
+    pub state: BrokerState,
+    pub is_up: bool,
+    /// False for a dedicated controller.
+    pub is_broker: bool,
+    pub is_voter: bool,
+    pub replicas: i32,
+    pub replicas_at_drain_start: i32,
+    pub preferred_leaders: i32,
+    pub size_bytes: i64,
+    pub write_bytes_per_second: i64,
+    /// Why some replicas cannot be moved off this draining or dead broker.
+    pub blocker: Option<String>,
+}
+
+impl BalancerNode {
+    /// Returns whether the node can be unregistered.
+    pub fn is_drained(&self) -> bool {
+        self.state == BrokerState::Draining && self.replicas == 0 && !self.is_voter
+    }
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct PlannedMove {
+    pub topic: String,
+    pub partition: i32,
+    pub replicas: Vec<i32>,
+    pub target_replicas: Vec<i32>,
+    pub size_bytes: i64,
+    pub reason: String,
+}
+
+impl Client {
+    pub async fn describe_balancer(
+        &self,
+        include_plan: bool,
+    ) -> Result<BalancerDescription, Error> {
+        let request = DescribeBalancerRequest::default().with_include_plan(include_plan);
+        let response = self
+            .send_extension("describeBalancer", &request, |it| {
+                Error::check(it.error_code, it.error_message.as_deref())
+            })
+            .await?;
+        let nodes = response.nodes.into_iter().map(|node| BalancerNode {
+            id: node.node_id,
+            rack: node.rack.map(|rack| rack.to_string()),
+            state: match node.state {
+                0 => BrokerState::Active,
+                2 => BrokerState::Draining,
+                _ => BrokerState::Cordoned,
+            },
+            is_up: node.is_up,
+            is_broker: node.is_broker,
+            is_voter: node.is_voter,
+            replicas: node.replicas,
+            replicas_at_drain_start: node.replicas_at_drain_start,
+            preferred_leaders: node.preferred_leaders,
+            size_bytes: node.size_bytes,
+            write_bytes_per_second: node.write_bytes_per_second,
+            blocker: node.blocker.map(|blocker| blocker.to_string()),
+        });
+        let moves = response.moves.into_iter().map(|planned| PlannedMove {
+            topic: planned.topic.to_string(),
+            partition: planned.partition,
+            replicas: planned.replicas,
+            target_replicas: planned.target_replicas,
+            size_bytes: planned.size_bytes,
+            reason: planned.reason.to_string(),
+        });
+        Ok(BalancerDescription {
+            is_enabled: response.is_enabled,
+            reassignments: response.reassignments,
+            nodes: nodes.collect(),
+            pinned_topics: response
+                .pinned_topics
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
+            moves: moves.collect(),
+        })
+    }
+
+    /// Sets the state of all `brokers` or of none. Draining fails with `INVALID_REQUEST` if the
+    /// remaining brokers cannot take over.
+    pub async fn alter_broker_states(
+        &self,
+        brokers: &[i32],
+        state: BrokerState,
+        validate_only: bool,
+    ) -> Result<(), Error> {
+        let request = AlterBrokerStatesRequest::default()
+            .with_broker_ids(brokers.to_vec())
+            .with_state(state as i8)
+            .with_validate_only(validate_only);
+        let sent = self.send_extension("alterBrokerStates", &request, |it| {
+            Error::check(it.error_code, it.error_message.as_deref())
+        });
+        sent.await.map(drop)
+    }
+
+    pub async fn alter_topic_pin(&self, topic: &str, is_pinned: bool) -> Result<(), Error> {
+        let request = AlterTopicPinRequest::default()
+            .with_topic(StrBytes::from_string(topic.to_owned()))
+            .with_is_pinned(is_pinned);
+        // The broker's metadata is current, so retrying would not find the topic.
+        let check =
+            |it: &<AlterTopicPinRequest as Request>::Response| match ErrorCode::from(it.error_code)
+            {
+                ErrorCode::UnknownTopicOrPartition => Ok(()),
+                _ => Error::check(it.error_code, it.error_message.as_deref()),
+            };
+        let response = self
+            .send_extension("alterTopicPin", &request, check)
+            .await?;
+        Error::check(response.error_code, response.error_message.as_deref())
+    }
+
+    /// Sends a request of one of Millrace's own APIs. ApiVersions does not list them, and a broker
+    /// that lacks them would close the connection, so the feature level is checked first.
+    async fn send_extension<R: Request>(
+        &self,
+        operation: &'static str,
+        request: &R,
+        check: impl Fn(&R::Response) -> Result<(), Error>,
+    ) -> Result<R::Response, Error> {
+        let (name, needed) = (MILLRACE_VERSION.name, MillraceVersion::Elasticity as i16);
+        let features = self.describe_features().await?;
+        if features
+            .by_name
+            .get(name)
+            .and_then(|feature| feature.finalized)
+            < Some(needed)
+        {
+            let reason = format!(
+                "The balancer requires a Millrace cluster with feature {name} at level {needed} or above."
+            );
+            return Err(Error::from_code(
+                ErrorCode::UnsupportedVersion,
+                Some(&reason),
+            ));
+        }
+        self.retry(operation, async || {
+            let response = self.any_broker().await?.send_version(0, request).await?;
+            check(&response).map(|()| response)
+        })
+        .await
+    }
+}
