@@ -85,6 +85,12 @@ kind: image ## Start a local Kubernetes cluster with three brokers (needs Docker
 deps: ## Install the compilers and libraries that a build needs
 	@tools/deps.sh
 
+# The first run of the launcher installs Flink, which must not count against a test's deadline.
+.PHONY: sql-deps
+sql-deps:
+	@tools/deps.sh java
+	@bin/millrace-sql.sh --help >/dev/null
+
 .PHONY: clean
 clean: ## Remove build output; RocksDB and installed tools stay in the cache
 	cargo clean
@@ -108,18 +114,19 @@ check: deps ## Check formatting, lints and dependency licenses
 NEXTEST = "$$(tools/tool.sh cargo-nextest)" nextest run $(WORKSPACE)
 
 .PHONY: test
-test: check ## Run `check`, all Rust tests and the smoke tests; this is what CI runs
+test: check sql-deps ## Run `check`, all Rust tests and the smoke tests; this is what CI runs
 	$(NEXTEST)
 	$(TEST_BUILD) e2e/pytest.sh
 
 .PHONY: smoke
-smoke: build-tests ## Run only the pytest project in e2e/ (PYTEST='-k name --system kafka')
+smoke: build-tests sql-deps ## Run only the pytest project in e2e/ (PYTEST='-k name --system kafka')
 	$(TEST_BUILD) e2e/pytest.sh $(PYTEST)
 
 .PHONY: test-all
 test-all: ## Run `test`, then the image, chaos, elasticity, security, monitoring, client and Kubernetes suites
 	$(MAKE) --no-print-directory -j1 test image-test chaos chaos-transactions chaos-drain \
-		exactly-once e2e-elasticity e2e-security authorization e2e-monitoring e2e
+		exactly-once e2e-sql e2e-processors e2e-elasticity e2e-security authorization \
+		e2e-monitoring e2e
 
 # CLIENTS=all selects every client; see e2e/clients/run.sh.
 CLIENTS ?= java,librdkafka,kcat,kafka-python,aiokafka
@@ -137,6 +144,14 @@ e2e-security: build-tests ## Test TLS, SASL and ACLs with five clients and Keycl
 .PHONY: e2e-elasticity
 e2e-elasticity: build-tests ## Test balancing, draining and dedicated controllers (4 minutes)
 	$(TEST_BUILD) e2e/pytest.sh elasticity $(PYTEST)
+
+.PHONY: e2e-sql
+e2e-sql: build-tests sql-deps ## Test SQL jobs and the SQL shell, with kills (10 minutes)
+	$(TEST_BUILD) e2e/pytest.sh sql $(PYTEST)
+
+.PHONY: e2e-processors
+e2e-processors: build-tests ## Run the Kafka Streams, Spark, Flink DataStream and Storm examples
+	$(TEST_BUILD) e2e/pytest.sh processors $(PYTEST)
 
 .PHONY: e2e-monitoring
 e2e-monitoring: build-tests ## Test the alert rules and dashboards with Prometheus (4 minutes)
@@ -240,6 +255,10 @@ bench-transactions: build-dist ## Compare commit rate, commit latency and coordi
 .PHONY: bench-security
 bench-security: build-dist ## Compare throughput over TLS and the cost of 10,000 ACLs (9 minutes)
 	$(DIST_BUILD) bench/security/run.sh
+
+.PHONY: bench-sql
+bench-sql: build-dist sql-deps ## Compare the throughput of the same SQL job (4 minutes)
+	$(DIST_BUILD) bench/sql/run.sh
 
 .PHONY: bench-move
 bench-move: build-dist ## Move 2 GB to an empty broker, and measure a producer's latency (3 minutes)

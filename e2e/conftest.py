@@ -4,6 +4,7 @@ import itertools
 
 import pytest
 from harness import SYSTEMS, Cluster
+from harness.sql import SqlRunner
 
 
 def pytest_addoption(parser):
@@ -55,3 +56,20 @@ def start_cluster(system, tmp_path):
     for cluster in clusters:
         cluster.close()
         cluster.print_logs()
+
+
+@pytest.fixture
+def sql_runner(start_cluster, tmp_path):
+    """Returns a function that creates a `SqlRunner` from a cluster and optional client settings.
+
+    The dependency on `start_cluster` closes the runner before the brokers are killed.
+    """
+    runners = []
+
+    def create(cluster, config=None):
+        runners.append(SqlRunner(cluster, tmp_path / f"sql-{len(runners) + 1}", config))
+        return runners[-1]
+
+    yield create
+    for runner in runners:
+        runner.close()

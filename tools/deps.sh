@@ -70,6 +70,12 @@ has_clang_headers() {
         [[ $(uname) == Darwin ]]
 }
 
+# The same check as in services/streams/millrace-sql.
+has_jdk() {
+    [[ $("${JAVA_HOME:+$JAVA_HOME/bin/}java" --list-modules 2>/dev/null) =~ jdk\.compiler@([0-9]+) ]] &&
+        ((BASH_REMATCH[1] >= 17))
+}
+
 # --- Installation ---
 
 as_root() {
@@ -163,9 +169,13 @@ build)
 python)
     python3 -c 'import ensurepip' 2>/dev/null || ensure_packages "Python 3 with venv" python3-venv
     ;;
+java)
+    has_jdk || ensure_packages "a JDK, version 17 or newer," default-jdk-headless
+    has_jdk || fail "no JDK 17 or newer found after installation: install one, and set JAVA_HOME"
+    ;;
 shell-lints)
     { command -v shellcheck && command -v shfmt; } >/dev/null ||
         ensure_packages "shellcheck and shfmt" shellcheck shfmt
     ;;
-*) fail "unknown argument $1: use build, python or shell-lints" ;;
+*) fail "unknown argument $1: use build, python, java or shell-lints" ;;
 esac

@@ -62,6 +62,9 @@ build() {
     docker run --rm --network none --entrypoint kafka-topics.sh "$(image_for broker)" --version
     docker run --rm --network none "$(image_for operator)" --help >/dev/null
     cp -r CHANGELOG.md LICENSE README.md config "$directory"
+    # The image has only a placeholder for the SQL shell, which needs a JVM.
+    cp -r --parents services/streams tools/cache-dir.sh "$directory"
+    ln -sf "$(readlink bin/millrace-sql.sh)" "$directory/bin/millrace-sql.sh"
     tar --create --gzip --owner=0 --group=0 --numeric-owner --sort=name --directory "$scratch" \
         --file "$out/millrace-$version-linux-$(architecture).tar.gz" "millrace-$version"
 }

@@ -1,4 +1,4 @@
-//! Kafka tools that Millrace does not include, and what to use instead.
+//! Tools that this binary does not include, and what to use instead.
 
 /// Each tool's name and its alternative.
 const ALTERNATIVES: [(&str, &str); 12] = [
@@ -33,25 +33,26 @@ const ALTERNATIVES: [(&str, &str); 12] = [
          protocol, so kafka-consumer-groups lists them",
     ),
     (
-        "kafka-streams-application-reset",
-        "use kafka-consumer-groups --reset-offsets and kafka-topics --delete, or Apache Kafka's \
-         own tool, which works with Millrace",
-    ),
-    (
         "kafka-replica-verification",
         "replicas cannot be compared by fetching from followers; each replica verifies the data it \
          reads. Use kafka-topics --describe --under-replicated-partitions, the lag shown by \
          kafka-log-dirs, or kafka-dump-log, which reports corruption in a broker's files",
+    ),
+    // In the broker image, every script in bin/ is a link to this binary.
+    (
+        "millrace-sql",
+        "it needs a JVM, which the broker image lacks; run bin/millrace-sql.sh from a checkout of \
+         the repository or from a release archive",
     ),
 ];
 
 const CONNECT: &str = "Kafka Connect is a separate program; Apache Kafka's version runs unchanged \
      with Millrace as its bootstrap.servers";
 
-/// Returns a message naming the alternative, if `name` is a Kafka tool that is not included.
+/// Returns a message naming the alternative, if `name` is a tool that is not included.
 pub fn advice(name: &str) -> Option<String> {
     let (name, alternative) = ALTERNATIVES.iter().find(|(known, _)| *known == name)?;
-    Some(format!("{name} is not included in Millrace: {alternative}"))
+    Some(format!("{name} is not in millrace-tools: {alternative}"))
 }
 
 pub fn names() -> impl Iterator<Item = &'static str> {
@@ -65,9 +66,7 @@ mod tests {
     #[test]
     fn missing_tool_names_its_alternative() {
         let advice = advice("connect-standalone").expect("advice");
-        assert!(
-            advice.starts_with("connect-standalone is not included in Millrace: Kafka Connect")
-        );
+        assert!(advice.starts_with("connect-standalone is not in millrace-tools: Kafka Connect"));
         assert_eq!(super::advice("kafka-topics"), None);
     }
 }

@@ -33,6 +33,7 @@ mod reassign;
 mod server;
 mod source;
 mod storage;
+mod streams_reset;
 mod table;
 mod text_file;
 mod topics;
@@ -91,6 +92,7 @@ const TOOLS: &[Tool] = tools! {
     "kafka-server-start" => server::start,
     "kafka-server-stop" => server::stop,
     "kafka-storage" => storage::run,
+    "kafka-streams-application-reset" => streams_reset::run,
     "kafka-topics" => topics::run,
     "kafka-transactions" => transactions::run,
     "kafka-verifiable-consumer" => verifiable::consumer::run,
@@ -182,7 +184,7 @@ fn print_tool_list(name: Option<&str>) -> ExitCode {
     for tool in TOOLS {
         eprintln!("  {}", tool.name);
     }
-    eprintln!("These Kafka tools are not included (run one to see the alternative):");
+    eprintln!("These tools are not included (run one to see the alternative):");
     for name in alternatives::names() {
         eprintln!("  {name}");
     }

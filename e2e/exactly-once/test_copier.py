@@ -2,9 +2,9 @@
 
 from contextlib import closing
 
-from committed import TIMEOUT_S, CommittedReader
 from confluent_kafka import Producer
 from harness.clients import create_topic
+from harness.committed import TIMEOUT_S, CommittedReader
 
 PARTITIONS, TRANSACTION_RECORDS = 2, 20
 # Added to each partition before each round. A copier exits at the end of its input, so this must

@@ -2,10 +2,10 @@
 
 from contextlib import closing
 
-from committed import TIMEOUT_S, CommittedReader
 from confluent_kafka import Producer
 from harness import wait_until
 from harness.clients import create_topic
+from harness.committed import TIMEOUT_S, CommittedReader
 
 PARTITIONS = 3
 SMOKE_TEST = "org.apache.kafka.streams.tests.StreamsSmokeTest"

@@ -7,9 +7,9 @@ These tests use an open one: find-hanging must not report it, and abort must end
 from contextlib import closing
 
 import pytest
-from committed import TIMEOUT_S, CommittedReader
 from confluent_kafka import KafkaException, Producer
 from harness.clients import create_topic, produce
+from harness.committed import TIMEOUT_S, CommittedReader
 
 PARTITION = ("--topic", "orders", "--partition", 0)
 FIND_HANGING = ("find-hanging", "--broker-id", 1, "--max-transaction-timeout", 0)

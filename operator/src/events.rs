@@ -24,7 +24,7 @@ pub struct EventInfo {
 
 impl EventInfo {
     /// Returns an event for a change in the `Ready` condition's reason, or `None` if the reason is
-    /// unchanged.
+    /// unchanged. An object that is ready from the start gets none, which saves a write for each topic.
     pub fn from_transition(before: &[Condition], after: &[Condition]) -> Option<EventInfo> {
         let ready = |conditions: &[Condition]| {
             conditions
@@ -33,7 +33,8 @@ impl EventInfo {
                 .cloned()
         };
         let current = ready(after)?;
-        if ready(before).is_some_and(|before| before.reason == current.reason) {
+        let reason_before = ready(before).map_or(READY.to_owned(), |before| before.reason);
+        if reason_before == current.reason {
             return None;
         }
         let is_stalled = after.iter().any(|condition| condition.type_ == STALLED);

@@ -25,6 +25,10 @@ pub(crate) struct Context {
     pub down_since: Mutex<BTreeMap<BrokerId, Instant>>,
     /// The number of times a broker has connected, disconnected or begun to shut down.
     pub connectivity_changes: AtomicU64,
+    /// Incremented after local replicas have changed their roles or have been reconciled.
+    pub replica_changes: AtomicU64,
+    /// Keeps an older set of metadata routes from overwriting a newer set.
+    pub routes_lock: Mutex<()>,
     pub peers: OnceLock<Peers>,
     /// A weak reference, because the code that closes the engine must hold the last strong
     /// reference, and the engine's raft transports point back here.
@@ -96,6 +100,7 @@ impl Context {
     }
 
     pub(crate) fn update_metadata_routes(&self) {
+        let _guard = lock(&self.routes_lock);
         if let Some(engine) = self.engine() {
             engine.set_metadata_members(self.metadata_members());
         }

@@ -137,6 +137,8 @@ impl Cluster {
             up: Default::default(),
             down_since: Default::default(),
             connectivity_changes: Default::default(),
+            replica_changes: Default::default(),
+            routes_lock: Default::default(),
             peers: OnceLock::new(),
             engine: OnceLock::new(),
             metadata: OnceLock::new(),

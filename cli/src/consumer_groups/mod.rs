@@ -7,6 +7,7 @@
 mod delete;
 mod describe;
 mod list;
+pub mod offsets;
 mod options;
 mod plan;
 mod reset;
@@ -58,7 +59,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 }
 
 #[derive(Debug)]
-enum GroupCommandError {
+pub enum GroupCommandError {
     /// A usage error that was detected after the initial validation.
     Usage(String),
     Failed(String),

@@ -1,20 +1,16 @@
 //! `--reset-offsets`: moves the committed offsets of groups that have no members.
 
+use super::offsets::{
+    Offsets, absolute_offsets, clamp_to_log, commit, fetch_offsets, message_only, read_plan,
+};
 use super::plan::{self, ResetPlan};
 use super::{GroupCommandError, describe, print_error, selected_groups};
 use crate::Output;
 use crate::args::Args;
-use millrace_client::admin::{CommittedOffset, GroupState, OffsetSpec};
-use millrace_client::consumer::Isolation;
+use millrace_client::admin::{GroupState, OffsetSpec};
 use millrace_client::wire::ErrorCode;
-use millrace_client::{Client, Error, TopicPartition, TopicSelection};
+use millrace_client::{Client, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
-use tracing::warn;
-
-/// Upper bound on the size of a `--from-file` plan.
-const MAX_PLAN_BYTES: u64 = 64 << 20;
-
-type Offsets = BTreeMap<TopicPartition, i64>;
 
 pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), GroupCommandError> {
     let mut plan = ResetPlan::new();
@@ -69,29 +65,10 @@ async fn reset(
     out: &mut Output,
 ) -> Result<Offsets, GroupCommandError> {
     let offsets = new_offsets(client, args, group, out).await?;
-    if !args.has("execute") {
-        return Ok(offsets);
-    }
-    let committed = offsets
-        .iter()
-        .map(|(tp, &offset)| (tp.clone(), CommittedOffset::at(offset)));
-    // If a member has joined in the meantime, the coordinator rejects this commit.
-    let results = client
-        .alter_group_offsets(group, &committed.collect())
-        .await
-        .map_err(message_only)?;
-    for result in results.into_values() {
-        result.map_err(message_only)?;
+    if args.has("execute") {
+        commit(client, group, &offsets).await?;
     }
     Ok(offsets)
-}
-
-/// Drops the exception class name, as Kafka's tool does for reset errors.
-fn message_only(error: Error) -> GroupCommandError {
-    match error {
-        Error::Kafka { message, .. } => GroupCommandError::Failed(message),
-        error => error.into(),
-    }
 }
 
 async fn new_offsets(
@@ -102,15 +79,8 @@ async fn new_offsets(
 ) -> Result<Offsets, GroupCommandError> {
     let partitions = selected_partitions(client, args, group).await?;
     require_online(client, &partitions).await?;
-    if let Some(offset) = args.number("to-offset")? {
-        let requested = partitions.into_iter().map(|tp| (tp, offset));
-        return clamp_to_log(client, requested.collect()).await;
-    }
-    if args.has("to-earliest") {
-        return fetch_offsets(client, &partitions, OffsetSpec::Earliest).await;
-    }
-    if args.has("to-latest") {
-        return fetch_offsets(client, &partitions, OffsetSpec::Latest).await;
+    if let Some(offsets) = absolute_offsets(client, args, &partitions, out).await? {
+        return Ok(offsets);
     }
     if let Some(shift) = args.number::<i64>("shift-by")? {
         let committed = client.list_group_offsets(group, None).await?;
@@ -122,17 +92,9 @@ async fn new_offsets(
         });
         return clamp_to_log(client, shifted.collect::<Result<_, _>>()?).await;
     }
-    if let Some(text) = args.value("to-datetime")? {
-        let time = plan::parse_datetime_ms(text).map_err(GroupCommandError::Failed)?;
-        return offsets_for_time(client, &partitions, time, out).await;
-    }
-    if let Some(text) = args.value("by-duration")? {
-        let before = plan::parse_duration_ms(text).map_err(GroupCommandError::Failed)?;
-        let now = jiff::Timestamp::now().as_millisecond();
-        return offsets_for_time(client, &partitions, now.saturating_sub(before), out).await;
-    }
     if let Some(path) = args.value("from-file")? {
-        let plan = read_plan(args, path)?;
+        let only_group = (args.values("group").count() == 1).then_some(group);
+        let plan = read_plan(path, only_group)?;
         return match plan.get(group) {
             Some(offsets) => clamp_to_log(client, offsets.clone()).await,
             None => {
@@ -156,18 +118,6 @@ async fn new_offsets(
     });
     offsets.extend(current);
     Ok(offsets)
-}
-
-fn read_plan(args: &Args, path: &str) -> Result<ResetPlan, GroupCommandError> {
-    let unreadable =
-        |error: std::io::Error| GroupCommandError::Failed(format!("cannot read {path}: {error}"));
-    let text = crate::text_file::read(path, MAX_PLAN_BYTES).map_err(unreadable)?;
-    let groups: Vec<&str> = args.values("group").collect();
-    let only_group = match groups.as_slice() {
-        [only] => Some(*only),
-        _ => None,
-    };
-    plan::parse(&text, only_group).map_err(GroupCommandError::Failed)
 }
 
 /// Returns the partitions selected by `--all-topics` or `--topic`. A `--from-file` plan names its
@@ -236,71 +186,6 @@ async fn require_online(
         )));
     }
     Ok(())
-}
-
-async fn fetch_offsets(
-    client: &Client,
-    partitions: &BTreeSet<TopicPartition>,
-    spec: OffsetSpec,
-) -> Result<Offsets, GroupCommandError> {
-    if partitions.is_empty() {
-        return Ok(Offsets::new());
-    }
-    let queries: Vec<_> = partitions.iter().map(|tp| (tp.clone(), spec)).collect();
-    let found = client.list_offsets(&queries, Isolation::ReadUncommitted);
-    let mut offsets = Offsets::new();
-    for (tp, found) in found.await? {
-        offsets.insert(tp, found?.offset);
-    }
-    Ok(offsets)
-}
-
-/// Returns each partition's first offset at or after `time_ms`, or its end offset if there is none.
-async fn offsets_for_time(
-    client: &Client,
-    partitions: &BTreeSet<TopicPartition>,
-    time_ms: i64,
-    out: &mut Output,
-) -> Result<Offsets, GroupCommandError> {
-    let mut offsets = fetch_offsets(client, partitions, OffsetSpec::Timestamp(time_ms)).await?;
-    let without_match: BTreeSet<TopicPartition> = offsets
-        .iter()
-        .filter(|(_, offset)| **offset < 0)
-        .map(|(tp, _)| tp.clone())
-        .collect();
-    for tp in &without_match {
-        writeln!(
-            out,
-            "\nWarn: partition {} of topic {} has no record at or after that time; using its end \
-             offset.",
-            tp.partition, tp.topic
-        )?;
-    }
-    offsets.extend(fetch_offsets(client, &without_match, OffsetSpec::Latest).await?);
-    Ok(offsets)
-}
-
-/// Clamps each offset to the range between the partition's start and end offsets.
-async fn clamp_to_log(client: &Client, requested: Offsets) -> Result<Offsets, GroupCommandError> {
-    let partitions: BTreeSet<TopicPartition> = requested.keys().cloned().collect();
-    let starts = fetch_offsets(client, &partitions, OffsetSpec::Earliest).await?;
-    let ends = fetch_offsets(client, &partitions, OffsetSpec::Latest).await?;
-    let offsets = requested.into_iter().map(|(tp, offset)| {
-        let (start, end) = (starts.get(&tp), ends.get(&tp));
-        let clamped = match (start, end) {
-            (_, Some(&end)) if offset > end => {
-                warn!("offset {offset} is past the end of partition {tp}; using {end}");
-                end
-            }
-            (Some(&start), _) if offset < start => {
-                warn!("offset {offset} is before the start of partition {tp}; using {start}");
-                start
-            }
-            (_, _) => offset,
-        };
-        (tp, clamped)
-    });
-    Ok(offsets.collect())
 }
 
 fn table(plan: &ResetPlan) -> String {

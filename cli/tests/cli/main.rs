@@ -1,5 +1,6 @@
 //! Runs the `millrace-tools` binary as a shell would, against an in-process broker where needed.
 
 mod groups;
+mod streams_reset;
 mod tools;
 mod transactions;

@@ -6,7 +6,7 @@ use std::io::Write;
 use std::process::{Command, Output, Stdio};
 use std::time::{Duration, Instant};
 
-fn run_tool(args: &[&str], input: &str) -> Output {
+pub fn run_tool(args: &[&str], input: &str) -> Output {
     let mut child = Command::new(env!("CARGO_BIN_EXE_millrace-tools"))
         .args(args)
         .stdin(Stdio::piped())
@@ -109,6 +109,18 @@ fn symlink_name_selects_the_tool() {
         .output()
         .expect("spawn the tool");
     assert_eq!(output.stdout.len(), 23);
+}
+
+#[test]
+fn every_script_is_a_tool_or_has_an_alternative() {
+    let listing = String::from_utf8(run_tool(&["--help"], "").stderr).expect("text");
+    let scripts = std::fs::read_dir(concat!(env!("CARGO_MANIFEST_DIR"), "/../bin"));
+    for script in scripts.expect("the directory bin") {
+        let file = script.expect("an entry").file_name();
+        if let Some(name) = file.to_string_lossy().strip_suffix(".sh") {
+            assert!(listing.contains(&format!("  {name}\n")), "{name}");
+        }
+    }
 }
 
 #[test]

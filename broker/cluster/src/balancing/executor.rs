@@ -220,9 +220,9 @@ impl Executor {
                 "balancer planned moves"
             );
         } else if is_balancing && term.config.auto_leader_rebalance_enable {
-            // An earlier controller may have stopped between a move and its leader election.
+            // The plan evens out preferred leaders, which are not the actual ones after a restart.
             self.leadership
-                .restore_leaders_of_moved_partitions(&self.metadata.image());
+                .restore_preferred_leaders(&self.metadata.image());
         }
         (term.planned_at, term.is_converging) = (Some(Instant::now()), false);
         term.queue = plan.moves;

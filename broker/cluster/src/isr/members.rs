@@ -77,6 +77,22 @@ pub fn next_change(
     (!changes.is_empty()).then(|| change(changes))
 }
 
+/// Returns the voter that should take over before `change` removes the leader. A leader that removes
+/// itself often leaves its group without one for an election timeout.
+pub fn successor(status: &RaftStatus, desired: &[PeerId], change: &ConfChangeV2) -> Option<PeerId> {
+    let removes_leader = |it: &ConfChangeSingle| {
+        it.node_id == status.peer && it.get_change_type() == ConfChangeType::RemoveNode
+    };
+    change.changes.iter().find(|it| removes_leader(it))?;
+    let is_ready = |it: &PeerProgress| it.is_voter && it.is_active && is_caught_up(it, status);
+    desired.iter().copied().find(|peer| {
+        status
+            .progress
+            .iter()
+            .any(|it| it.peer == *peer && is_ready(it))
+    })
+}
+
 /// Returns the voter to demote, if any. A group with two voters needs both for a majority, so a
 /// voter that is shutting down becomes a learner. It is promoted again when it has caught up.
 fn voter_to_demote(status: &RaftStatus, leaving: &[PeerId]) -> Option<PeerId> {
@@ -219,5 +235,24 @@ mod tests {
         let mut joint = status(&[1, 2, 4], &[], &[(1, 5_000), (2, 5_000), (4, 5_000)]);
         joint.membership.voters_outgoing = vec![1, 2, 3];
         assert_eq!(steps(&joint, &[1, 2, 5]), []);
+    }
+
+    #[test]
+    fn leader_hands_over_before_it_is_removed() {
+        let status = status(
+            &[1, 2, 3],
+            &[4],
+            &[(1, 5_000), (2, 1), (3, 5_000), (4, 5_000)],
+        );
+        let successor_for = |desired: &[PeerId]| {
+            let change = next_change(&status, desired, &[]).expect("a change");
+            successor(&status, desired, &change)
+        };
+        assert_eq!(
+            successor_for(&[4, 2, 3]),
+            Some(3),
+            "4 is a learner, and 2 is behind"
+        );
+        assert_eq!(successor_for(&[1, 4, 3]), None);
     }
 }

@@ -6,11 +6,13 @@
 
 use super::IsrManager;
 use super::members;
+use crate::context::Context;
 use crate::leadership::leaders::LeaderAndIsr;
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_metadata::{BrokerId, MetadataCommand};
+use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
 use millrace_partition::Role;
 use millrace_raft::RaftStatus;
+use millrace_replica::Engine;
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -24,6 +26,9 @@ const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a check waits for the next raft worker to report.
 pub(super) const WORKER_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// After this many failed transfers, a leader that is to be removed removes itself.
+const MAX_HANDOVERS: u32 = 4;
+
 /// Follower progress for one partition that this broker leads.
 struct IsrTracker {
     /// The replicas according to the metadata.
@@ -36,6 +41,8 @@ struct IsrTracker {
     last_index: u64,
     /// When each replica was last known to be caught up.
     caught_up: HashMap<PeerId, Instant>,
+    /// How often this leader has tried to hand over because it is to be removed.
+    handovers: u32,
 }
 
 impl IsrTracker {
@@ -47,6 +54,7 @@ impl IsrTracker {
             term,
             last_index: 0,
             caught_up: HashMap::new(),
+            handovers: 0,
         }
     }
 
@@ -75,21 +83,64 @@ impl IsrTracker {
     }
 }
 
+/// The replicated partitions that this broker leads. They are listed again only after a change.
+#[derive(Default)]
+struct LedPartitions {
+    members: HashMap<GroupId, Arc<[(PeerId, BrokerId)]>>,
+    trackers: HashMap<GroupId, IsrTracker>,
+    /// Each group, and whether to check it even if it is quiesced.
+    to_query: Arc<Vec<(GroupId, bool)>>,
+    /// Whether `to_query` has no such group, and no tracker has become unsettled since.
+    is_settled: bool,
+    /// The context's counters at the last listing.
+    connectivity_changes: u64,
+    replica_changes: u64,
+}
+
+impl LedPartitions {
+    fn refresh(&mut self, context: &Context, engine: &Engine, image: &MetadataImage) {
+        let connectivity_changes = context.connectivity_changes.load(Ordering::Relaxed);
+        let replica_changes = context.replica_changes.load(Ordering::Acquire);
+        let same_brokers_up = connectivity_changes == self.connectivity_changes;
+        if self.is_settled && same_brokers_up && replica_changes == self.replica_changes {
+            return;
+        }
+        (self.connectivity_changes, self.replica_changes) = (connectivity_changes, replica_changes);
+        let led = engine
+            .partitions()
+            .into_iter()
+            .filter(|it| it.positions().role == Role::Leader && it.members().len() > 1);
+        self.members = led
+            .map(|handle| (handle.group(), handle.members()))
+            .collect();
+        self.trackers
+            .retain(|group, _| self.members.contains_key(group));
+        let reassigned =
+            HashSet::<GroupId>::from_iter(image.topics.reassigning().map(|it| it.group));
+        // A quiesced group needs checking only if something outside it has changed.
+        let to_query = self.members.iter().map(|(group, members)| {
+            let tracker = self.trackers.get(group);
+            let is_settled = same_brokers_up
+                && tracker.is_some_and(|tracker| tracker.is_settled && tracker.members == *members)
+                && !reassigned.contains(group);
+            (*group, !is_settled)
+        });
+        self.to_query = Arc::new(to_query.collect());
+        self.is_settled = self.to_query.iter().all(|(_, is_forced)| !is_forced);
+    }
+}
+
 impl IsrManager {
     pub(crate) fn spawn_isr_monitor(self: &Arc<Self>) {
         let this = self.clone();
         self.context.tasks.spawn(async move {
-            let mut trackers = HashMap::new();
-            let mut connectivity_changes = 0;
+            let mut led = LedPartitions::default();
             loop {
                 tokio::select! {
                     () = this.context.stop.cancelled() => return,
                     () = tokio::time::sleep(CHECK_INTERVAL) => {}
                 }
-                let before = connectivity_changes;
-                connectivity_changes = this.context.connectivity_changes.load(Ordering::Relaxed);
-                let same_brokers_up = connectivity_changes == before;
-                this.check_followers(&mut trackers, same_brokers_up).await;
+                this.check_followers(&mut led).await;
             }
         });
     }
@@ -117,36 +168,15 @@ impl IsrManager {
     }
 
     /// Updates the ISR and drives membership changes for the partitions led by this broker.
-    /// `same_brokers_up` is true if no broker has connected or disconnected since the last check.
-    async fn check_followers(
-        &self,
-        trackers: &mut HashMap<GroupId, IsrTracker>,
-        same_brokers_up: bool,
-    ) {
+    async fn check_followers(&self, led: &mut LedPartitions) {
         let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
         else {
             return;
         };
         let image = metadata.image();
-        let reassigned = image.topics.reassigning();
-        let reassigned: HashSet<GroupId> = reassigned.map(|partition| partition.group).collect();
+        led.refresh(&self.context, &engine, &image);
         let (sender, mut statuses) = mpsc::unbounded_channel();
-        let mut members = HashMap::new();
-        for handle in engine.partitions() {
-            if handle.positions().role == Role::Leader && handle.members().len() > 1 {
-                members.insert(handle.group(), handle.members());
-            }
-        }
-        trackers.retain(|group, _| members.contains_key(group));
-        // A quiesced group needs checking only if something outside it has changed.
-        let to_query = members.iter().map(|(group, members)| {
-            let tracker = trackers.get(group);
-            let is_settled = same_brokers_up
-                && tracker.is_some_and(|tracker| tracker.is_settled && tracker.members == *members)
-                && !reassigned.contains(group);
-            (*group, !is_settled)
-        });
-        engine.query_leaders(&Arc::new(to_query.collect()), move |group, status| {
+        engine.query_leaders(&led.to_query, move |group, status| {
             let _ = sender.send((group, status));
         });
         let now = Instant::now();
@@ -156,10 +186,10 @@ impl IsrManager {
             tokio::time::timeout(WORKER_TIMEOUT, statuses.recv()).await
         {
             // This replica became the leader after `members` was collected.
-            let Some(members) = members.get(&group) else {
+            let Some(members) = led.members.get(&group) else {
                 continue;
             };
-            let tracker = trackers.entry(group);
+            let tracker = led.trackers.entry(group);
             let tracker = tracker.or_insert_with(|| IsrTracker::new(members.clone(), status.term));
             tracker.members = members.clone();
             if tracker.term != status.term {
@@ -189,7 +219,13 @@ impl IsrManager {
             let is_converged = members::is_converged(&status, &desired);
             let change = members::next_change(&status, &desired, &leaving);
             let is_changing = change.is_some();
-            if let Some(change) = change {
+            let successor = change
+                .as_ref()
+                .and_then(|it| members::successor(&status, &desired, it));
+            if let Some(successor) = successor.filter(|_| tracker.handovers < MAX_HANDOVERS) {
+                tracker.handovers += 1;
+                engine.transfer_leadership(group, successor);
+            } else if let Some(change) = change {
                 tracing::info!(%group, ?change, "changing partition membership");
                 engine.change_members(group, change);
             } else if partition.is_reassigning() && is_converged {
@@ -217,6 +253,7 @@ impl IsrManager {
                 };
                 updates.push((group, leader));
             }
+            led.is_settled &= tracker.is_settled;
         }
         self.leadership.update_isr(updates);
     }

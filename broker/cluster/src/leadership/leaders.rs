@@ -265,6 +265,7 @@ impl Leadership {
                 tokio::time::sleep(ANNOUNCEMENT_LINGER).await;
                 let changed = engine.role_changes().take();
                 this.on_role_changes(&changed);
+                this.context.replica_changes.fetch_add(1, Ordering::Release);
                 this.prune_deleted();
             }
         });

@@ -18,6 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The maximum number of leaderships that this broker transfers per round.
 const MAX_TRANSFERS_PER_ROUND: usize = 100;
+/// The maximum number of transfers, in the whole cluster, that the balancer requests after a plan.
+const MAX_TRANSFERS_PER_PLAN: usize = 1_000;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PreferredElectionError {
@@ -116,14 +118,18 @@ impl Leadership {
         Ok(broker)
     }
 
-    /// Requests preferred leaders for the partitions that the balancer may have moved.
-    pub(crate) fn restore_leaders_of_moved_partitions(&self, image: &MetadataImage) {
+    /// Requests preferred leaders for the partitions of unpinned topics.
+    pub(crate) fn restore_preferred_leaders(&self, image: &MetadataImage) {
         let unpinned = image.topics.values().filter(|topic| !topic.is_pinned);
-        let moved = unpinned
+        let settled = unpinned
             .flat_map(|topic| &topic.partitions)
-            .filter(|it| !it.is_original && !it.is_reassigning());
-        let requested = moved.filter_map(|partition| self.request_preferred_leader(partition).ok());
-        requested.take(MAX_TRANSFERS_PER_ROUND).for_each(drop);
+            .filter(|it| !it.is_reassigning());
+        let requested =
+            settled.filter_map(|partition| self.request_preferred_leader(partition).ok());
+        let partitions = requested.take(MAX_TRANSFERS_PER_PLAN).count();
+        if partitions > 0 {
+            tracing::info!(partitions, "balancer is restoring preferred leaders");
+        }
     }
 
     /// Spawns the task that transfers this broker's leaderships to their preferred replicas every

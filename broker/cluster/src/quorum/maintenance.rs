@@ -48,6 +48,8 @@ impl Quorum {
             return;
         };
         self.discovery.expire_unregistered_brokers();
+        // An update is dropped if the metadata worker's queue is full.
+        self.context.update_metadata_routes();
         let up = self.context.up().clone();
         for (broker, info) in up {
             self.notify_if_fenced(broker, info.metadata_replica);

@@ -17,6 +17,7 @@ use millrace_replica::{self as replica, Engine, ReplicaSpec};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio_util::task::TaskTracker;
@@ -117,6 +118,10 @@ impl Reconciler {
         for updated in changes.updated {
             self.update_hosted_topic(updated, &config);
         }
+        self.cluster
+            .context()
+            .replica_changes
+            .fetch_add(1, Ordering::Release);
         self.hosted.version = image.version;
         self.hosted.is_complete = is_complete;
         self.hosted.has_deferred = self.jobs.end();

@@ -275,7 +275,7 @@ fn invalid_listeners_are_rejected() {
     rejected(
         &["process.roles=controller"],
         expect![[r#"
-            --override: process.roles=controller: dedicated controllers are not supported, because every process is a broker and brokers store the metadata; use broker or broker,controller
+            listeners=PLAINTEXT://:9092: a dedicated controller serves no clients; list only the listeners in controller.listener.names, such as CONTROLLER://:9093
         "#]],
     );
     rejected(

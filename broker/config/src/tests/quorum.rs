@@ -174,7 +174,7 @@ fn roles_and_voters_agree() {
             "controller.quorum.voters=1@h:9093",
         ],
         expect![[r#"
-            --override: process.roles=controller: dedicated controllers are not supported, because every process is a broker and brokers store the metadata; use broker or broker,controller
+            --override: listeners=PLAINTEXT://127.0.0.1:9092,CONTROLLER://127.0.0.1:9093: a dedicated controller serves no clients; list only the listeners in controller.listener.names, such as CONTROLLER://:9093
         "#]],
     );
     rejected(

@@ -175,7 +175,15 @@ fn unregistering_fences_only_a_drained_broker() {
             assert_eq!(image.fenced_replicas.contains(&replica), is_decommissioned);
             assert_eq!(image.configs(&resource).is_none(), is_decommissioned);
         }
-        controller.submit(register(1)).unwrap();
+        let with_old_disk = controller.submit(register(1));
+        assert_eq!(with_old_disk.is_err(), is_decommissioned);
+        let reformatted = crate::Broker {
+            metadata_replica: replica + 100,
+            ..upgraded_broker(1)
+        };
+        controller
+            .submit(MetadataCommand::RegisterBroker(reformatted))
+            .unwrap();
         assert_eq!(controller.image().broker_state(1), Active);
     }
 }

@@ -4,7 +4,8 @@ from collections import defaultdict
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
-from harness import wait_until
+
+from .wait import wait_until
 
 TIMEOUT_S = 90
 
@@ -13,7 +14,7 @@ class CommittedReader:
     """Collects the values of each key. Waits fail early if one of `writers` has failed."""
 
     def __init__(self, cluster, topic, partitions, writers):
-        settings = {"bootstrap.servers": cluster.bootstrap, "reconnect.backoff.max.ms": 500}
+        settings = cluster.client_config() | {"reconnect.backoff.max.ms": 500}
         self.topic, self.writers, self.values = topic, writers, defaultdict(list)
         self.partitions = [TopicPartition(topic, n, OFFSET_BEGINNING) for n in range(partitions)]
         self.admin = AdminClient(settings | {"log_level": 0})

@@ -1,0 +1,1 @@
+../services/streams/millrace-sql

@@ -1,0 +1,149 @@
+//! Looks up and commits the target offsets of a reset, for `--reset-offsets` and for
+//! `kafka-streams-application-reset`.
+
+use super::GroupCommandError;
+use super::plan::{self, ResetPlan};
+use crate::Output;
+use crate::args::Args;
+use millrace_client::admin::{CommittedOffset, OffsetSpec};
+use millrace_client::consumer::Isolation;
+use millrace_client::{Client, Error, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+use tracing::warn;
+
+/// Upper bound on the size of a `--from-file` plan.
+const MAX_PLAN_BYTES: u64 = 64 << 20;
+
+pub type Offsets = BTreeMap<TopicPartition, i64>;
+
+/// Resolves `--to-offset`, `--to-earliest`, `--to-latest`, `--to-datetime` or `--by-duration`.
+/// Returns `None` if none of these options was given.
+pub async fn absolute_offsets(
+    client: &Client,
+    args: &Args,
+    partitions: &BTreeSet<TopicPartition>,
+    out: &mut Output,
+) -> Result<Option<Offsets>, GroupCommandError> {
+    let offsets = if let Some(offset) = args.number::<i64>("to-offset")? {
+        let requested = partitions.iter().map(|tp| (tp.clone(), offset));
+        clamp_to_log(client, requested.collect()).await?
+    } else if args.has("to-earliest") {
+        fetch_offsets(client, partitions, OffsetSpec::Earliest).await?
+    } else if args.has("to-latest") {
+        fetch_offsets(client, partitions, OffsetSpec::Latest).await?
+    } else if let Some(text) = args.value("to-datetime")? {
+        let time = plan::parse_datetime_ms(text).map_err(GroupCommandError::Failed)?;
+        offsets_for_time(client, partitions, time, out).await?
+    } else if let Some(text) = args.value("by-duration")? {
+        let before = plan::parse_duration_ms(text).map_err(GroupCommandError::Failed)?;
+        let now = jiff::Timestamp::now().as_millisecond();
+        offsets_for_time(client, partitions, now.saturating_sub(before), out).await?
+    } else {
+        return Ok(None);
+    };
+    Ok(Some(offsets))
+}
+
+/// Reads a `--from-file` plan. If `only_group` is given, the group column is optional.
+pub fn read_plan(path: &str, only_group: Option<&str>) -> Result<ResetPlan, GroupCommandError> {
+    let unreadable =
+        |error: std::io::Error| GroupCommandError::Failed(format!("cannot read {path}: {error}"));
+    let text = crate::text_file::read(path, MAX_PLAN_BYTES).map_err(unreadable)?;
+    plan::parse(&text, only_group).map_err(GroupCommandError::Failed)
+}
+
+/// Sets the offsets of a group that has no members.
+pub async fn commit(
+    client: &Client,
+    group: &str,
+    offsets: &Offsets,
+) -> Result<(), GroupCommandError> {
+    let committed = offsets
+        .iter()
+        .map(|(tp, &offset)| (tp.clone(), CommittedOffset::at(offset)));
+    // If a member has joined in the meantime, the coordinator rejects this commit.
+    let results = client
+        .alter_group_offsets(group, &committed.collect())
+        .await
+        .map_err(message_only)?;
+    for result in results.into_values() {
+        result.map_err(message_only)?;
+    }
+    Ok(())
+}
+
+/// Drops the exception class name, as Kafka's tool does for reset errors.
+pub fn message_only(error: Error) -> GroupCommandError {
+    match error {
+        Error::Kafka { message, .. } => GroupCommandError::Failed(message),
+        error => error.into(),
+    }
+}
+
+pub async fn fetch_offsets(
+    client: &Client,
+    partitions: &BTreeSet<TopicPartition>,
+    spec: OffsetSpec,
+) -> Result<Offsets, GroupCommandError> {
+    if partitions.is_empty() {
+        return Ok(Offsets::new());
+    }
+    let queries: Vec<_> = partitions.iter().map(|tp| (tp.clone(), spec)).collect();
+    let found = client.list_offsets(&queries, Isolation::ReadUncommitted);
+    let mut offsets = Offsets::new();
+    for (tp, found) in found.await? {
+        offsets.insert(tp, found?.offset);
+    }
+    Ok(offsets)
+}
+
+/// Returns each partition's first offset at or after `time_ms`, or its end offset if there is none.
+async fn offsets_for_time(
+    client: &Client,
+    partitions: &BTreeSet<TopicPartition>,
+    time_ms: i64,
+    out: &mut Output,
+) -> Result<Offsets, GroupCommandError> {
+    let mut offsets = fetch_offsets(client, partitions, OffsetSpec::Timestamp(time_ms)).await?;
+    let without_match: BTreeSet<TopicPartition> = offsets
+        .iter()
+        .filter(|(_, offset)| **offset < 0)
+        .map(|(tp, _)| tp.clone())
+        .collect();
+    for tp in &without_match {
+        writeln!(
+            out,
+            "\nWarn: partition {} of topic {} has no record at or after that time; using its end \
+             offset.",
+            tp.partition, tp.topic
+        )?;
+    }
+    offsets.extend(fetch_offsets(client, &without_match, OffsetSpec::Latest).await?);
+    Ok(offsets)
+}
+
+/// Clamps each offset to the range between the partition's start and end offsets.
+pub async fn clamp_to_log(
+    client: &Client,
+    requested: Offsets,
+) -> Result<Offsets, GroupCommandError> {
+    let partitions: BTreeSet<TopicPartition> = requested.keys().cloned().collect();
+    let starts = fetch_offsets(client, &partitions, OffsetSpec::Earliest).await?;
+    let ends = fetch_offsets(client, &partitions, OffsetSpec::Latest).await?;
+    let offsets = requested.into_iter().map(|(tp, offset)| {
+        let (start, end) = (starts.get(&tp), ends.get(&tp));
+        let clamped = match (start, end) {
+            (_, Some(&end)) if offset > end => {
+                warn!("offset {offset} is past the end of partition {tp}; using {end}");
+                end
+            }
+            (Some(&start), _) if offset < start => {
+                warn!("offset {offset} is before the start of partition {tp}; using {start}");
+                start
+            }
+            (_, _) => offset,
+        };
+        (tp, clamped)
+    });
+    Ok(offsets.collect())
+}

@@ -1,0 +1,124 @@
+//! `kafka-streams-application-reset`: moves the input offsets of a stopped Kafka Streams
+//! application and deletes its internal topics.
+//!
+//! Unlike Kafka's tool, this one plans the whole reset before the first change. An invalid option
+//! therefore changes nothing, and neither does `--dry-run` with `--force`.
+
+mod internal_topics;
+mod options;
+mod plan;
+
+use crate::consumer_groups::GroupCommandError;
+use crate::consumer_groups::offsets::{Offsets, commit};
+use crate::failure::{Failure, describe_error};
+use crate::{Output, connect};
+use millrace_client::Client;
+use millrace_client::admin::{OffsetSpec, TopicRef};
+use millrace_client::wire::ErrorCode;
+use plan::{ApplicationReset, Planner};
+use std::io;
+
+pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
+    let args = options::SPEC.parse(args)?;
+    options::validate(&args)?;
+    connect::warn_if_deprecated(&args, "config-file", "command-config");
+    let mut properties = connect::properties_file(&args, "command-config")?;
+    properties.extend(connect::properties_file(&args, "config-file")?);
+    let bootstrap = args.value("bootstrap-server")?;
+    let bootstrap = bootstrap.unwrap_or(connect::DEFAULT_BOOTSTRAP);
+    let client = connect::client(Some(bootstrap), &properties, "adminclient-1")?;
+    let planner = Planner {
+        client: &client,
+        args: &args,
+        application: args.value("application-id")?.unwrap_or_default(),
+        default_position: match properties.get("auto.offset.reset") {
+            Some("earliest") => OffsetSpec::Earliest,
+            _ => OffsetSpec::Latest,
+        },
+    };
+    reset(&planner, out).await.map_err(|error| match error {
+        GroupCommandError::Usage(message) => args.usage(message),
+        GroupCommandError::Failed(message) => Failure::on_stderr(format!("ERROR: {message}")),
+        GroupCommandError::Failure(failure) => failure,
+    })
+}
+
+async fn reset(planner: &Planner<'_>, out: &mut Output) -> Result<(), GroupCommandError> {
+    let plan = planner.plan(out).await?;
+    print_plan(&plan, out)?;
+    if planner.args.has("dry-run") {
+        writeln!(out, "This was a dry run, and nothing was changed.")?;
+    } else {
+        out.flush()?;
+        apply(planner.client, planner.application, &plan).await?;
+        writeln!(out, "Done.")?;
+    }
+    // As in Kafka, a missing topic sets the exit code but does not stop the reset.
+    if !plan.missing_topics.is_empty() {
+        return Err(GroupCommandError::Failed(format!(
+            "skipped topics that do not exist: {}",
+            plan.missing_topics.join(", ")
+        )));
+    }
+    Ok(())
+}
+
+fn print_plan(plan: &ApplicationReset, out: &mut Output) -> io::Result<()> {
+    if !plan.members.is_empty() {
+        writeln!(out, "Group members to remove: {}", plan.members.len())?;
+    }
+    print_offsets("input", &plan.input_offsets, out)?;
+    print_offsets("intermediate", &plan.intermediate_offsets, out)?;
+    let topics = plan.internal_topics.join(", ");
+    writeln!(out, "Internal topics to delete: [{topics}]")
+}
+
+fn print_offsets(kind: &str, offsets: &Offsets, out: &mut Output) -> io::Result<()> {
+    if !offsets.is_empty() {
+        writeln!(out, "New offsets of the {kind} topics:")?;
+    }
+    for (tp, offset) in offsets {
+        let (topic, id) = (&tp.topic, tp.partition);
+        writeln!(out, "Topic: {topic} Partition: {id} Offset: {offset}")?;
+    }
+    Ok(())
+}
+
+async fn apply(
+    client: &Client,
+    group: &str,
+    plan: &ApplicationReset,
+) -> Result<(), GroupCommandError> {
+    if !plan.members.is_empty() {
+        let removal = client.remove_members(group, &plan.members, "application reset");
+        for result in removal.await? {
+            // A member's session may have expired since the group was described.
+            if let Err(error) = result
+                && error.code() != Some(ErrorCode::UnknownMemberId)
+            {
+                return Err(error.into());
+            }
+        }
+    }
+    let mut offsets = plan.input_offsets.clone();
+    offsets.extend(plan.intermediate_offsets.clone());
+    commit(client, group, &offsets).await?;
+    delete_topics(client, &plan.internal_topics).await
+}
+
+async fn delete_topics(client: &Client, names: &[String]) -> Result<(), GroupCommandError> {
+    if names.is_empty() {
+        return Ok(());
+    }
+    let topics: Vec<TopicRef> = names.iter().cloned().map(TopicRef::Name).collect();
+    let mut errors = Vec::new();
+    for (name, result) in names.iter().zip(client.delete_topics(&topics).await?) {
+        if let Err(error) = result {
+            errors.push(format!("cannot delete {name}: {}", describe_error(&error)));
+        }
+    }
+    match errors.is_empty() {
+        true => Ok(()),
+        false => Err(GroupCommandError::Failed(errors.join("\n"))),
+    }
+}

@@ -1,0 +1,16 @@
+#!/usr/bin/env bash
+# Usage: run.sh BOOTSTRAP_SERVERS
+#
+# Runs the topology in a Storm cluster inside one process. With --install, only installs it.
+set -euo pipefail
+here=$(cd "$(dirname "$0")" && pwd)
+# shellcheck source=../common.sh
+. "$here/../common.sh"
+
+[[ $# == 1 || ${1-} == --install ]] || die "usage: $0 BOOTSTRAP_SERVERS"
+jars=$(maven_jars "$here")
+class_path=$(compile "$here/LargeOrders.java" "$jars/*")
+[[ $1 != --install ]] || exit 0
+
+# By default, Storm writes worker files to the current directory.
+exec java -Dstorm.log.dir="$(mktemp -d)" -cp "$class_path" LargeOrders "$@"

@@ -1,0 +1,142 @@
+package dev.millrace.sql;
+
+import java.io.IOException;
+import java.io.InputStream;
+import java.nio.file.Files;
+import java.nio.file.Path;
+import java.time.Duration;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Optional;
+import java.util.Properties;
+import java.util.Set;
+import java.util.concurrent.ExecutionException;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.ListTransactionsOptions;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.TransactionListing;
+import org.apache.kafka.clients.admin.TransactionState;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
+import org.apache.kafka.common.KafkaFuture;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.TopicExistsException;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+
+/** The client settings, and the requests that the runner itself sends to the brokers. */
+final class Cluster {
+  private static final int API_TIMEOUT_MS = 15_000;
+  private static final int SAMPLE_SIZE = 200;
+  private static final Duration SAMPLE_TIMEOUT = Duration.ofSeconds(10);
+
+  private final Map<String, String> settings = new HashMap<>();
+  private final Admin admin;
+
+  Cluster(Options options) {
+    if (options.has("command-config")) {
+      load(Path.of(options.get("command-config")).toAbsolutePath());
+    }
+    if (options.has("bootstrap-server")) {
+      settings.put("bootstrap.servers", options.get("bootstrap-server"));
+    }
+    if (!settings.containsKey("bootstrap.servers")) {
+      throw new UserError("missing required option --bootstrap-server; see --help");
+    }
+    // Flink's sources would otherwise read aborted records.
+    settings.putIfAbsent("isolation.level", "read_committed");
+    settings.putIfAbsent("allow.auto.create.topics", "false");
+    Map<String, Object> adminSettings = new HashMap<>(settings);
+    adminSettings.put("default.api.timeout.ms", API_TIMEOUT_MS);
+    adminSettings.put("request.timeout.ms", API_TIMEOUT_MS);
+    admin = Admin.create(adminSettings);
+  }
+
+  /** Credentials become references to the file, which keeps them out of plans, logs and state. */
+  private void load(Path file) {
+    Properties properties = new Properties();
+    try (InputStream in = Files.newInputStream(file)) {
+      properties.load(in);
+    } catch (IOException error) {
+      throw new UserError("cannot read %s: %s", file, error);
+    }
+    boolean hasProviders = properties.containsKey("config.providers");
+    for (String name : properties.stringPropertyNames()) {
+      boolean isReference = !hasProviders && name.matches("(sasl|ssl)\\..*");
+      String reference = "${file:" + file + ":" + name + "}";
+      settings.put(name, isReference ? reference : properties.getProperty(name));
+    }
+    if (!hasProviders) {
+      settings.put("config.providers", "file");
+      settings.put(
+          "config.providers.file.class", "org.apache.kafka.common.config.provider.FileConfigProvider");
+    }
+  }
+
+  Map<String, String> settings() {
+    return settings;
+  }
+
+  Set<String> topics() {
+    return await("list the topics", admin.listTopics().names());
+  }
+
+  /** Creates a topic with the brokers' defaults. */
+  void createTopic(String name, boolean isCompacted) {
+    NewTopic topic = new NewTopic(name, Optional.empty(), Optional.empty());
+    topic.configs(isCompacted ? Map.of("cleanup.policy", "compact") : Map.of());
+    KafkaFuture<Void> created = admin.createTopics(List.of(topic)).all();
+    if (!(created.toCompletionStage().handle((done, error) -> error).toCompletableFuture().join()
+        instanceof TopicExistsException)) {
+      await("create topic " + name, created);
+    }
+  }
+
+  /** Returns the values of the first records of a topic. */
+  List<byte[]> sample(String topic) {
+    List<byte[]> values = new ArrayList<>();
+    var bytes = new ByteArrayDeserializer();
+    Map<String, Object> consumerSettings = new HashMap<>(settings);
+    consumerSettings.remove("group.id");
+    try (var consumer = new KafkaConsumer<>(consumerSettings, bytes, bytes)) {
+      var partitions =
+          consumer.partitionsFor(topic, SAMPLE_TIMEOUT).stream()
+              .map(partition -> new TopicPartition(topic, partition.partition()))
+              .toList();
+      consumer.assign(partitions);
+      consumer.seekToBeginning(partitions);
+      var ends = consumer.endOffsets(partitions, SAMPLE_TIMEOUT);
+      Instant deadline = Instant.now().plus(SAMPLE_TIMEOUT);
+      while (values.size() < SAMPLE_SIZE
+          && Instant.now().isBefore(deadline)
+          && partitions.stream().anyMatch(it -> consumer.position(it) < ends.get(it))) {
+        consumer.poll(Duration.ofMillis(200)).forEach(record -> values.add(record.value()));
+      }
+    }
+    return values;
+  }
+
+  /** Aborts the open transactions whose IDs start with {@code prefix}, and returns their number. */
+  int abortTransactions(String prefix) {
+    var open = new ListTransactionsOptions().filterStates(List.of(TransactionState.ONGOING));
+    List<String> ids =
+        await("list the open transactions", admin.listTransactions(open).all()).stream()
+            .map(TransactionListing::transactionalId)
+            .filter(id -> id.startsWith(prefix))
+            .toList();
+    if (!ids.isEmpty()) {
+      await("abort the open transactions", admin.fenceProducers(ids).all());
+    }
+    return ids.size();
+  }
+
+  private <T> T await(String action, KafkaFuture<T> result) {
+    try {
+      return result.get();
+    } catch (ExecutionException | InterruptedException error) {
+      String servers = settings.get("bootstrap.servers");
+      throw new UserError("cannot %s at %s: %s", action, servers, UserError.describe(error));
+    }
+  }
+}

@@ -1,0 +1,131 @@
+package dev.millrace.sql;
+
+import java.nio.file.Path;
+import java.util.ArrayList;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.Set;
+
+/** The command line. */
+final class Options {
+  static final String HELP =
+      """
+      Run continuous SQL on topics, with Apache Flink.
+      usage: millrace-sql.sh --bootstrap-server HOST:PORT [--file JOB.sql | --execute SQL] [options]
+
+      Without --file or --execute, it opens a shell. All INSERT statements of a file run as one job.
+
+        --bootstrap-server HOST:PORT  Brokers to contact first, separated by commas.
+        --command-config FILE         Read client settings, such as TLS and SASL, from this file.
+        --file FILE                   Run the statements in this file.
+        --execute SQL                 Run these statements.
+        --name NAME                   The job's name, which is also its consumer group and starts its
+                                      transactional IDs. Defaults to the file's name.
+        --checkpoint-dir DIR          Where jobs keep their state. Defaults to ./millrace-sql.
+        --parallelism N               Defaults to 1.
+        --guarantee GUARANTEE         exactly-once (default) or at-least-once.
+        --on-malformed ACTION         fail (default) or skip.
+        --bounded                     Read topics up to their current end, and then finish.
+        --validate                    Check the statements and the saved state without running them.
+        --allow-state-loss            Resume even if the SQL has no use for some of the saved state.
+        --delete                      Abort the job's open transactions and delete its state.
+        --help                        Show this help.
+      """;
+
+  private static final Set<String> FLAGS =
+      Set.of("bounded", "validate", "allow-state-loss", "delete", "help");
+  private static final Set<String> VALUES =
+      Set.of(
+          "bootstrap-server",
+          "command-config",
+          "file",
+          "execute",
+          "name",
+          "checkpoint-dir",
+          "parallelism",
+          "guarantee",
+          "on-malformed");
+  /** The number of key groups. It is part of the state's format, and so can never change. */
+  static final int MAX_PARALLELISM = 120;
+
+  private final Map<String, String> given = new HashMap<>();
+
+  Options(String... arguments) {
+    List<String> remaining = new ArrayList<>(List.of(arguments));
+    while (!remaining.isEmpty()) {
+      String[] parts = remaining.remove(0).split("=", 2);
+      String name = parts[0].startsWith("--") ? parts[0].substring(2) : "";
+      if (FLAGS.contains(name) && parts.length == 1) {
+        given.put(name, "");
+      } else if (!VALUES.contains(name)) {
+        throw new UserError("unknown option %s; see --help", parts[0]);
+      } else if (parts.length == 1 && remaining.isEmpty()) {
+        throw new UserError("--%s needs a value", name);
+      } else {
+        given.put(name, parts.length == 2 ? parts[1] : remaining.remove(0));
+      }
+    }
+    if (has("file") && has("execute")) {
+      throw new UserError("--file cannot be combined with --execute");
+    }
+    // Report invalid values before anything starts.
+    isExactlyOnce();
+    skipsMalformed();
+    parallelism();
+    jobName();
+  }
+
+  boolean has(String name) {
+    return given.containsKey(name);
+  }
+
+  /** Returns null if the option is absent. */
+  String get(String name) {
+    return given.get(name);
+  }
+
+  boolean isExactlyOnce() {
+    return isDefault("guarantee", "exactly-once", "at-least-once");
+  }
+
+  boolean skipsMalformed() {
+    return !isDefault("on-malformed", "fail", "skip");
+  }
+
+  int parallelism() {
+    String text = given.getOrDefault("parallelism", "1");
+    if (!text.matches("[1-9]\\d{0,2}") || Integer.parseInt(text) > MAX_PARALLELISM) {
+      throw new UserError("--parallelism %s: expected 1 to %d", text, MAX_PARALLELISM);
+    }
+    return Integer.parseInt(text);
+  }
+
+  Path checkpointDirectory() {
+    return Path.of(given.getOrDefault("checkpoint-dir", "millrace-sql")).toAbsolutePath();
+  }
+
+  /** Returns null if neither --name nor --file is given. */
+  String jobName() {
+    if (has("name") && !get("name").equals(toJobName(get("name")))) {
+      throw new UserError("--name %s: use only letters, digits, '-' and '_'", get("name"));
+    }
+    if (has("name") || !has("file")) {
+      return get("name");
+    }
+    return toJobName(Path.of(get("file")).getFileName().toString().replaceFirst("\\.sql$", ""));
+  }
+
+  /** A job's name has no dots, so the transactional IDs of two jobs never share a prefix. */
+  static String toJobName(String text) {
+    return text.isEmpty() ? "job" : text.replaceAll("[^A-Za-z0-9_-]", "-");
+  }
+
+  private boolean isDefault(String name, String defaultValue, String alternative) {
+    String value = given.getOrDefault(name, defaultValue);
+    if (!value.equals(defaultValue) && !value.equals(alternative)) {
+      throw new UserError("--%s %s: expected %s or %s", name, value, defaultValue, alternative);
+    }
+    return value.equals(defaultValue);
+  }
+}

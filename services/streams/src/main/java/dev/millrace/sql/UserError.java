@@ -1,0 +1,24 @@
+package dev.millrace.sql;
+
+/** An error whose message is all that the user needs to see. */
+final class UserError extends RuntimeException {
+  private static final long serialVersionUID = 1;
+
+  UserError(String format, Object... arguments) {
+    super(format.formatted(arguments));
+  }
+
+  /** Returns the most specific message in the chain of causes. */
+  static String describe(Throwable error) {
+    String message = error.toString();
+    for (Throwable cause = error; cause != null; cause = cause.getCause()) {
+      if (cause instanceof UserError) {
+        return cause.getMessage();
+      }
+      if (cause.getMessage() != null) {
+        message = cause.getMessage();
+      }
+    }
+    return message;
+  }
+}
