@@ -66,3 +66,18 @@ def test_malformed_records_are_skipped_and_counted(cluster, sql):
     assert (summary.read, summary.skipped, summary.restarts) == (11, 5, 0)
     assert sql.reader("order_copies").rows() == [(1, 10), (5, 10)]
     assert sorted(sql.reader("user_copies").latest_rows()) == [(3, 30), (5, 50)]
+
+
+def test_failed_bounded_job_resumes_and_finishes(cluster, sql):
+    # Enough records for a checkpoint to complete before the last one fails the job.
+    count = 80_000
+    create_topic(cluster, "orders")
+    produce(cluster, "orders", [(None, order(n)) for n in range(count)] + [(None, "not JSON")])
+    script = "SET 'execution.checkpointing.interval' = '50ms';" + ORDERS
+    assert f"offset {count}" in sql.start(script, "--bounded").fail()
+
+    job = sql.start(script, "--bounded", "--on-malformed", "skip")
+
+    assert job.finish().skipped == 1
+    assert "resumes from checkpoint" in job.log()
+    assert sql.reader("order_copies").rows() == [(n, 10) for n in range(count)]

@@ -64,7 +64,14 @@ public class Revenue {
 
   static KafkaSink<Amount> sink(String bootstrapServers) {
     SerializationSchema<Amount> key = total -> total.customer().getBytes(UTF_8);
-    SerializationSchema<Amount> value = total -> Long.toString(total.cents()).getBytes(UTF_8);
+    // Not a lambda, because the sink reads the type argument by reflection.
+    SerializationSchema<Amount> value =
+        new SerializationSchema<Amount>() {
+          @Override
+          public byte[] serialize(Amount total) {
+            return Long.toString(total.cents()).getBytes(UTF_8);
+          }
+        };
     return KafkaSink.<Amount>builder()
         .setBootstrapServers(bootstrapServers)
         .setRecordSerializer(

@@ -1,7 +1,9 @@
+import java.io.ByteArrayOutputStream;
 import java.io.File;
 import java.io.IOException;
 import java.io.InputStream;
 import java.io.OutputStream;
+import java.io.RandomAccessFile;
 import java.net.URI;
 import java.net.URLConnection;
 import java.nio.file.Files;
@@ -34,7 +36,7 @@ public class Install {
     Path jarDirectory = Files.createDirectories(Path.of(args[1]).toAbsolutePath());
     Path build = Files.createDirectories(Path.of(args[2]).toAbsolutePath());
     // Another process may be installing at the same time.
-    try (var file = new java.io.RandomAccessFile(jarDirectory.resolve("lock").toFile(), "rw")) {
+    try (var file = new RandomAccessFile(jarDirectory.resolve("lock").toFile(), "rw")) {
       file.getChannel().lock();
       if (!Files.exists(build.resolve("arguments"))) {
         compile(source, download(source.resolve("libraries.lock"), jarDirectory), build);
@@ -122,7 +124,7 @@ public class Install {
       files.map(Path::toString).filter(name -> name.endsWith(".java")).forEach(arguments::add);
     }
     var compiler = ToolProvider.getSystemJavaCompiler();
-    var messages = new java.io.ByteArrayOutputStream();
+    var messages = new ByteArrayOutputStream();
     if (compiler.run(null, messages, messages, arguments.toArray(String[]::new)) != 0) {
       throw new IOException("cannot compile the SQL runner:\n" + messages);
     }

@@ -6,14 +6,15 @@
 
 use crate::model::Model;
 use crate::{Goal, Mobility};
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 /// How many times the tolerance for counts applies to load.
 const TOLERANCE_FACTOR: f64 = 4.0;
 /// A broker is never overloaded by less than this.
 const MIN_EXCESS_BYTES: f64 = (1 << 30) as f64;
 const MIN_EXCESS_RATE: f64 = (1 << 20) as f64;
-/// A swap must shift at least this fraction of the source's limit.
+/// A swap must shift at least this fraction of the source's limit. On a broker with many partitions,
+/// half of their average share of the limit is enough.
 const MIN_GAIN: f64 = 0.01;
 /// How many of the least loaded brokers are tried for each swap.
 const MAX_TARGETS: usize = 32;
@@ -60,6 +61,20 @@ fn find_swap(model: &Model<'_>, shares: &Shares, disk: &Shares, from: usize) -> 
     let metric = shares.metric;
     let mut targets = model.balanced_nodes();
     targets.retain(|node| shares.surplus(model, *node) < 0.0);
+    let source = &model.nodes[from];
+    let mut count = source.partitions.len();
+    if metric == Metric::LeaderTraffic {
+        // In a large cluster, most brokers lead no partition that the source could take in return.
+        let leaders = HashSet::<usize>::from_iter(
+            source
+                .partitions
+                .iter()
+                .map(|it| model.partitions[*it].replicas[0]),
+        );
+        targets.retain(|node| leaders.contains(node));
+        count = source.totals.leaders;
+    }
+    let min_gain = MIN_GAIN.min(0.5 / count.max(1) as f64);
     targets.sort_by(|a, b| {
         shares
             .surplus(model, *a)
@@ -90,7 +105,7 @@ fn find_swap(model: &Model<'_>, shares: &Shares, disk: &Shares, from: usize) -> 
             shift <= disk.headroom(model, to).max(0.0)
                 && -shift <= disk.headroom(model, from).max(0.0)
         };
-        let acceptable = shares.limit[from] * MIN_GAIN..=shares.headroom(model, to);
+        let acceptable = shares.limit[from] * min_gain..=shares.headroom(model, to);
         let ideal = shares.surplus(model, from).min(-shares.surplus(model, to));
         swaps
             .filter(|swap| acceptable.contains(&gain(swap)))

@@ -12,8 +12,8 @@ import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
 
 /**
- * A bounded Kafka source that also ends after a restore. The connector tells its readers that no more
- * partitions follow only when it finds new ones, which a restored source does not.
+ * A bounded Kafka source that also ends after a restore. The connector tells its readers that no
+ * more partitions follow only when it finds new ones, which a restored source does not.
  */
 record BoundedSource<T>(KafkaSource<T> kafka)
     implements Source<T, KafkaPartitionSplit, KafkaSourceEnumState> {

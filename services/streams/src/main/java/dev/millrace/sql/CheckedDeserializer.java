@@ -24,6 +24,7 @@ final class CheckedDeserializer implements KafkaRecordDeserializationSchema<RowD
   static final String SKIPPED_METRIC = "numMalformedRecordsSkipped";
 
   private static final long serialVersionUID = 1;
+
   /** Each source task names this many skipped records, and then only every thousandth. */
   private static final int MAX_NAMED_RECORDS = 100;
 
@@ -50,7 +51,8 @@ final class CheckedDeserializer implements KafkaRecordDeserializationSchema<RowD
   /** The Kafka connector offers no way to choose the deserializer of a table. */
   @SuppressWarnings("unchecked")
   static void install(KafkaSource<?> source, boolean skips, Requirements needs) {
-    var format = (KafkaRecordDeserializationSchema<RowData>) Fields.get(source, "deserializationSchema");
+    var format =
+        (KafkaRecordDeserializationSchema<RowData>) Fields.get(source, "deserializationSchema");
     Fields.set(source, "deserializationSchema", new CheckedDeserializer(format, skips, needs));
   }
 

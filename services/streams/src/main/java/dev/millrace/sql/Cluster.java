@@ -70,7 +70,8 @@ final class Cluster {
     if (!hasProviders) {
       settings.put("config.providers", "file");
       settings.put(
-          "config.providers.file.class", "org.apache.kafka.common.config.provider.FileConfigProvider");
+          "config.providers.file.class",
+          "org.apache.kafka.common.config.provider.FileConfigProvider");
     }
   }
 

@@ -63,7 +63,8 @@ final class ColumnInference {
   /** Returns the narrowest type of all samples. A STRING column accepts any JSON value. */
   private static DataType type(List<JsonNode> samples, int depth) {
     List<JsonNode> values = samples.stream().filter(value -> !value.isNull()).toList();
-    Predicate<Predicate<JsonNode>> all = test -> !values.isEmpty() && values.stream().allMatch(test);
+    Predicate<Predicate<JsonNode>> all =
+        test -> !values.isEmpty() && values.stream().allMatch(test);
     if (all.test(JsonNode::isBoolean)) {
       return DataTypes.BOOLEAN();
     } else if (all.test(value -> value.isIntegralNumber() && value.canConvertToLong())) {

@@ -37,6 +37,7 @@ final class InsertJob {
   private boolean isStopRequested;
   private long reportedRestarts;
   private long lastCheckpoint = -1;
+
   /** Null if no transaction can be waiting for its commit, or that has been reported. */
   private Instant lastCheckpointAt;
 
@@ -163,7 +164,8 @@ final class InsertJob {
     isStopRequested = true;
     try {
       flink
-          .stopWithSavepoint(JOB_ID, state.directory.toUri().toString(), false, SavepointFormatType.NATIVE)
+          .stopWithSavepoint(
+              JOB_ID, state.directory.toUri().toString(), false, SavepointFormatType.NATIVE)
           .get(STOP_TIMEOUT.toSeconds(), TimeUnit.SECONDS);
     } catch (ExecutionException | TimeoutException error) {
       if (!isDone()) {
@@ -177,7 +179,8 @@ final class InsertJob {
 
   /** Waits for the job to end, and reports how it did. */
   void close() throws Exception {
-    try (lock; flink) {
+    try (lock;
+        flink) {
       var failure = result.get().getSerializedThrowable();
       if (failure.isPresent()) {
         Throwable cause = failure.get().deserializeError(InsertJob.class.getClassLoader());

@@ -25,6 +25,7 @@ final class Interpreter {
   private final Options options;
   private final Cluster cluster;
   private final Session session;
+
   /** Null unless the output goes to a terminal. */
   private final Terminal terminal;
 
@@ -36,8 +37,8 @@ final class Interpreter {
   }
 
   /**
-   * Executes all statements but the INSERTs, and returns those as one job, or null if there are none.
-   * Without a name, the job is named after its first table.
+   * Executes all statements but the INSERTs, and returns those as one job, or null if there are
+   * none. Without a name, the job is named after its first table.
    */
   Session.Plan execute(List<Statement> statements, String name) {
     List<ModifyOperation> inserts = new ArrayList<>();

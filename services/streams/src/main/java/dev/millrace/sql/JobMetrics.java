@@ -63,9 +63,12 @@ final class JobMetrics {
   }
 
   String progress() {
-    var watermark = values(WATERMARK).filter(it -> it > Long.MIN_VALUE && it < Long.MAX_VALUE).min();
+    var watermark =
+        values(WATERMARK).filter(it -> it > Long.MIN_VALUE && it < Long.MAX_VALUE).min();
     return "%s lag=%d".formatted(counts(), values(LAG).sum())
-        + (watermark.isPresent() ? " watermark=" + Instant.ofEpochMilli(watermark.getAsLong()) : "");
+        + (watermark.isPresent()
+            ? " watermark=" + Instant.ofEpochMilli(watermark.getAsLong())
+            : "");
   }
 
   private LongStream values(String name) {
@@ -90,7 +93,8 @@ final class JobMetrics {
       // A task repeats some metrics of its operators.
       boolean isTask = scope.containsKey("<task_id>") && !scope.containsKey("<operator_id>");
       if (job != null && NAMES.contains(name) && !isTask) {
-        job.metrics.put(new Key(name, scope.get("<operator_id>"), scope.get("<subtask_index>")), metric);
+        job.metrics.put(
+            new Key(name, scope.get("<operator_id>"), scope.get("<subtask_index>")), metric);
       }
     }
 

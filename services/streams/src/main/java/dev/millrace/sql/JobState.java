@@ -40,7 +40,12 @@ final class JobState {
       }
       return metadata.getOperatorStates().stream()
           .filter(state -> !ids.contains(state.getOperatorID()) && hasState(state))
-          .map(state -> state.getOperatorUid().orElse("unnamed").replaceAll(" [-0-9a-f]{36}|^Sink Committer: ", ""))
+          .map(
+              state ->
+                  state
+                      .getOperatorUid()
+                      .orElse("unnamed")
+                      .replaceAll(" [-0-9a-f]{36}|^Sink Committer: ", ""))
           // Stopping with a savepoint has committed the sinks' transactions.
           .filter(name -> !(isSavepoint() && name.contains(OperatorIds.SINK)))
           .distinct()
@@ -65,7 +70,8 @@ final class JobState {
   /** Keeps other processes from running the job until the returned file is closed. */
   FileChannel lock() throws IOException {
     Path file = Files.createDirectories(directory.getParent()).resolve(job + ".lock");
-    FileChannel channel = FileChannel.open(file, StandardOpenOption.CREATE, StandardOpenOption.WRITE);
+    FileChannel channel =
+        FileChannel.open(file, StandardOpenOption.CREATE, StandardOpenOption.WRITE);
     if (channel.tryLock() == null) {
       channel.close();
       throw new UserError("job %s is running in another process; stop it, or use --name", job);
@@ -90,11 +96,13 @@ final class JobState {
     if (!Files.exists(directory)) {
       return snapshots;
     }
-    try (Stream<Path> files = Files.find(directory, 3, (it, attributes) -> it.endsWith("_metadata"))) {
+    try (Stream<Path> files =
+        Files.find(directory, 3, (it, attributes) -> it.endsWith("_metadata"))) {
       for (Path file : files.toList()) {
         try (var in = new DataInputStream(Files.newInputStream(file))) {
           ClassLoader classes = JobState.class.getClassLoader();
-          var metadata = Checkpoints.loadCheckpointMetadata(in, classes, file.getParent().toString());
+          var metadata =
+              Checkpoints.loadCheckpointMetadata(in, classes, file.getParent().toString());
           Instant writtenAt = Files.getLastModifiedTime(file).toInstant();
           snapshots.add(new Snapshot(file.getParent(), writtenAt, metadata));
         } catch (IOException error) {

@@ -51,7 +51,8 @@ public final class Main {
       InsertJob.delete(name, cluster, options);
       return;
     }
-    Terminal terminal = System.console() == null ? null : TerminalBuilder.builder().dumb(true).build();
+    Terminal terminal =
+        System.console() == null ? null : TerminalBuilder.builder().dumb(true).build();
     boolean isShell = terminal != null && !options.has("file") && !options.has("execute");
     List<Statement> script = isShell ? List.of() : readScript(options);
     // Report an unreachable cluster before the slow start of the planner.
@@ -115,7 +116,8 @@ public final class Main {
     properties.putIfAbsent("org.slf4j.simpleLogger.defaultLogLevel", "warn");
     properties.putIfAbsent("org.slf4j.simpleLogger.showDateTime", "true");
     properties.putIfAbsent("org.slf4j.simpleLogger.dateTimeFormat", "yyyy-MM-dd'T'HH:mm:ss.SSS");
-    // The logger keeps the standard error that it starts with. It cannot append to a file by itself.
+    // The logger keeps the standard error that it starts with. It cannot append to a file by
+    // itself.
     PrintStream standardError = System.err;
     boolean appends = file.toFile().length() < MAX_LOG_BYTES;
     System.setErr(new PrintStream(new FileOutputStream(file.toFile(), appends), true));

@@ -21,8 +21,9 @@ import org.apache.flink.streaming.api.transformations.SinkTransformation;
 import org.apache.flink.streaming.api.transformations.SourceTransformation;
 
 /**
- * Gives each stateful operator an ID that describes its state. Flink's default IDs describe the shape
- * of the graph, so a new filter would lose all state, and a new aggregate would inherit the old one's.
+ * Gives each stateful operator an ID that describes its state. Flink's default IDs describe the
+ * shape of the graph, so a new filter would lose all state, and a new aggregate would inherit the
+ * old one's.
  *
  * <p>A source or a sink is identified by its topics. Any other operator is identified by what it
  * computes, by its input columns, and by the expressions and stateful operators before it. Filters
@@ -48,6 +49,7 @@ final class OperatorIds {
   private record Origin(String essential, String exact) {}
 
   private final Map<Transformation<?>, Origin> origins = new IdentityHashMap<>();
+
   /** The stateful operators, by their essential origin. */
   private final Map<String, List<Transformation<?>>> stateful = new HashMap<>();
 
@@ -116,7 +118,9 @@ final class OperatorIds {
       boolean isTransactional =
           sink.getSink() instanceof KafkaSink<?> kafka
               && Fields.get(kafka, "deliveryGuarantee") == DeliveryGuarantee.EXACTLY_ONCE;
-      return (isTransactional ? "exactly-once " : "") + SINK + topics(sink.getSink()).orElse(describe(sink));
+      return (isTransactional ? "exactly-once " : "")
+          + SINK
+          + topics(sink.getSink()).orElse(describe(sink));
     }
     var columns = operator.getInputs().stream().map(Transformation::getOutputType).toList();
     return kind(operator) + " " + digest(describe(operator) + columns + input);

@@ -46,6 +46,7 @@ final class Options {
           "parallelism",
           "guarantee",
           "on-malformed");
+
   /** The number of key groups. It is part of the state's format, and so can never change. */
   static final int MAX_PARALLELISM = 120;
 

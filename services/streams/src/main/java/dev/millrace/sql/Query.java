@@ -2,6 +2,7 @@ package dev.millrace.sql;
 
 import java.time.Duration;
 import java.util.List;
+import java.util.Map;
 import java.util.concurrent.ArrayBlockingQueue;
 import java.util.concurrent.BlockingQueue;
 import java.util.concurrent.CompletableFuture;
@@ -27,6 +28,7 @@ import org.apache.flink.table.operations.SinkModifyOperation;
 import org.apache.flink.table.types.DataType;
 import org.apache.flink.types.Row;
 import org.apache.flink.types.RowKind;
+import org.apache.flink.util.StringUtils;
 
 /** A SELECT, whose rows are shown as they are computed. It keeps no checkpoints. */
 final class Query implements DynamicTableSink {
@@ -34,12 +36,13 @@ final class Query implements DynamicTableSink {
   static final String CONNECTOR = "millrace-query";
 
   private static final Duration FLUSH_INTERVAL = Duration.ofMillis(200);
+
   /** One query runs at a time. A full queue slows it down. */
   private static final BlockingQueue<Row> ROWS = new ArrayBlockingQueue<>(10_000);
 
   private final QueryOperation operation;
   private final DataType rowType;
-  private boolean hasUpdates;
+  private boolean hasUpdates = true;
 
   Query(QueryOperation operation) {
     this.operation = operation;
@@ -60,7 +63,7 @@ final class Query implements DynamicTableSink {
     CatalogTable table =
         CatalogTable.newBuilder()
             .schema(Schema.newBuilder().fromResolvedSchema(schema).build())
-            .options(java.util.Map.of("connector", CONNECTOR))
+            .options(Map.of("connector", CONNECTOR))
             .build();
     var target = ContextResolvedTable.anonymous(new ResolvedCatalogTable(table, schema));
     return new SinkModifyOperation(target, operation);
@@ -100,14 +103,15 @@ final class Query implements DynamicTableSink {
     String[] cells = new String[row.getArity()];
     for (int index = 0; index < cells.length; index++) {
       Object value = row.getField(index);
-      cells[index] = value == null ? "NULL" : org.apache.flink.util.StringUtils.arrayAwareToString(value);
+      cells[index] = value == null ? "NULL" : StringUtils.arrayAwareToString(value);
     }
     return cells;
   }
 
   @Override
   public ChangelogMode getChangelogMode(ChangelogMode requested) {
-    hasUpdates |= !requested.containsOnly(RowKind.INSERT);
+    // The planner passes the mode of the query, but also probes with the mode of all changes.
+    hasUpdates &= !requested.containsOnly(RowKind.INSERT);
     return ChangelogMode.all();
   }
 

@@ -89,7 +89,8 @@ interface ResultTable {
       List<String> lines = layOut(rows.subList(rows.size() - visible, rows.size()));
       lines.add("(%d row%s)".formatted(rowCount, rowCount == 1 ? "" : "s"));
       // Move up to the previous table and erase it.
-      StringBuilder text = new StringBuilder(drawnLines > 0 ? "\033[" + drawnLines + "F\033[J" : "");
+      StringBuilder text =
+          new StringBuilder(drawnLines > 0 ? "\033[" + drawnLines + "F\033[J" : "");
       for (String line : lines) {
         text.append(isComplete ? line : shorten(line, width - 1)).append('\n');
       }

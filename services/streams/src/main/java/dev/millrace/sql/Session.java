@@ -72,7 +72,8 @@ final class Session {
   Session(Cluster cluster, Options options) {
     this.options = options;
     defaults.put("parallelism.default", "" + options.parallelism());
-    var settings = EnvironmentSettings.newInstance().withConfiguration(Configuration.fromMap(defaults));
+    var settings =
+        EnvironmentSettings.newInstance().withConfiguration(Configuration.fromMap(defaults));
     tables = TableEnvironmentImpl.create(settings.build());
     topicTables = new TopicTables(cluster, options);
     tables.loadModule("millrace", topicTables);
@@ -137,7 +138,8 @@ final class Session {
       for (String key : reset.getKey().map(Set::of).orElse(configuration.keySet())) {
         configuration.removeKey(key);
       }
-      defaults.forEach((key, value) -> configuration.setString(key, configuration.getString(key, value)));
+      defaults.forEach(
+          (key, value) -> configuration.setString(key, configuration.getString(key, value)));
     } else {
       return tables.executeInternal(operation);
     }
@@ -198,7 +200,8 @@ final class Session {
       return List.of();
     }
     List<String> topics = List.of(OperatorIds.topics(kafka).orElse("").split(","));
-    CheckedDeserializer.install(kafka, options.skipsMalformed(), topicTables.read.get(topics.get(0)));
+    CheckedDeserializer.install(
+        kafka, options.skipsMalformed(), topicTables.read.get(topics.get(0)));
     if (kafka.getBoundedness() == Boundedness.BOUNDED) {
       Fields.set(source, "source", new BoundedSource<>(kafka));
     }

@@ -40,7 +40,8 @@ record Statement(String origin, String script, int start, int end, boolean isTer
   private static String mask(String script) {
     return OPAQUE
         .matcher(script)
-        .replaceAll(it -> (it.group().matches("(?s)[-/].*") ? " " : "_").repeat(it.group().length()));
+        .replaceAll(
+            it -> (it.group().matches("(?s)[-/].*") ? " " : "_").repeat(it.group().length()));
   }
 
   /** Returns the statement without comments and quoted texts. */

@@ -35,6 +35,7 @@ final class TopicTables implements Module, DynamicTableSourceFactory, DynamicTab
 
   /** For each topic that a statement has read. */
   final Map<String, Requirements> read = new HashMap<>();
+
   /** For each topic that a statement has written, whether its table has a primary key. */
   final Map<String, Boolean> written = new HashMap<>();
 
