@@ -1,9 +1,12 @@
-# Builds the two images from source. They contain no shell. See docs/releases.md.
+# Builds the images from source. They contain no shell. See docs/releases.md.
 #
 #   docker build --tag millrace/broker .                       the broker and the Kafka tools
 #   docker build --tag millrace/operator --target operator .   the Kubernetes operator
 #
-# The targets broker-prebuilt and operator-prebuilt compile nothing and pull nothing. They copy
+# The optional images are the targets streams (Apache Flink), connect (the native connectors) and
+# connect-jvm (Apache Kafka Connect).
+#
+# The targets NAME-prebuilt compile nothing and pull nothing. They copy
 # target/image, which tools/images.sh prepares from binaries that were built on the host.
 #
 # Docker's legacy builder runs every stage that precedes the target. The prebuilt stages therefore
@@ -27,6 +30,37 @@ USER 10001:10001
 EXPOSE 8080
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/opt/millrace/bin/millrace-operator"]
+
+FROM scratch AS streams-base
+ARG VERSION
+LABEL org.opencontainers.image.title="Millrace streams" \
+      org.opencontainers.image.description="Continuous SQL on Apache Flink" \
+      org.opencontainers.image.version="${VERSION}" \
+      org.opencontainers.image.licenses="Apache-2.0 AND GPL-2.0-only WITH Classpath-exception-2.0"
+USER 10001:10001
+WORKDIR /tmp
+ENTRYPOINT ["/opt/java/bin/java", "@/opt/millrace/jvm.options", "dev.millrace.sql.Main"]
+
+FROM scratch AS connect-base
+ARG VERSION
+LABEL org.opencontainers.image.title="Millrace connectors" \
+      org.opencontainers.image.description="Native connectors with Kafka Connect's API" \
+      org.opencontainers.image.version="${VERSION}" \
+      org.opencontainers.image.licenses="Apache-2.0"
+USER 10001:10001
+EXPOSE 8083
+ENTRYPOINT ["/opt/millrace/bin/millrace-connect"]
+
+FROM scratch AS connect-jvm-base
+ARG VERSION
+LABEL org.opencontainers.image.title="Apache Kafka Connect for Millrace" \
+      org.opencontainers.image.description="Workers for JVM connector plugins" \
+      org.opencontainers.image.version="${VERSION}" \
+      org.opencontainers.image.licenses="Apache-2.0 AND GPL-2.0-only WITH Classpath-exception-2.0"
+USER 10001:10001
+WORKDIR /tmp
+EXPOSE 8083
+ENTRYPOINT ["/opt/java/bin/java", "@/opt/millrace/jvm.options", "dev.millrace.connect.Worker"]
 
 FROM scratch AS data-directory
 WORKDIR /var/lib/millrace
@@ -61,6 +95,15 @@ COPY LICENSE target/image/[o]perator /
 FROM broker-base AS broker-prebuilt
 COPY LICENSE target/image/[b]roker /
 
+FROM streams-base AS streams-prebuilt
+COPY LICENSE target/image/[s]treams /
+
+FROM connect-base AS connect-prebuilt
+COPY LICENSE target/image/[c]onnect /
+
+FROM connect-jvm-base AS connect-jvm-prebuilt
+COPY LICENSE target/image/[c]onnect-jvm /
+
 # --- Images from source ---
 
 FROM ${BUILDER} AS build
@@ -81,5 +124,20 @@ RUN make image-root CI=1 PROFILE="${PROFILE}" \
 FROM operator-base AS operator
 COPY --from=build /src/LICENSE /src/target/image/operator /
 
+FROM connect-base AS connect
+COPY --from=build /src/LICENSE /src/target/image/connect /
+
+FROM ${BUILDER} AS build-jvm
+WORKDIR /src
+COPY . .
+RUN tools/jvm-image-root.sh streams && tools/jvm-image-root.sh connect-jvm
+
+FROM streams-base AS streams
+COPY --from=build-jvm /src/LICENSE /src/target/image/streams /
+
+FROM connect-jvm-base AS connect-jvm
+COPY --from=build-jvm /src/LICENSE /src/target/image/connect-jvm /
+
+# The last stage is the default target.
 FROM broker-base AS broker
 COPY --from=build /src/LICENSE /src/target/image/broker /

@@ -50,12 +50,13 @@ cluster: tools ## Run three brokers on localhost:19092, 19192 and 19292 (CLUSTER
 ##@ Build
 
 .PHONY: build
-build: deps ## Build the broker, the tools and the operator into target/release
+build: deps ## Build the broker, the tools, the operator and the connectors into target/release
 	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bins)
 
 .PHONY: tools
-tools: deps ## Build only the broker and the tools behind bin/*.sh
-	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bin millrace --bin millrace-tools)
+tools: deps ## Build only the broker and the programs behind bin/*.sh
+	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bin millrace --bin millrace-tools \
+		--bin millrace-connect)
 
 .PHONY: build-dist
 build-dist: deps ## Build everything with link-time optimization into target/dist
@@ -65,9 +66,12 @@ build-dist: deps ## Build everything with link-time optimization into target/dis
 build-tests: deps ## Build the tests, and the binaries they run, into target/debug
 	$(if $(PROGRAMS),,cargo test $(WORKSPACE) --tests --no-run --quiet)
 
+# The optional images are streams, connect and connect-jvm.
+IMAGES ?= broker operator
+
 .PHONY: image
-image: build-dist ## Build the images millrace/broker and millrace/operator (needs Docker)
-	$(DIST_BUILD) tools/images.sh
+image: build-dist ## Build the images millrace/broker and millrace/operator (IMAGES=...)
+	$(DIST_BUILD) tools/images.sh $(IMAGES)
 
 # The build stage of the Dockerfile runs this target. Cargo writes the profile "dev" to "debug".
 PROFILE ?= dist
@@ -125,8 +129,8 @@ smoke: build-tests sql-deps ## Run only the pytest project in e2e/ (PYTEST='-k n
 .PHONY: test-all
 test-all: ## Run `test`, then the image, chaos, elasticity, security, monitoring, client and Kubernetes suites
 	$(MAKE) --no-print-directory -j1 test image-test chaos chaos-transactions chaos-drain \
-		exactly-once e2e-sql e2e-processors e2e-elasticity e2e-security authorization \
-		e2e-monitoring e2e
+		exactly-once e2e-sql e2e-processors e2e-connect e2e-elasticity e2e-security \
+		authorization e2e-monitoring e2e
 
 # CLIENTS=all selects every client; see e2e/clients/run.sh.
 CLIENTS ?= java,librdkafka,kcat,kafka-python,aiokafka
@@ -153,6 +157,10 @@ e2e-sql: build-tests sql-deps ## Test SQL jobs and the SQL shell, with kills (10
 e2e-processors: build-tests ## Run the Kafka Streams, Spark, Flink DataStream and Storm examples
 	$(TEST_BUILD) e2e/pytest.sh processors $(PYTEST)
 
+.PHONY: e2e-connect
+e2e-connect: build-tests ## Test the connectors against real systems, with kills (15 minutes)
+	$(TEST_BUILD) e2e/pytest.sh connect $(PYTEST)
+
 .PHONY: e2e-monitoring
 e2e-monitoring: build-tests ## Test the alert rules and dashboards with Prometheus (4 minutes)
 	$(TEST_BUILD) e2e/pytest.sh monitoring $(PYTEST)
@@ -168,8 +176,8 @@ kubernetes: build-tests ## Test the chart and the operator on kind (SUITES=insta
 e2e: e2e-clients kubernetes ## Run `e2e-clients` and `kubernetes`
 
 .PHONY: e2e-full
-e2e-full: build-tests ## Run every Kubernetes suite (55 minutes)
-	$(TEST_BUILD) QUIET_S=300 e2e/kubernetes/run.sh install topics changes scaling leader security listeners monitoring clients many
+e2e-full: build-tests ## Run every Kubernetes suite (80 minutes)
+	$(TEST_BUILD) QUIET_S=300 e2e/kubernetes/run.sh install topics changes scaling leader security listeners monitoring streams connect clients many
 
 .PHONY: clients
 clients: build-tests ## Run every client against both brokers and update docs/clients.md (40 minutes)
@@ -259,6 +267,10 @@ bench-security: build-dist ## Compare throughput over TLS and the cost of 10,000
 .PHONY: bench-sql
 bench-sql: build-dist sql-deps ## Compare the throughput of the same SQL job (4 minutes)
 	$(DIST_BUILD) bench/sql/run.sh
+
+.PHONY: bench-connect
+bench-connect: build-dist ## Compare the PostgreSQL sink with Debezium's JDBC sink (3 minutes)
+	$(DIST_BUILD) bench/connect/run.sh
 
 .PHONY: bench-move
 bench-move: build-dist ## Move 2 GB to an empty broker, and measure a producer's latency (3 minutes)

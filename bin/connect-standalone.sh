@@ -1,1 +1,1 @@
-run-tool
+../services/connect-jvm/launcher

@@ -1,9 +1,11 @@
 """Fixtures shared by all end-to-end tests."""
 
 import itertools
+from contextlib import ExitStack
 
 import pytest
 from harness import SYSTEMS, Cluster
+from harness.connect import ConnectWorker
 from harness.sql import SqlRunner
 
 
@@ -73,3 +75,19 @@ def sql_runner(start_cluster, tmp_path):
     yield create
     for runner in runners:
         runner.close()
+
+
+@pytest.fixture
+def connect_worker(start_cluster, tmp_path):
+    """Returns a function that starts a `ConnectWorker` from a cluster and its other arguments.
+
+    The dependency on `start_cluster` kills the workers before the brokers.
+    """
+    numbers = itertools.count(1)
+    with ExitStack() as workers:
+
+        def start(cluster, *arguments, **options):
+            directory = tmp_path / f"connect-{next(numbers)}"
+            return workers.enter_context(ConnectWorker(cluster, directory, *arguments, **options))
+
+        yield start

@@ -1655,8 +1655,8 @@ spec:
                       - broker
                       - controller
                       description: |-
-                        Roles of the pool's nodes. Brokers hold partitions and serve clients, and controllers vote on
-                        the metadata. Defaults to both. Cannot be updated.
+                        Roles of the pool's nodes. Brokers hold partitions and serve clients, and controllers vote
+                        on the metadata. Defaults to both. Cannot be updated.
                       items:
                         enum:
                         - broker
@@ -2268,7 +2268,8 @@ spec:
               replicas:
                 description: |-
                   Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Lowering it drains
-                  the last brokers, and then deletes their pods and volumes. Cannot be set together with `pools`.
+                  the last brokers, and then deletes their pods and volumes. Cannot be set together with
+                  `pools`.
                 format: int32
                 maximum: 1000
                 minimum: 1
@@ -3258,6 +3259,1069 @@ spec:
         labelSelectorPath: .status.selector
         specReplicasPath: .spec.replicas
         statusReplicasPath: .status.replicas
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  name: kafkaconnectors.millrace.dev
+spec:
+  group: millrace.dev
+  names:
+    categories:
+    - kafka
+    kind: KafkaConnector
+    plural: kafkaconnectors
+    shortNames:
+    - kctr
+    singular: kafkaconnector
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.class
+      name: Class
+      type: string
+    - jsonPath: .status.state
+      name: State
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: KafkaConnector copies records between topics and another system.
+          It runs natively in its own pods, or on the workers of a KafkaConnect.
+        properties:
+          spec:
+            description: Desired state of the connector.
+            properties:
+              autoRestart:
+                default: true
+                description: |-
+                  Whether a failed connector or task is restarted, with a backoff of up to ten minutes.
+                  Defaults to true.
+                type: boolean
+              class:
+                description: The connector's class, such as `PostgresSink`.
+                maxLength: 255
+                minLength: 1
+                type: string
+              clusterRef:
+                description: The KafkaCluster of a native connector.
+                properties:
+                  name:
+                    description: Name of the KafkaCluster.
+                    maxLength: 63
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be the name of a KafkaCluster without a namespace;
+                        set the namespace in clusterRef.namespace
+                      reason: FieldValueInvalid
+                      rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                  namespace:
+                    description: |-
+                      Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
+                      namespace must grant access to this object's namespace.
+                    maxLength: 63
+                    type: string
+                required:
+                - name
+                type: object
+              config:
+                default: {}
+                description: The connector's settings. A sink's consumer group defaults
+                  to `<namespace>.<name>`.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              configFrom:
+                additionalProperties:
+                  description: The source of a value.
+                  properties:
+                    secretKeyRef:
+                      description: A key of a Secret in this namespace.
+                      properties:
+                        key:
+                          description: Key in the Secret.
+                          type: string
+                        name:
+                          description: Name of the Secret.
+                          maxLength: 253
+                          pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                          type: string
+                      required:
+                      - key
+                      - name
+                      type: object
+                  required:
+                  - secretKeyRef
+                  type: object
+                description: Settings whose values are in Secrets. The tasks restart
+                  when one of the Secrets changes.
+                maxProperties: 50
+                type: object
+              connectRef:
+                description: The KafkaConnect whose workers run the connector. Cannot
+                  be updated.
+                properties:
+                  name:
+                    description: Name of the object.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+              image:
+                description: Image of a native connector. Defaults to the one that
+                  matches the operator.
+                type: string
+              replicas:
+                description: The number of pods of a native connector. Defaults to
+                  1.
+                format: int32
+                maximum: 100
+                minimum: 1
+                type: integer
+              resetOffsets:
+                default: 0
+                description: |-
+                  Increase this number to stop the connector, delete its offsets, and start it from the
+                  beginning.
+                format: int32
+                minimum: 0
+                type: integer
+              resources:
+                description: |-
+                  Resources of each pod of a native connector. Defaults to 50m of CPU, 64Mi, and a limit of
+                  512Mi.
+                properties:
+                  claims:
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        request:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    type: array
+                  limits:
+                    additionalProperties:
+                      x-kubernetes-int-or-string: true
+                    type: object
+                  requests:
+                    additionalProperties:
+                      x-kubernetes-int-or-string: true
+                    type: object
+                type: object
+              state:
+                default: running
+                description: Defaults to `running`.
+                enum:
+                - running
+                - paused
+                - stopped
+                type: string
+              tasksMax:
+                default: 1
+                description: The most tasks. For a native connector, this applies
+                  to each pod. Defaults to 1.
+                format: int32
+                minimum: 1
+                type: integer
+              template:
+                description: Customization of the pods of a native connector.
+                properties:
+                  podOverrides:
+                    description: |-
+                      Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
+                      volumes are merged by name, and the container is named `main`. Host access and privileges
+                      are rejected unless the operator is installed with `allowPrivilegedPods`.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  serviceAccountAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations for the pods' ServiceAccount, for example
+                      to assign a cloud role.
+                    type: object
+                type: object
+              userRef:
+                description: The KafkaUser that a native connector authenticates as.
+                properties:
+                  name:
+                    description: Name of the object.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+            required:
+            - class
+            type: object
+            x-kubernetes-validations:
+            - message: set either connectRef, to run on a KafkaConnect, or clusterRef,
+                to run natively
+              reason: FieldValueInvalid
+              rule: has(self.connectRef) != has(self.clusterRef)
+            - message: userRef, replicas, image, resources and template belong in
+                the KafkaConnect
+              reason: FieldValueForbidden
+              rule: '!has(self.connectRef) || !(has(self.userRef) || has(self.replicas)
+                || has(self.image) || has(self.resources) || has(self.template))'
+            - message: a connector cannot move to other workers; create another KafkaConnector
+                instead
+              reason: FieldValueForbidden
+              rule: '(has(self.connectRef) ? self.connectRef.name : '''') == (has(oldSelf.connectRef)
+                ? oldSelf.connectRef.name : '''')'
+          status:
+            description: Most recently observed status of the connector.
+            properties:
+              autoRestart:
+                description: The recent automatic restarts.
+                properties:
+                  count:
+                    description: The number of restarts since the connector last ran
+                      for ten minutes.
+                    format: int32
+                    type: integer
+                  lastError:
+                    description: The error that caused it.
+                    type: string
+                  lastRestartTime:
+                    description: The time of the latest restart.
+                    format: date-time
+                    type: string
+                required:
+                - count
+                - lastError
+                - lastRestartTime
+                type: object
+              conditions:
+                description: |-
+                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
+                  while true.
+                items:
+                  description: Condition contains details for one aspect of the current
+                    state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition
+                        transitioned from one status to another. This should be when
+                        the underlying condition changed.  If that is not known, then
+                        using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating
+                        details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation
+                        that the condition was set based upon. For instance, if .metadata.generation
+                        is currently 12, but the .status.conditions[x].observedGeneration
+                        is 9, the condition is out of date with respect to the current
+                        state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating
+                        the reason for the condition's last transition.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+              observedGeneration:
+                description: The `metadata.generation` that this status describes.
+                format: int64
+                type: integer
+              resetOffsets:
+                description: The value of `spec.resetOffsets` that has been carried
+                  out.
+                format: int32
+                type: integer
+              state:
+                description: The connector's state in Kafka Connect's terms, such
+                  as `RUNNING` or `FAILED`.
+                type: string
+              tasks:
+                description: The state of each task.
+                items:
+                  description: The state of a task.
+                  properties:
+                    error:
+                      description: Why the task has failed, or the outage that it
+                        is waiting out.
+                      type: string
+                    id:
+                      description: The task's number. Those of a native connector
+                        are counted in each pod.
+                      format: int32
+                      type: integer
+                    pod:
+                      description: The pod that runs the task.
+                      type: string
+                    state:
+                      description: '`RUNNING`, `PAUSED`, `FAILED`, `RESTARTING` or
+                        `UNASSIGNED`.'
+                      type: string
+                  required:
+                  - id
+                  - pod
+                  - state
+                  type: object
+                type: array
+            type: object
+        required:
+        - spec
+        title: KafkaConnector
+        type: object
+        x-kubernetes-validations:
+        - message: metadata.name must start with a letter and have at most 40 letters,
+            digits and dashes
+          reason: FieldValueInvalid
+          rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  name: kafkaconnects.millrace.dev
+spec:
+  group: millrace.dev
+  names:
+    categories:
+    - kafka
+    kind: KafkaConnect
+    plural: kafkaconnects
+    shortNames:
+    - kcon
+    singular: kafkaconnect
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterRef.name
+      name: Cluster
+      type: string
+    - jsonPath: .status.replicas
+      name: Workers
+      type: integer
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].reason
+      name: Reason
+      type: string
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: KafkaConnect is a group of Apache Kafka Connect workers, which
+          run JVM plugins.
+        properties:
+          spec:
+            description: Desired state of the workers.
+            properties:
+              clusterRef:
+                description: The KafkaCluster that the workers use.
+                properties:
+                  name:
+                    description: Name of the KafkaCluster.
+                    maxLength: 63
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be the name of a KafkaCluster without a namespace;
+                        set the namespace in clusterRef.namespace
+                      reason: FieldValueInvalid
+                      rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                  namespace:
+                    description: |-
+                      Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
+                      namespace must grant access to this object's namespace.
+                    maxLength: 63
+                    type: string
+                required:
+                - name
+                type: object
+              config:
+                default: {}
+                description: |-
+                  Worker settings. `group.id` defaults to `<namespace>.<name>`, which also starts the names of
+                  the three internal topics.
+                type: object
+                x-kubernetes-preserve-unknown-fields: true
+              image:
+                description: Image with Apache Kafka Connect. Defaults to the one
+                  that matches the operator.
+                type: string
+              mavenRepository:
+                description: The repository for plugins with `maven`. Defaults to
+                  Maven Central.
+                pattern: ^https?://
+                type: string
+              plugins:
+                description: Plugins that each worker installs when it starts. MirrorMaker
+                  2 is built in.
+                items:
+                  description: A jar, or a .zip or .tar.gz archive of jars.
+                  properties:
+                    image:
+                      description: An image that holds only the plugin's jars. Kubernetes
+                        must support image volumes.
+                      type: string
+                    maven:
+                      description: |-
+                        The file as `GROUP:ARTIFACT:VERSION[:TYPE[:CLASSIFIER]]`. Its dependencies are not
+                        downloaded.
+                      pattern: ^[-a-zA-Z0-9_.]+(:[-a-zA-Z0-9_.]+){2,4}$
+                      type: string
+                    name:
+                      description: The plugin's directory. Downloads with the same
+                        name share a class loader.
+                      pattern: ^[a-z0-9]([-a-z0-9]{0,48}[a-z0-9])?$
+                      type: string
+                    sha256:
+                      description: The SHA-256 of the file.
+                      pattern: ^[0-9a-f]{64}$
+                      type: string
+                    url:
+                      description: The URL of the file.
+                      pattern: ^https?://
+                      type: string
+                  required:
+                  - name
+                  type: object
+                  x-kubernetes-validations:
+                  - message: set one of url, maven and image
+                    reason: FieldValueInvalid
+                    rule: '[has(self.url), has(self.maven), has(self.image)].filter(it,
+                      it).size() == 1'
+                  - message: sha256 is required with url and maven, and must be omitted
+                      with image
+                    reason: FieldValueInvalid
+                    rule: has(self.sha256) == (has(self.url) || has(self.maven))
+                maxItems: 100
+                type: array
+              replicas:
+                default: 1
+                description: The number of workers. Defaults to 1.
+                format: int32
+                maximum: 100
+                minimum: 1
+                type: integer
+              resources:
+                description: |-
+                  Resources of each worker. The heap takes 60 % of the memory limit. Defaults to 100m of CPU
+                  and a limit of 1Gi.
+                properties:
+                  claims:
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        request:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    type: array
+                  limits:
+                    additionalProperties:
+                      x-kubernetes-int-or-string: true
+                    type: object
+                  requests:
+                    additionalProperties:
+                      x-kubernetes-int-or-string: true
+                    type: object
+                type: object
+              template:
+                default: {}
+                description: Customization of the pods.
+                properties:
+                  podOverrides:
+                    description: |-
+                      Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
+                      volumes are merged by name, and the container is named `main`. Host access and privileges
+                      are rejected unless the operator is installed with `allowPrivilegedPods`.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  serviceAccountAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations for the pods' ServiceAccount, for example
+                      to assign a cloud role.
+                    type: object
+                type: object
+              userRef:
+                description: |-
+                  The KafkaUser that the workers authenticate as. Without one, they use the first listener
+                  that needs no authentication.
+                properties:
+                  name:
+                    description: Name of the object.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+            required:
+            - clusterRef
+            type: object
+          status:
+            description: Most recently observed status of the workers.
+            properties:
+              conditions:
+                description: |-
+                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
+                  while true.
+                items:
+                  description: Condition contains details for one aspect of the current
+                    state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition
+                        transitioned from one status to another. This should be when
+                        the underlying condition changed.  If that is not known, then
+                        using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating
+                        details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation
+                        that the condition was set based upon. For instance, if .metadata.generation
+                        is currently 12, but the .status.conditions[x].observedGeneration
+                        is 9, the condition is out of date with respect to the current
+                        state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating
+                        the reason for the condition's last transition.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+              connectorPlugins:
+                description: The connector classes that the workers can run.
+                items:
+                  type: string
+                type: array
+              observedGeneration:
+                description: The `metadata.generation` that this status describes.
+                format: int64
+                type: integer
+              replicas:
+                default: 0
+                description: The number of ready workers with the current spec.
+                format: int32
+                type: integer
+              url:
+                description: The URL of the REST API. Its credentials are in the Secret
+                  `<name>-connect-rest`.
+                type: string
+            type: object
+        required:
+        - spec
+        title: KafkaConnect
+        type: object
+        x-kubernetes-validations:
+        - message: metadata.name must start with a letter and have at most 40 letters,
+            digits and dashes
+          reason: FieldValueInvalid
+          rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')
+    served: true
+    storage: true
+    subresources:
+      scale:
+        specReplicasPath: .spec.replicas
+        statusReplicasPath: .status.replicas
+      status: {}
+---
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  annotations:
+    helm.sh/resource-policy: keep
+  name: kafkastreams.millrace.dev
+spec:
+  group: millrace.dev
+  names:
+    categories:
+    - kafka
+    kind: KafkaStream
+    plural: kafkastreams
+    shortNames:
+    - ks
+    singular: kafkastream
+  scope: Namespaced
+  versions:
+  - additionalPrinterColumns:
+    - jsonPath: .spec.clusterRef.name
+      name: Cluster
+      type: string
+    - jsonPath: .status.phase
+      name: Phase
+      type: string
+    - jsonPath: .status.conditions[?(@.type=="Ready")].status
+      name: Ready
+      type: string
+    - jsonPath: .status.parallelism
+      name: Parallelism
+      type: integer
+    - jsonPath: .status.progress.lag
+      name: Lag
+      type: integer
+    - jsonPath: .status.progress.lastCheckpoint.time
+      name: Checkpoint
+      type: date
+    - jsonPath: .status.progress.restarts
+      name: Restarts
+      type: integer
+    - jsonPath: .metadata.creationTimestamp
+      name: Age
+      type: date
+    name: v1
+    schema:
+      openAPIV3Schema:
+        description: KafkaStream is a continuous SQL job that reads and writes the
+          topics of a KafkaCluster. It runs on Apache Flink.
+        properties:
+          spec:
+            description: Desired state of the job.
+            properties:
+              allowStateLoss:
+                default: false
+                description: |-
+                  Starts changed SQL even if it cannot use all of the saved state, which is then discarded.
+                  Remove this field after the change.
+                type: boolean
+              checkpoints:
+                description: Where the job keeps its state.
+                properties:
+                  claimName:
+                    description: Name of a PersistentVolumeClaim with access mode
+                      ReadWriteMany.
+                    maxLength: 253
+                    minLength: 1
+                    type: string
+                  intervalSeconds:
+                    default: 10
+                    description: Time between checkpoints. Exactly-once output becomes
+                      visible at each one. Defaults to 10.
+                    format: int32
+                    maximum: 300
+                    minimum: 1
+                    type: integer
+                  s3:
+                    description: A bucket of Amazon S3 or of a compatible server.
+                    properties:
+                      credentialsRef:
+                        description: |-
+                          A Secret with the keys `AWS_ACCESS_KEY_ID` and `AWS_SECRET_ACCESS_KEY`. Without one, the
+                          pods use the role of their ServiceAccount or node.
+                        properties:
+                          name:
+                            description: Name of the object.
+                            maxLength: 253
+                            pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                            type: string
+                        required:
+                        - name
+                        type: object
+                      endpoint:
+                        description: URL of the server, unless it is Amazon's.
+                        pattern: ^https?://
+                        type: string
+                      path:
+                        description: '`s3://BUCKET` or `s3://BUCKET/PREFIX`. Cannot
+                          be updated.'
+                        maxLength: 500
+                        type: string
+                        x-kubernetes-validations:
+                        - message: must be s3://BUCKET or s3://BUCKET/PREFIX
+                          reason: FieldValueInvalid
+                          rule: self.matches('^s3://[a-z0-9][-a-z0-9.]+(/[-a-zA-Z0-9_.]+)*/?$')
+                      region:
+                        description: Region of the bucket. Defaults to `us-east-1`.
+                        type: string
+                    required:
+                    - path
+                    type: object
+                type: object
+                x-kubernetes-validations:
+                - message: set either s3 or claimName
+                  reason: FieldValueInvalid
+                  rule: has(self.s3) != has(self.claimName)
+                - message: checkpoints cannot move; create another KafkaStream instead
+                  reason: FieldValueForbidden
+                  rule: '(has(self.s3) ? self.s3.path : has(self.claimName) ? self.claimName
+                    : '''') == (has(oldSelf.s3) ? oldSelf.s3.path : has(oldSelf.claimName)
+                    ? oldSelf.claimName : '''')'
+              clusterRef:
+                description: The KafkaCluster whose topics are the job's tables. Cannot
+                  be updated.
+                properties:
+                  name:
+                    description: Name of the KafkaCluster.
+                    maxLength: 63
+                    type: string
+                    x-kubernetes-validations:
+                    - message: must be the name of a KafkaCluster without a namespace;
+                        set the namespace in clusterRef.namespace
+                      reason: FieldValueInvalid
+                      rule: self.matches('^[a-z0-9]([-a-z0-9]*[a-z0-9])?$')
+                  namespace:
+                    description: |-
+                      Namespace of the KafkaCluster. Defaults to this object's namespace. A cluster in another
+                      namespace must grant access to this object's namespace.
+                    maxLength: 63
+                    type: string
+                required:
+                - name
+                type: object
+                x-kubernetes-validations:
+                - message: a job's state holds the offsets of one cluster; create
+                    another KafkaStream instead
+                  reason: FieldValueForbidden
+                  rule: self == oldSelf
+              guarantee:
+                default: exactly-once
+                description: Whether a failure may repeat output. Defaults to `exactly-once`.
+                enum:
+                - exactly-once
+                - at-least-once
+                type: string
+              image:
+                description: Image with Flink and the SQL runner. Defaults to the
+                  one that matches the operator.
+                type: string
+              jobName:
+                description: |-
+                  The job's consumer group, its checkpoint directory and the prefix of its transactional IDs.
+                  Must be unique in the cluster. Defaults to `<namespace>.<name>`. Cannot be updated.
+                maxLength: 120
+                type: string
+                x-kubernetes-validations:
+                - message: must consist of letters, digits, dashes, underscores and
+                    dots, without `.sql`
+                  reason: FieldValueInvalid
+                  rule: self.matches('^[a-zA-Z0-9_-]+([.][a-zA-Z0-9_-]+)*$') && !(self
+                    + '.').contains('.sql.')
+              onMalformed:
+                default: fail
+                description: |-
+                  Whether a record that does not fit its table fails the job, or is skipped and counted.
+                  Defaults to `fail`.
+                enum:
+                - fail
+                - skip
+                type: string
+              parallelism:
+                default: 1
+                description: The number of TaskManagers. Defaults to 1.
+                format: int32
+                maximum: 120
+                minimum: 1
+                type: integer
+              resources:
+                description: |-
+                  Resources of each TaskManager. The heap takes 40 % of the memory limit, and RocksDB 25 %.
+                  Defaults to 100m of CPU and a limit of 1536Mi.
+                properties:
+                  claims:
+                    items:
+                      properties:
+                        name:
+                          type: string
+                        request:
+                          type: string
+                      required:
+                      - name
+                      type: object
+                    type: array
+                  limits:
+                    additionalProperties:
+                      x-kubernetes-int-or-string: true
+                    type: object
+                  requests:
+                    additionalProperties:
+                      x-kubernetes-int-or-string: true
+                    type: object
+                type: object
+              sql:
+                description: The statements, as in a file for millrace-sql.sh. All
+                  INSERT statements run as one job.
+                maxLength: 100000
+                minLength: 1
+                type: string
+              suspend:
+                default: false
+                description: Stops the job with a savepoint and removes its pods.
+                type: boolean
+              template:
+                default: {}
+                description: Customization of the pods.
+                properties:
+                  podOverrides:
+                    description: |-
+                      Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
+                      volumes are merged by name, and the container is named `main`. Host access and privileges
+                      are rejected unless the operator is installed with `allowPrivilegedPods`.
+                    type: object
+                    x-kubernetes-preserve-unknown-fields: true
+                  serviceAccountAnnotations:
+                    additionalProperties:
+                      type: string
+                    description: Annotations for the pods' ServiceAccount, for example
+                      to assign a cloud role.
+                    type: object
+                type: object
+              userRef:
+                description: |-
+                  The KafkaUser that the job authenticates as. Without one, the job uses the first listener
+                  that needs no authentication.
+                properties:
+                  name:
+                    description: Name of the object.
+                    maxLength: 253
+                    pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                    type: string
+                required:
+                - name
+                type: object
+            required:
+            - checkpoints
+            - clusterRef
+            - sql
+            type: object
+          status:
+            description: Most recently observed status of the job.
+            properties:
+              conditions:
+                description: |-
+                  Current conditions. `Ready` is true while the current spec runs and completes checkpoints.
+                  `Reconciling` and `Stalled` are present only while true.
+                items:
+                  description: Condition contains details for one aspect of the current
+                    state of this API Resource.
+                  properties:
+                    lastTransitionTime:
+                      description: lastTransitionTime is the last time the condition
+                        transitioned from one status to another. This should be when
+                        the underlying condition changed.  If that is not known, then
+                        using the time when the API field changed is acceptable.
+                      format: date-time
+                      type: string
+                    message:
+                      description: message is a human readable message indicating
+                        details about the transition. This may be an empty string.
+                      type: string
+                    observedGeneration:
+                      description: observedGeneration represents the .metadata.generation
+                        that the condition was set based upon. For instance, if .metadata.generation
+                        is currently 12, but the .status.conditions[x].observedGeneration
+                        is 9, the condition is out of date with respect to the current
+                        state of the instance.
+                      format: int64
+                      type: integer
+                    reason:
+                      description: reason contains a programmatic identifier indicating
+                        the reason for the condition's last transition.
+                      type: string
+                    status:
+                      description: status of the condition, one of True, False, Unknown.
+                      type: string
+                    type:
+                      description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                      type: string
+                  required:
+                  - lastTransitionTime
+                  - message
+                  - reason
+                  - status
+                  - type
+                  type: object
+                type: array
+              observedGeneration:
+                description: The `metadata.generation` that this status describes.
+                format: int64
+                type: integer
+              parallelism:
+                default: 0
+                description: The parallelism of the deployed job.
+                format: int32
+                type: integer
+              phase:
+                default: Pending
+                description: The state of the deployed job. It stays `Running` while
+                  a change is rejected.
+                enum:
+                - Pending
+                - Validating
+                - Starting
+                - Running
+                - Restarting
+                - Stopping
+                - Suspended
+                - Finished
+                - Failed
+                type: string
+              progress:
+                description: The job's counters, refreshed every 15 seconds.
+                properties:
+                  lag:
+                    description: Records in the input topics that the job has not
+                      read yet.
+                    format: int64
+                    type: integer
+                  lastCheckpoint:
+                    description: The latest completed checkpoint.
+                    properties:
+                      id:
+                        description: Its number.
+                        format: int64
+                        type: integer
+                      sizeBytes:
+                        description: The size of the job's state.
+                        format: int64
+                        type: integer
+                      time:
+                        description: When it completed.
+                        format: date-time
+                        type: string
+                    required:
+                    - id
+                    - sizeBytes
+                    - time
+                    type: object
+                  lateRows:
+                    description: Rows that arrived after their window had closed.
+                    format: int64
+                    type: integer
+                  observedAt:
+                    description: When the counters were read.
+                    format: date-time
+                    type: string
+                  recordsRead:
+                    description: Records read from topics.
+                    format: int64
+                    type: integer
+                  restarts:
+                    description: Recoveries from a failure since the JobManager started.
+                    format: int64
+                    type: integer
+                  skippedRecords:
+                    description: Malformed records that were skipped.
+                    format: int64
+                    type: integer
+                  watermark:
+                    description: The event time up to which all operators have received
+                      their input.
+                    format: date-time
+                    type: string
+                required:
+                - lag
+                - lateRows
+                - recordsRead
+                - restarts
+                - skippedRecords
+                type: object
+              run:
+                description: The operator's record of the deployed job.
+                properties:
+                  number:
+                    description: Increases with each deployment.
+                    format: int64
+                    type: integer
+                  settings:
+                    description: The settings that it runs with, as JSON.
+                    type: string
+                  since:
+                    description: When it reached that stage.
+                    format: date-time
+                    type: string
+                  stage:
+                    description: How far it is in its life cycle.
+                    enum:
+                    - Active
+                    - Stopping
+                    - Stopped
+                    - Finished
+                    type: string
+                required:
+                - number
+                - settings
+                - since
+                - stage
+                type: object
+            type: object
+        required:
+        - spec
+        title: KafkaStream
+        type: object
+        x-kubernetes-validations:
+        - message: metadata.name must start with a letter and have at most 40 letters,
+            digits and dashes
+          reason: FieldValueInvalid
+          rule: self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')
+        - message: the name sql is reserved; choose another, or set spec.jobName
+          reason: FieldValueInvalid
+          rule: self.metadata.name != 'sql' || has(self.spec.jobName)
+        - fieldPath: .spec.jobName
+          message: a job cannot be renamed; create another KafkaStream instead
+          reason: FieldValueForbidden
+          rule: '(has(self.spec.jobName) ? self.spec.jobName : '''') == (has(oldSelf.spec.jobName)
+            ? oldSelf.spec.jobName : '''')'
+    served: true
+    storage: true
+    subresources:
+      scale:
+        specReplicasPath: .spec.parallelism
+        statusReplicasPath: .status.parallelism
       status: {}
 ---
 apiVersion: apiextensions.k8s.io/v1
@@ -4293,18 +5357,29 @@ metadata:
     app.kubernetes.io/managed-by: kubectl
 rules:
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters, kafkatopics, kafkausers]
+    resources: [kafkaclusters, kafkatopics, kafkausers, kafkastreams, kafkaconnects, kafkaconnectors]
     verbs: [get, list, watch]
-  # Manages the finalizers of KafkaUsers, and of KafkaTopics with deletionPolicy Delete.
+  # Manages finalizers.
   - apiGroups: [millrace.dev]
-    resources: [kafkatopics, kafkausers]
+    resources: [kafkatopics, kafkausers, kafkastreams, kafkaconnectors]
     verbs: [patch]
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters/status, kafkatopics/status, kafkausers/status]
+    resources:
+      - kafkaclusters/status
+      - kafkatopics/status
+      - kafkausers/status
+      - kafkastreams/status
+      - kafkaconnects/status
+      - kafkaconnectors/status
     verbs: [patch]
-  # Needed to set blockOwnerDeletion on the objects that a KafkaCluster or KafkaUser owns.
+  # Needed to set blockOwnerDeletion on the objects that a resource owns.
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters/finalizers, kafkausers/finalizers]
+    resources:
+      - kafkaclusters/finalizers
+      - kafkausers/finalizers
+      - kafkastreams/finalizers
+      - kafkaconnects/finalizers
+      - kafkaconnectors/finalizers
     verbs: [update]
   - apiGroups: [""]
     resources: [configmaps, services, serviceaccounts]
@@ -4312,6 +5387,20 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [list, watch, create, patch, delete]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [list, create, patch, delete]
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [list, create, patch, delete]
+  # Flink keeps its leader and its latest checkpoint in ConfigMaps. Kubernetes lets the operator
+  # grant a KafkaStream's pods only rights that it has itself.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [roles, rolebindings]
+    verbs: [list, create, patch, delete]
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get, update]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [list, watch, create, patch, delete]
@@ -4496,6 +5585,9 @@ spec:
           args:
             - run
             - --broker-image=millrace/broker:0.1.0
+            - --streams-image=millrace/streams:0.1.0
+            - --connect-image=millrace/connect:0.1.0
+            - --connect-jvm-image=millrace/connect-jvm:0.1.0
             - --identity=$(POD_NAME)
             - --lease-name=millrace
           env:

@@ -173,9 +173,19 @@ java)
     has_jdk || ensure_packages "a JDK, version 17 or newer," default-jdk-headless
     has_jdk || fail "no JDK 17 or newer found after installation: install one, and set JAVA_HOME"
     ;;
+postgresql)
+    compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || ensure_packages PostgreSQL postgresql
+    ;;
+rsyslog)
+    compgen -G '/usr/lib/*/rsyslog/omkafka.so' >/dev/null ||
+        ensure_packages "rsyslog with its Kafka module" rsyslog-kafka
+    ;;
+zstd)
+    command -v zstd >/dev/null || ensure_packages zstd zstd
+    ;;
 shell-lints)
     { command -v shellcheck && command -v shfmt; } >/dev/null ||
         ensure_packages "shellcheck and shfmt" shellcheck shfmt
     ;;
-*) fail "unknown argument $1: use build, python, java or shell-lints" ;;
+*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, zstd or shell-lints" ;;
 esac

@@ -4,7 +4,7 @@
 # Builds and publishes a release. Files go to target/artifacts, or to OUT. See docs/releases.md.
 #
 #   check [TAG]  checks that the chart, the Dockerfile and TAG match the version in Cargo.toml
-#   build        builds both images and the binary archive for this machine's architecture, from
+#   build        builds the images and the binary archive for this machine's architecture, from
 #                source or from the binaries in PROGRAMS
 #   push         pushes this architecture's images
 #   package      writes the chart, install.yaml and SHA256SUMS
@@ -13,6 +13,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 ARCHITECTURES=(amd64 arm64)
+IMAGES=(broker operator streams connect connect-jvm)
 version=$(tools/version.sh)
 out=${OUT:-target/artifacts}
 scratch=$(mktemp -d)
@@ -44,34 +45,38 @@ image_for() { echo "$registry/millrace/$1:$version-${2:-$(architecture)}"; }
 ensure_helm() { command -v helm >/dev/null || PATH=$(e2e/kubernetes/node/programs.sh helm):$PATH; }
 
 build() {
-    local name image container directory
+    local name container directory
     directory=$scratch/millrace-$version
     mkdir -p "$out" "$directory"
-    [[ -z ${PROGRAMS-} ]] || tools/image-root.sh
+    if [[ -n ${PROGRAMS-} ]]; then
+        tools/image-root.sh
+        for name in streams connect-jvm; do tools/jvm-image-root.sh "$name"; done
+    fi
     # An attestation would turn each image into an index, which `docker manifest create` rejects.
     export BUILDX_NO_DEFAULT_ATTESTATIONS=1
-    for name in broker operator; do
-        image=$(image_for "$name")
+    for name in "${IMAGES[@]}"; do
         docker build --target "$name${PROGRAMS:+-prebuilt}" ${BUILDER:+--build-arg BUILDER} \
-            --tag "$image" .
-        # The archive has the same binaries as the images.
-        container=$(docker create "$image")
+            --tag "$(image_for "$name")" .
+    done
+    # The archive has the same binaries as the images.
+    for name in broker operator connect; do
+        container=$(docker create "$(image_for "$name")")
         docker cp "$container:/opt/millrace/bin" "$directory"
         docker rm --volumes "$container" >/dev/null
     done
     docker run --rm --network none --entrypoint kafka-topics.sh "$(image_for broker)" --version
     docker run --rm --network none "$(image_for operator)" --help >/dev/null
     cp -r CHANGELOG.md LICENSE README.md config "$directory"
-    # The image has only a placeholder for the SQL shell, which needs a JVM.
-    cp -r --parents services/streams tools/cache-dir.sh "$directory"
-    ln -sf "$(readlink bin/millrace-sql.sh)" "$directory/bin/millrace-sql.sh"
+    # The image has only placeholders for the scripts that may need a JVM.
+    cp -r --parents services/{connect-jvm,java,streams} tools/cache-dir.sh "$directory"
+    cp -P --remove-destination bin/millrace-sql.sh bin/connect-*.sh "$directory/bin"
     tar --create --gzip --owner=0 --group=0 --numeric-owner --sort=name --directory "$scratch" \
         --file "$out/millrace-$version-linux-$(architecture).tar.gz" "millrace-$version"
 }
 
 push() {
-    docker push "$(image_for broker)"
-    docker push "$(image_for operator)"
+    local name
+    for name in "${IMAGES[@]}"; do docker push "$(image_for "$name")"; done
 }
 
 package() {
@@ -82,7 +87,7 @@ package() {
     cp -r --parents charts/millrace tools/manifests.sh "$scratch"
     sed -i "s|^  repository: millrace/|  repository: $registry/millrace/|" "$values"
     expect "the number of image repositories in values.yaml" \
-        "$(grep -cF "repository: $registry/millrace/" "$values")" 2
+        "$(grep -cF "repository: $registry/millrace/" "$values")" ${#IMAGES[@]}
     helm package "$scratch/charts/millrace" --destination "$out"
     "$scratch/tools/manifests.sh" - | sed '/^#/s|manifests/install|install|' >"$out/install.yaml"
     (cd "$out" && sha256sum install.yaml "millrace-$version"[-.]* >SHA256SUMS)
@@ -96,7 +101,7 @@ publish() {
         grep -qF "$archive" "$out/SHA256SUMS" ||
             fail "$out/SHA256SUMS lacks $archive: run build on $architecture, then package"
     done
-    for name in broker operator; do
+    for name in "${IMAGES[@]}"; do
         images=()
         for architecture in "${ARCHITECTURES[@]}"; do
             images+=("$(image_for "$name" "$architecture")")

@@ -10,6 +10,18 @@ brokerImage:
   repository: millrace/broker
   tag: ""
 
+# The images for KafkaStreams, native KafkaConnectors and KafkaConnects that do not set
+# `spec.image`. Each is pulled only if such a resource exists.
+streamsImage:
+  repository: millrace/streams
+  tag: ""
+connectImage:
+  repository: millrace/connect
+  tag: ""
+connectJvmImage:
+  repository: millrace/connect-jvm
+  tag: ""
+
 # Pull secrets for the operator image, for example [{name: registry}].
 imagePullSecrets: []
 
@@ -58,7 +70,8 @@ affinity: {}
 priorityClassName: ""
 
 podMonitor:
-  # Creates a PodMonitor for the operator's metrics. Requires the Prometheus operator's CRDs.
+  # Creates PodMonitors for the operator and for all stream jobs and connectors. Requires the
+  # Prometheus operator's CRDs.
   enabled: false
   labels: {}
 

@@ -46,8 +46,8 @@ const ALTERNATIVES: [(&str, &str); 12] = [
     ),
 ];
 
-const CONNECT: &str = "Kafka Connect is a separate program; Apache Kafka's version runs unchanged \
-     with Millrace as its bootstrap.servers";
+const CONNECT: &str = "the broker image lacks Kafka Connect; use the image millrace/connect, or run \
+     the script from a checkout of the repository or from a release archive";
 
 /// Returns a message naming the alternative, if `name` is a tool that is not included.
 pub fn advice(name: &str) -> Option<String> {
@@ -66,7 +66,7 @@ mod tests {
     #[test]
     fn missing_tool_names_its_alternative() {
         let advice = advice("connect-standalone").expect("advice");
-        assert!(advice.starts_with("connect-standalone is not in millrace-tools: Kafka Connect"));
+        assert!(advice.starts_with("connect-standalone is not in millrace-tools: the broker"));
         assert_eq!(super::advice("kafka-topics"), None);
     }
 }

@@ -18,6 +18,7 @@ import time
 HERE = pathlib.Path(__file__).resolve().parent
 ROOT = HERE.parent.parent
 CASES_DIR = ROOT / "operator/tests/refused"
+KINDS = ",".join(path.stem for path in (ROOT / "crds").glob("*.yaml"))
 START_TIMEOUT_S = 60
 POLICY_TIMEOUT_S = 30
 
@@ -151,7 +152,7 @@ def check_case(server, document, expected_error, before, expected_spec):
     """Applies one manifest. Returns a description of the problem, or None if it behaves as
     expected.
     """
-    server.kubectl_ok("delete", "kafkaclusters,kafkatopics,kafkausers", "--all")
+    server.kubectl_ok("delete", KINDS, "--all")
     if before:
         server.kubectl_ok("apply", "-f", "-", stdin=before)
     code, output = server.kubectl("apply", "-f", "-", "-o", "json", stdin=document)
@@ -184,7 +185,7 @@ def main():
             )
             problems, count = [], 0
             for path in sorted(CASES_DIR.glob("*.yaml")) + sorted(
-                (ROOT / "manifests/examples").glob("*.yaml")
+                (ROOT / "manifests/examples").rglob("*.yaml")
             ):
                 for document, *expected in cases(path):
                     count += 1
@@ -204,7 +205,7 @@ def main():
 
 def check_kubectl_features(server):
     """Checks short names, the category, printer columns, `kubectl scale` and `kubectl explain`."""
-    server.kubectl_ok("delete", "kafkaclusters,kafkatopics,kafkausers", "--all")
+    server.kubectl_ok("delete", KINDS, "--all")
     server.kubectl_ok("apply", "-f", ROOT / "manifests/examples/cluster.yaml")
     assert "BOOTSTRAP" in server.kubectl_ok("get", "kc"), "the BOOTSTRAP column is missing"
     assert "demo" in server.kubectl_ok("get", "kafka"), "clusters are not in the category"

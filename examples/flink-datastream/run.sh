@@ -11,7 +11,7 @@ here=$(cd "$(dirname "$0")" && pwd)
 # The job uses the jars of the SQL shell, which installs them whenever it starts.
 "$REPOSITORY/bin/millrace-sql.sh" --help >/dev/null
 streams=$REPOSITORY/services/streams
-jars=$(awk -v jars="$CACHE/sql/jars" '!/^#/ { print jars "/" $3 }' "$streams/libraries.lock" |
+jars=$(awk -v jars="$CACHE/java/jars" '!/^#/ { print jars "/" $3 }' "$streams/libraries.lock" |
     paste -sd : -)
 class_path=$(compile "$here/Revenue.java" "$jars")
 [[ $1 != --install ]] || exit 0

@@ -24,7 +24,8 @@ pub struct EventInfo {
 
 impl EventInfo {
     /// Returns an event for a change in the `Ready` condition's reason, or `None` if the reason is
-    /// unchanged. An object that is ready from the start gets none, which saves a write for each topic.
+    /// unchanged. An object that is ready from the start gets none, which saves a write for each
+    /// topic.
     pub fn from_transition(before: &[Condition], after: &[Condition]) -> Option<EventInfo> {
         let ready = |conditions: &[Condition]| {
             conditions

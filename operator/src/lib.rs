@@ -5,6 +5,8 @@
 //! - [`observed`]: a cache of the existing objects, kept current by watches.
 //! - [`cluster`]: reconciles a KafkaCluster's existing objects with the desired ones.
 //! - [`topic`] and [`user`]: reconcile KafkaTopics and KafkaUsers through the Kafka protocol.
+//! - [`stream`], [`connect`] and [`connector`]: run the pods of SQL jobs, Kafka Connect and native
+//!   connectors, with the helpers in [`workload`].
 //! - [`pki`]: certificate authorities, which live in [`secrets`].
 //! - [`lease`]: leader election among operator replicas, and the fence that guards every write.
 //! - [`run`]: startup and shutdown.
@@ -17,9 +19,12 @@ pub mod admin;
 pub mod api;
 pub mod clients;
 pub mod cluster;
+pub mod connect;
+pub mod connector;
 pub mod controller;
 pub mod dependent;
 pub mod events;
+pub mod http;
 pub mod kafka_settings;
 pub mod lease;
 pub mod metrics;
@@ -35,7 +40,9 @@ pub mod runtime;
 pub mod scope;
 pub mod secrets;
 pub mod settings;
+pub mod stream;
 pub mod topic;
 pub mod user;
 pub mod validation_cache;
 pub mod watch_errors;
+pub mod workload;

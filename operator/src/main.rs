@@ -34,10 +34,10 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
-    /// Reconcile clusters, topics and users until SIGTERM or Ctrl-C (the default command)
+    /// Reconcile all resources until SIGTERM or Ctrl-C (the default command)
     Run(Settings),
-    /// Remove the finalizers from all KafkaTopics and KafkaUsers so that they can be deleted without
-    /// an operator. Waits until no operator holds the lease. Run by `helm uninstall`
+    /// Remove the finalizers from all resources so that they can be deleted without an
+    /// operator. Waits until no operator holds the lease. Run by `helm uninstall`
     Release(CommonSettings),
     /// Print the CustomResourceDefinitions, for use with `kubectl apply -f -`
     Crds,

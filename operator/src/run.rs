@@ -1,7 +1,7 @@
 //! Operator startup and shutdown: serve probes, acquire the lease, then run the controllers.
 
 use crate::admin::AdminServer;
-use crate::api::{KafkaTopic, KafkaUser};
+use crate::api::{KafkaConnector, KafkaStream, KafkaTopic, KafkaUser};
 use crate::clients::KafkaClients;
 use crate::cluster::{self, DependentTriggers};
 use crate::dependent::release;
@@ -12,10 +12,11 @@ use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
 use crate::scope::WatchScope;
 use crate::settings::{CommonSettings, Settings};
-use crate::{topic, user};
+use crate::workload::WorkloadContext;
+use crate::{connect, connector, stream, topic, user};
 use anyhow::{Context as _, bail};
 use axum::http::{Method, Request};
-use futures_util::future::try_join;
+use futures_util::future::try_join4;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::Api;
 use kube::client::{Body, ClientBuilder};
@@ -87,6 +88,7 @@ async fn lead(
         "acquired the lease; this operator is the leader"
     );
     admin.metrics.set_leader(true);
+    let operator_namespace = config.default_namespace.clone();
     let client = fenced_client(config, fence.clone(), admin.metrics.clone())?;
     let events = EventPublisher::new(client.clone(), elector.identity());
     let tasks = TaskTracker::new();
@@ -115,6 +117,11 @@ async fn lead(
         clusters.clone(),
         dependents.topics,
     ));
+    let workloads = WorkloadContext::new(&runtime, clusters.clone(), settings, operator_namespace);
+    let workloads = Arc::new(workloads);
+    tasks.spawn(connect::run(workloads.clone()));
+    tasks.spawn(connector::run(workloads.clone()));
+    tasks.spawn(stream::run(workloads));
     tasks.spawn(user::run(runtime, clusters, dependents.users));
     let lost_lease = tokio::select! {
         () = elector.keep_renewing() => true,
@@ -137,7 +144,7 @@ async fn lead(
 }
 
 /// Cleans up after an uninstall: waits for the operator to stop, and then removes its finalizers
-/// from all KafkaTopics and KafkaUsers.
+/// from all resources.
 pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
     let config = Config::infer().await.context("find the API server")?;
     let fence = Fence::closed();
@@ -154,13 +161,25 @@ pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
         client: fenced_client(config, fence, Arc::default())?,
         namespace: common.namespace,
     };
+    let release_all = try_join4(
+        release::release::<KafkaTopic>(&scope),
+        release::release::<KafkaUser>(&scope),
+        release::release::<KafkaStream>(&scope),
+        release::release::<KafkaConnector>(&scope),
+    );
     let released = tokio::select! {
         () = elector.keep_renewing() => bail!("an operator has acquired the lease again"),
-        released = try_join(release::release::<KafkaTopic>(&scope), release::release::<KafkaUser>(&scope)) => released,
+        released = release_all => released,
     };
     elector.release().await;
-    let (topics, users) = released.context("remove the finalizers")?;
-    tracing::info!(topics, users, "removed the operator's finalizers");
+    let (topics, users, streams, connectors) = released.context("remove the finalizers")?;
+    tracing::info!(
+        topics,
+        users,
+        streams,
+        connectors,
+        "removed the operator's finalizers"
+    );
     Ok(())
 }
 

@@ -1,8 +1,8 @@
-//! Reads Secrets, and writes those that a KafkaCluster or a KafkaUser owns.
+//! Reads Secrets, and writes those that a resource owns.
 //!
 //! Secrets are never cached. Each reconcile reads the ones that it needs, so a key is never
-//! replaced on the basis of a stale view. The watch delivers only the metadata of the operator's own
-//! Secrets, to trigger their owners.
+//! replaced on the basis of a stale view. The watch delivers only the metadata of the operator's
+//! own Secrets, to trigger their owners.
 
 use crate::api::template::Metadata;
 use crate::object_key::ObjectKey;
@@ -24,8 +24,8 @@ use std::collections::BTreeMap;
 
 pub type SecretData = BTreeMap<String, Vec<u8>>;
 
-/// Holds a hash of the names of the applied keys, labels and annotations, so that the removal of one
-/// causes a write.
+/// Holds a hash of the names of the applied keys, labels and annotations, so that the removal of
+/// one causes a write.
 const FIELDS_ANNOTATION: &str = "millrace.dev/fields";
 
 #[derive(Debug, thiserror::Error)]
@@ -61,9 +61,19 @@ impl SecretStore {
         owner: &impl Resource<DynamicType = ()>,
         labels: BTreeMap<String, String>,
     ) -> SecretStore {
+        let reference = owner.controller_owner_ref(&()).unwrap_or_default();
+        SecretStore::of_owner(client, &ObjectKey::of(owner).namespace, reference, labels)
+    }
+
+    pub fn of_owner(
+        client: &Client,
+        namespace: &str,
+        owner: OwnerReference,
+        labels: BTreeMap<String, String>,
+    ) -> SecretStore {
         SecretStore {
-            api: Api::namespaced(client.clone(), &ObjectKey::of(owner).namespace),
-            owner: owner.controller_owner_ref(&()).unwrap_or_default(),
+            api: Api::namespaced(client.clone(), namespace),
+            owner,
             labels,
         }
     }

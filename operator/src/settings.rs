@@ -5,6 +5,9 @@ use std::net::SocketAddr;
 
 /// The broker image that matches this operator's release.
 pub const BROKER_IMAGE: &str = concat!("millrace/broker:", env!("CARGO_PKG_VERSION"));
+const CONNECT_IMAGE: &str = concat!("millrace/connect:", env!("CARGO_PKG_VERSION"));
+const CONNECT_JVM_IMAGE: &str = concat!("millrace/connect-jvm:", env!("CARGO_PKG_VERSION"));
+const STREAMS_IMAGE: &str = concat!("millrace/streams:", env!("CARGO_PKG_VERSION"));
 
 /// Settings shared by `run` and `release`: the watched namespace and leader election.
 #[derive(Clone, Debug, clap::Args)]
@@ -36,12 +39,28 @@ pub struct ClusterSettings {
     pub allow_privileged_pods: bool,
 }
 
+/// The images of the optional components.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Images {
+    /// Image for KafkaStreams that do not set spec.image
+    #[arg(long, value_name = "IMAGE", default_value = STREAMS_IMAGE)]
+    pub streams_image: String,
+    /// Image for native KafkaConnectors that do not set spec.image
+    #[arg(long, value_name = "IMAGE", default_value = CONNECT_IMAGE)]
+    pub connect_image: String,
+    /// Image for KafkaConnects that do not set spec.image
+    #[arg(long, value_name = "IMAGE", default_value = CONNECT_JVM_IMAGE)]
+    pub connect_jvm_image: String,
+}
+
 #[derive(Clone, Debug, clap::Args)]
 pub struct Settings {
     #[command(flatten)]
     pub common: CommonSettings,
     #[command(flatten)]
     pub clusters: ClusterSettings,
+    #[command(flatten)]
+    pub images: Images,
     /// Address on which to serve /metrics, /livez and /readyz
     #[arg(long, value_name = "HOST:PORT", default_value = "0.0.0.0:8080")]
     pub admin_listener: SocketAddr,

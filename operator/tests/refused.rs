@@ -1,7 +1,9 @@
 //! Checks the operator's validation against the cases in `refused/`.
 //! `e2e/kubernetes/definitions.py` checks the same cases against a real API server.
 
-use millrace_operator::api::validation::{CLUSTERS, TOPICS, USERS, ValidationError};
+use millrace_operator::api::validation::{
+    CLUSTERS, CONNECTORS, CONNECTS, STREAMS, TOPICS, USERS, ValidationError,
+};
 use serde_json::Value;
 
 struct Case {
@@ -32,6 +34,9 @@ fn validate(manifest: &Value, before: Option<&Value>) -> Vec<ValidationError> {
         Some("KafkaCluster") => CLUSTERS.check(manifest, before),
         Some("KafkaTopic") => TOPICS.check(manifest, before),
         Some("KafkaUser") => USERS.check(manifest, before),
+        Some("KafkaStream") => STREAMS.check(manifest, before),
+        Some("KafkaConnect") => CONNECTS.check(manifest, before),
+        Some("KafkaConnector") => CONNECTORS.check(manifest, before),
         kind => panic!("unknown kind: {kind:?}"),
     }
 }
@@ -92,6 +97,11 @@ fn invalid_users_are_rejected_with_helpful_messages() {
 }
 
 #[test]
+fn invalid_workloads_are_rejected_with_helpful_messages() {
+    check(include_str!("refused/workloads.yaml"), 5);
+}
+
+#[test]
 fn valid_manifests_are_accepted() {
     check(include_str!("refused/accepted.yaml"), 10);
 }
@@ -101,11 +111,11 @@ fn example_manifests_are_accepted() {
     // Read at run time, because a cached build may have been compiled in another directory.
     let here = std::env::var("CARGO_MANIFEST_DIR").expect("cargo runs this");
     let examples = format!("{here}/../manifests/examples");
-    for entry in std::fs::read_dir(examples).expect("the examples directory exists") {
-        let path = entry.expect("the examples can be listed").path();
-        check(
-            &std::fs::read_to_string(&path).expect("an example can be read"),
-            1,
-        );
+    let mut paths = vec![std::path::PathBuf::from(examples)];
+    while let Some(path) = paths.pop() {
+        match path.read_dir() {
+            Ok(entries) => paths.extend(entries.map(|it| it.expect("an entry").path())),
+            Err(_) => check(&std::fs::read_to_string(&path).expect("an example"), 1),
+        }
     }
 }

@@ -31,6 +31,9 @@ spec:
           args:
             - run
             - --broker-image={{ include "millrace.image" (list .Values.brokerImage .) }}
+            - --streams-image={{ include "millrace.image" (list .Values.streamsImage .) }}
+            - --connect-image={{ include "millrace.image" (list .Values.connectImage .) }}
+            - --connect-jvm-image={{ include "millrace.image" (list .Values.connectJvmImage .) }}
             - --identity=$(POD_NAME)
             - --lease-name={{ include "millrace.name" . }}
             {{- with .Values.watchNamespace }}

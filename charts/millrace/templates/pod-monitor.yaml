@@ -15,4 +15,30 @@ spec:
       {{- include "millrace.selector" . | nindent 6 }}
   podMetricsEndpoints:
     - port: admin
+---
+apiVersion: monitoring.coreos.com/v1
+kind: PodMonitor
+metadata:
+  name: {{ include "millrace.name" . }}-workloads
+  namespace: {{ .Release.Namespace }}
+  labels:
+    {{- include "millrace.labels" . | nindent 4 }}
+    {{- with .Values.podMonitor.labels }}
+    {{- toYaml . | nindent 4 }}
+    {{- end }}
+spec:
+  namespaceSelector:
+    {{- if .Values.watchNamespace }}
+    matchNames: [{{ .Values.watchNamespace | quote }}]
+    {{- else }}
+    any: true
+    {{- end }}
+  selector:
+    matchExpressions:
+      - key: app.kubernetes.io/name
+        operator: In
+        values: [millrace-stream, millrace-connect, millrace-connector]
+  podTargetLabels: [app.kubernetes.io/instance]
+  podMetricsEndpoints:
+    - port: metrics
 {{- end }}

@@ -43,18 +43,29 @@ metadata:
     {{- include "millrace.labels" . | nindent 4 }}
 rules:
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters, kafkatopics, kafkausers]
+    resources: [kafkaclusters, kafkatopics, kafkausers, kafkastreams, kafkaconnects, kafkaconnectors]
     verbs: [get, list, watch]
-  # Manages the finalizers of KafkaUsers, and of KafkaTopics with deletionPolicy Delete.
+  # Manages finalizers.
   - apiGroups: [millrace.dev]
-    resources: [kafkatopics, kafkausers]
+    resources: [kafkatopics, kafkausers, kafkastreams, kafkaconnectors]
     verbs: [patch]
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters/status, kafkatopics/status, kafkausers/status]
+    resources:
+      - kafkaclusters/status
+      - kafkatopics/status
+      - kafkausers/status
+      - kafkastreams/status
+      - kafkaconnects/status
+      - kafkaconnectors/status
     verbs: [patch]
-  # Needed to set blockOwnerDeletion on the objects that a KafkaCluster or KafkaUser owns.
+  # Needed to set blockOwnerDeletion on the objects that a resource owns.
   - apiGroups: [millrace.dev]
-    resources: [kafkaclusters/finalizers, kafkausers/finalizers]
+    resources:
+      - kafkaclusters/finalizers
+      - kafkausers/finalizers
+      - kafkastreams/finalizers
+      - kafkaconnects/finalizers
+      - kafkaconnectors/finalizers
     verbs: [update]
   - apiGroups: [""]
     resources: [configmaps, services, serviceaccounts]
@@ -62,6 +73,20 @@ rules:
   - apiGroups: [apps]
     resources: [statefulsets]
     verbs: [list, watch, create, patch, delete]
+  - apiGroups: [apps]
+    resources: [deployments]
+    verbs: [list, create, patch, delete]
+  - apiGroups: [batch]
+    resources: [jobs]
+    verbs: [list, create, patch, delete]
+  # Flink keeps its leader and its latest checkpoint in ConfigMaps. Kubernetes lets the operator
+  # grant a KafkaStream's pods only rights that it has itself.
+  - apiGroups: [rbac.authorization.k8s.io]
+    resources: [roles, rolebindings]
+    verbs: [list, create, patch, delete]
+  - apiGroups: [""]
+    resources: [configmaps]
+    verbs: [get, update]
   - apiGroups: [networking.k8s.io]
     resources: [networkpolicies]
     verbs: [list, watch, create, patch, delete]

@@ -1,11 +1,10 @@
 {{- /*
-KafkaUsers, and KafkaTopics with deletionPolicy Delete, have a finalizer. This hook removes those
-finalizers after the operator is uninstalled. It has its own roles, because the operator's are
-deleted by then.
+Several kinds have a finalizer. This hook removes those finalizers after the operator is
+uninstalled. It has its own roles, because the operator's are deleted by then.
 */ -}}
 {{- $name := printf "%s-uninstall" (include "millrace.name" .) }}
 {{- $topics := dict "kind" (ternary "Role" "ClusterRole" (not (empty .Values.watchNamespace))) "name" $name "namespace" .Values.watchNamespace "rules" (list
-    (dict "apiGroups" (list "millrace.dev") "resources" (list "kafkatopics" "kafkausers") "verbs" (list "list" "patch"))) }}
+    (dict "apiGroups" (list "millrace.dev") "resources" (list "kafkatopics" "kafkausers" "kafkastreams" "kafkaconnectors") "verbs" (list "list" "patch"))) }}
 {{- $lease := dict "kind" "Role" "name" (printf "%s-lease" $name) "namespace" .Release.Namespace "rules" (list
     (dict "apiGroups" (list "coordination.k8s.io") "resources" (list "leases") "verbs" (list "create"))
     (dict "apiGroups" (list "coordination.k8s.io") "resources" (list "leases") "resourceNames" (list (include "millrace.name" .)) "verbs" (list "get" "update"))) }}

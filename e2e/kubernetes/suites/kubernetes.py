@@ -36,8 +36,10 @@ __all__ = [
     "CommandError",
     "expect",
     "helm",
+    "host_address",
     "install",
     "kubectl",
+    "load_image",
     "operator_metrics",
     "operator_writes",
     "run",
@@ -51,6 +53,19 @@ BROKERS = "app.kubernetes.io/component=broker"
 OPERATOR = "app.kubernetes.io/component=operator"
 # Where a tool's pod mounts the Secret of a KafkaUser.
 USER_DIRECTORY = "/etc/kafka-user"
+# A resource's `template` that shortens the start of its JVMs.
+QUICK_JVM = {
+    "podOverrides": {
+        "spec": {
+            "containers": [
+                {
+                    "name": "main",
+                    "env": [{"name": "JDK_JAVA_OPTIONS", "value": "-XX:TieredStopAtLevel=1"}],
+                }
+            ]
+        }
+    }
+}
 
 
 class CommandError(Exception):
@@ -86,6 +101,19 @@ def install(*options):
         "--create-namespace",
         *options,
     )
+
+
+def load_image(name):
+    """Builds the optional image millrace/NAME and copies it to the nodes."""
+    image = run(os.path.join(HERE, "../../../tools/images.sh"), name, timeout_s=900).strip()
+    run(os.path.join(HERE, "../cluster.sh"), "load", image, timeout_s=600)
+
+
+def host_address():
+    """Returns the address at which pods reach servers on the host."""
+    gateways = "{{range .IPAM.Config}}{{.Gateway}} {{end}}"
+    output = run("docker", "network", "inspect", "kind", "--format", gateways)
+    return next(address for address in output.split() if "." in address)
 
 
 def operator_metrics(pod=None):
@@ -179,7 +207,7 @@ def background(command, pattern, timeout_s=30):
 
 def save_diagnostics():
     kinds = (
-        "kafkaclusters,kafkatopics,kafkausers,pods,statefulsets,deployments,services,configmaps,"
+        "kafka,pods,jobs,statefulsets,deployments,services,configmaps,"
         "persistentvolumeclaims,poddisruptionbudgets,networkpolicies,leases"
     )
     for name, arguments in {

@@ -331,7 +331,8 @@ def check_example_topics(namespace, resource):
         )
 
 
-for file in sorted(os.listdir(EXAMPLES)):
+# The examples in subdirectories need other systems, and have their own suites.
+for file in sorted(name for name in os.listdir(EXAMPLES) if name.endswith(".yaml")):
     example = file.removesuffix(".yaml")
     step(f"the example {example} works")(lambda: check_example(example))
 

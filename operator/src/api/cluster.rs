@@ -71,7 +71,8 @@ pub const DEFAULT_SIZE: &str = "10Gi";
 #[schemars(extend("x-kubernetes-validations" = rules::cluster::spec()))]
 pub struct KafkaClusterSpec {
     /// Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Lowering it drains
-    /// the last brokers, and then deletes their pods and volumes. Cannot be set together with `pools`.
+    /// the last brokers, and then deletes their pods and volumes. Cannot be set together with
+    /// `pools`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: Option<i32>,
@@ -154,8 +155,8 @@ pub struct Pool {
     /// and volumes.
     #[schemars(range(min = 1, max = 1000))]
     pub replicas: i32,
-    /// Roles of the pool's nodes. Brokers hold partitions and serve clients, and controllers vote on
-    /// the metadata. Defaults to both. Cannot be updated.
+    /// Roles of the pool's nodes. Brokers hold partitions and serve clients, and controllers vote
+    /// on the metadata. Defaults to both. Cannot be updated.
     #[serde(default = "Role::all")]
     #[schemars(length(min = 1, max = 2), extend("x-kubernetes-list-type" = "set"))]
     pub roles: Vec<Role>,

@@ -1,4 +1,4 @@
-//! The reference from a KafkaTopic or a KafkaUser to its cluster.
+//! The reference from a resource to its cluster.
 
 use super::rules;
 use crate::object_key::ObjectKey;

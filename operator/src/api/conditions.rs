@@ -29,9 +29,7 @@ pub fn set(
         Some(index) if conditions[index].status == status => {
             conditions[index].last_transition_time.clone()
         }
-        // Kubernetes stores whole seconds. Truncate so that the value compares equal when read
-        // back.
-        _ => Time(Timestamp::from_second(now.as_second()).unwrap_or(now)),
+        _ => whole_seconds(now),
     };
     let new = Condition {
         type_: kind.to_owned(),
@@ -45,6 +43,11 @@ pub fn set(
         Some(index) => conditions[index] = new,
         None => conditions.push(new),
     }
+}
+
+/// Kubernetes stores whole seconds. Truncating makes a time compare equal when it is read back.
+pub fn whole_seconds(time: Timestamp) -> Time {
+    Time(Timestamp::from_second(time.as_second()).unwrap_or(time))
 }
 
 /// Removes a condition. Used for the conditions that are present only while true.

@@ -1,6 +1,8 @@
 //! Generates the CustomResourceDefinitions that are committed in `crds/`.
 
-use super::{KafkaCluster, KafkaTopic, KafkaUser, rules};
+use super::{
+    KafkaCluster, KafkaConnect, KafkaConnector, KafkaStream, KafkaTopic, KafkaUser, rules,
+};
 use kube::CustomResourceExt as _;
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -12,7 +14,14 @@ pub struct Definition {
 }
 
 pub fn all() -> Vec<Definition> {
-    vec![clusters(), topics(), users()]
+    vec![
+        clusters(),
+        topics(),
+        users(),
+        streams(),
+        connects(),
+        connectors(),
+    ]
 }
 
 pub fn clusters() -> Definition {
@@ -33,6 +42,27 @@ pub fn users() -> Definition {
     Definition {
         file: "kafkausers.yaml",
         definition: finalize(&KafkaUser::crd(), rules::user::object()),
+    }
+}
+
+pub fn streams() -> Definition {
+    Definition {
+        file: "kafkastreams.yaml",
+        definition: finalize(&KafkaStream::crd(), rules::stream::object()),
+    }
+}
+
+pub fn connects() -> Definition {
+    Definition {
+        file: "kafkaconnects.yaml",
+        definition: finalize(&KafkaConnect::crd(), rules::connect::object()),
+    }
+}
+
+pub fn connectors() -> Definition {
+    Definition {
+        file: "kafkaconnectors.yaml",
+        definition: finalize(&KafkaConnector::crd(), rules::connect::object()),
     }
 }
 

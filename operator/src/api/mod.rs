@@ -7,23 +7,34 @@
 pub mod cluster;
 pub mod cluster_ref;
 pub mod conditions;
+pub mod connect;
+pub mod connector;
 pub mod crds;
 pub mod grant;
 pub mod listener;
 mod rules;
 pub mod security;
 pub mod setting;
+pub mod stream;
 pub mod template;
 pub mod topic;
 pub mod user;
 pub mod validation;
+pub mod workload;
 
 pub use cluster::{KafkaCluster, KafkaClusterSpec, KafkaClusterStatus};
+pub use connect::{KafkaConnect, KafkaConnectStatus};
+pub use connector::{KafkaConnector, KafkaConnectorStatus};
+pub use stream::{KafkaStream, KafkaStreamSpec, KafkaStreamStatus};
 pub use topic::{KafkaTopic, KafkaTopicSpec, KafkaTopicStatus};
 pub use user::{KafkaUser, KafkaUserSpec, KafkaUserStatus};
 
 /// The API group of all Millrace resources.
 pub const GROUP: &str = "millrace.dev";
+
+fn default_one() -> i32 {
+    1
+}
 
 fn default_true() -> bool {
     true

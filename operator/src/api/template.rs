@@ -80,6 +80,6 @@ fn strip_description(schema: &mut schemars::Schema) {
     strip_nested_descriptions(schema);
 }
 
-fn any_object(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
+pub(super) fn any_object(_: &mut schemars::SchemaGenerator) -> schemars::Schema {
     schemars::json_schema!({ "type": "object", "x-kubernetes-preserve-unknown-fields": true })
 }

@@ -44,6 +44,10 @@ pub fn user(user: &KafkaUser) -> Vec<ValidationError> {
 pub static CLUSTERS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::clusters().schema()));
 pub static TOPICS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::topics().schema()));
 pub static USERS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::users().schema()));
+pub static STREAMS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::streams().schema()));
+pub static CONNECTS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::connects().schema()));
+pub static CONNECTORS: LazyLock<Schema> =
+    LazyLock::new(|| Schema::new(crds::connectors().schema()));
 
 fn to_json(object: &impl Serialize) -> Value {
     // Our resources always serialize. If one did not, `null` would fail validation.
@@ -63,6 +67,10 @@ impl Schema {
             rules: compile_schema(&schema),
             schema,
         }
+    }
+
+    pub fn check_resource(&self, object: &impl Serialize) -> Vec<ValidationError> {
+        self.check(&to_json(object), None)
     }
 
     /// Validates an object. For an update, `before` is the previous version.

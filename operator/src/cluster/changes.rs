@@ -34,8 +34,8 @@ impl Progress {
         is_blocked || self.has_written || self.waiting_for.is_some()
     }
 
-    /// Returns the result's value. An error that only needs time or the user is recorded instead, so
-    /// that the remaining work continues.
+    /// Returns the result's value. An error that only needs time or the user is recorded instead,
+    /// so that the remaining work continues.
     fn absorb<T>(
         &mut self,
         result: Result<T, Error>,

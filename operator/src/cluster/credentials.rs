@@ -31,8 +31,8 @@ pub fn needs_polling(plan: &ClusterPlan<'_>) -> bool {
         || !keystores::referenced_secrets(plan).is_empty()
 }
 
-/// Brings the Secrets up to date. Files of removed listeners are kept until `is_rolled_out`, because
-/// outdated brokers still read them.
+/// Brings the Secrets up to date. Files of removed listeners are kept until `is_rolled_out`,
+/// because outdated brokers still read them.
 pub async fn sync(
     client: &Client,
     plan: &ClusterPlan<'_>,

@@ -1,4 +1,4 @@
-//! Errors that interrupt a KafkaCluster reconcile.
+//! Errors that interrupt the reconcile of a resource that owns Kubernetes objects.
 
 use crate::{pki, secrets};
 use kube::core::Status;
@@ -18,12 +18,12 @@ pub enum Error {
         reason: String,
     },
     #[error(
-        "{kind} {name} already exists and does not belong to this cluster; delete or rename it, \
-         or give the cluster another name"
+        "{kind} {name} already exists and belongs to something else; delete or rename it, \
+         or give this resource another name"
     )]
     NotOwned { kind: &'static str, name: String },
     /// Kubernetes garbage-collects a deleted cluster's objects only after some delay.
-    #[error("waiting for {kind} {name} of an earlier cluster with the same name to be deleted")]
+    #[error("waiting for {kind} {name} of an earlier resource with the same name to be deleted")]
     PendingDeletion { kind: &'static str, name: String },
     #[error(transparent)]
     Certificate(#[from] pki::Error),

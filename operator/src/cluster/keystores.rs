@@ -1,7 +1,7 @@
 //! Decides the keystores and truststores that the brokers mount.
 //!
-//! **Invariant:** a file whose source is missing or unusable keeps its content, so that a mistake in
-//! one Secret never takes a working certificate away from running brokers.
+//! **Invariant:** a file whose source is missing or unusable keeps its content, so that a mistake
+//! in one Secret never takes a working certificate away from running brokers.
 
 use super::addresses::{self, Addresses};
 use crate::api::listener::{AuthenticationType, CertificateSource, Listener};

@@ -1,7 +1,7 @@
 //! The KafkaCluster controller. `reconcile.rs` reconciles one cluster.
 //!
-//! The modules that make decisions (`pools.rs`, `roll.rs`, `scale_down/decide.rs`, `status.rs`, `identity.rs`,
-//! `addresses.rs`, `keystores.rs` and `crate::objects`) do no I/O.
+//! The modules that make decisions (`pools.rs`, `roll.rs`, `scale_down/decide.rs`, `status.rs`,
+//! `identity.rs`, `addresses.rs`, `keystores.rs` and `crate::objects`) do no I/O.
 
 mod addresses;
 mod apply;

@@ -41,8 +41,8 @@ pub async fn fetch_assignments(
     Ok(assignments)
 }
 
-/// Gives each pod the addresses that it lacks, and the version of the mounted Secrets. An address is
-/// never overwritten, because it records what the broker was started with.
+/// Gives each pod the addresses that it lacks, and the version of the mounted Secrets. An address
+/// is never overwritten, because it records what the broker was started with.
 pub async fn update(
     client: &Client,
     namespace: &str,

@@ -84,7 +84,8 @@ pub fn plan(
     }
 }
 
-/// Returns the IDs of the brokers that run although the spec no longer has them, in ascending order.
+/// Returns the IDs of the brokers that run although the spec no longer has them, in ascending
+/// order.
 pub fn surplus(pools: &[PlannedPool]) -> Vec<i32> {
     let ids = pools
         .iter()

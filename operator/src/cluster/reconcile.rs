@@ -132,7 +132,8 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         };
         let status = status_inputs.status(Timestamp::now());
         // Write a new cluster ID conditionally, so that two concurrent reconciles cannot store
-        // different IDs. Likewise, a scale-down must not act on a phase that a stale read has replaced.
+        // different IDs. Likewise, a scale-down must not act on a phase that a stale read has
+        // replaced.
         let is_conditional = is_new || scale_down.is_some() || cluster.scale_down().is_some();
         let version = cluster.resource_version().filter(|_| is_conditional);
         self.reporter

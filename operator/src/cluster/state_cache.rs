@@ -98,8 +98,8 @@ impl StateCache {
         before != state.topic_inputs
     }
 
-    /// Stores `inputs` and returns whether they have changed, in which case the cluster's users must
-    /// be reconciled.
+    /// Stores `inputs` and returns whether they have changed, in which case the cluster's users
+    /// must be reconciled.
     pub fn update_user_inputs(&self, cluster: &ObjectKey, inputs: UserInputs) -> bool {
         let mut clusters = self.lock();
         let state = clusters.entry(cluster.clone()).or_default();

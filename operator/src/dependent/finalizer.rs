@@ -1,19 +1,19 @@
-//! The finalizer that keeps an object until its topic or user has been deleted in Kafka.
+//! The finalizer that keeps an object until what it stands for has been deleted.
 
-use super::Dependent;
+use super::Finalized;
 use crate::objects::names;
 use kube::api::{Api, Patch, PatchParams};
 use kube::{Client, ResourceExt};
 use serde_json::json;
 
 /// `object` is a `K`, or only its metadata.
-pub fn is_present<K: Dependent>(object: &impl ResourceExt) -> bool {
+pub fn is_present<K: Finalized>(object: &impl ResourceExt) -> bool {
     object.finalizers().iter().any(|name| name == K::FINALIZER)
 }
 
 /// Adds or removes the finalizer. Fails with a conflict if the object has changed since it was
 /// read.
-pub async fn set_present<K: Dependent>(
+pub async fn set_present<K: Finalized>(
     client: &Client,
     object: &impl ResourceExt,
     present: bool,

@@ -1,5 +1,4 @@
-//! What the controllers of KafkaTopics and KafkaUsers share. Both kinds depend on a KafkaCluster and
-//! manage something within it.
+//! What the controllers of the resources that depend on a KafkaCluster share.
 
 pub mod finalizer;
 mod outcome;
@@ -8,7 +7,7 @@ pub mod release;
 pub use outcome::Outcome;
 
 use crate::api::cluster_ref::ClusterRef;
-use crate::api::{KafkaCluster, KafkaTopic, KafkaUser};
+use crate::api::{KafkaCluster, KafkaConnector, KafkaStream, KafkaTopic, KafkaUser};
 use crate::cluster::GuardedCluster;
 use crate::object_key::ObjectKey;
 use crate::observed::TriggerQueue;
@@ -20,7 +19,8 @@ use serde::de::DeserializeOwned;
 use std::fmt::Debug;
 use std::sync::Arc;
 
-pub trait Dependent:
+/// A kind whose objects wait for the operator when they are deleted.
+pub trait Finalized:
     Resource<DynamicType = (), Scope = NamespaceResourceScope>
     + Clone
     + Debug
@@ -30,7 +30,9 @@ pub trait Dependent:
     + 'static
 {
     const FINALIZER: &'static str;
+}
 
+pub trait Dependent: Finalized {
     fn cluster_ref(&self) -> &ClusterRef;
 
     fn cluster_key(&self) -> ObjectKey {
@@ -38,20 +40,38 @@ pub trait Dependent:
     }
 }
 
-impl Dependent for KafkaTopic {
+impl Finalized for KafkaTopic {
     const FINALIZER: &'static str = "millrace.dev/topic";
+}
 
+impl Dependent for KafkaTopic {
     fn cluster_ref(&self) -> &ClusterRef {
         &self.spec.cluster_ref
     }
 }
 
-impl Dependent for KafkaUser {
+impl Finalized for KafkaUser {
     const FINALIZER: &'static str = "millrace.dev/user";
+}
 
+impl Dependent for KafkaUser {
     fn cluster_ref(&self) -> &ClusterRef {
         &self.spec.cluster_ref
     }
+}
+
+impl Finalized for KafkaStream {
+    const FINALIZER: &'static str = "millrace.dev/stream";
+}
+
+impl Dependent for KafkaStream {
+    fn cluster_ref(&self) -> &ClusterRef {
+        &self.spec.cluster_ref
+    }
+}
+
+impl Finalized for KafkaConnector {
+    const FINALIZER: &'static str = "millrace.dev/connector";
 }
 
 /// Returns the cluster's entry in the store. Use `parsed` to get at the cluster without a copy.

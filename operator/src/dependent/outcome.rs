@@ -12,7 +12,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(3);
 const RESYNC_INTERVAL: Duration = Duration::from_secs(120);
 
 /// The outcome of a reconcile, with a reason and a message for the user.
-#[derive(Debug, PartialEq)]
+#[derive(Clone, Debug, PartialEq)]
 pub enum Outcome {
     Ready,
     /// Waiting for a temporary condition to clear.

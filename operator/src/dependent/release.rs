@@ -1,7 +1,7 @@
 //! Removes the finalizers when the operator is uninstalled, so that deleting a KafkaTopic, a
 //! KafkaUser or their namespace does not hang.
 
-use super::{Dependent, finalizer};
+use super::{Finalized, finalizer};
 use crate::scope::WatchScope;
 use kube::api::{Api, ListParams};
 
@@ -10,7 +10,7 @@ const PAGE_SIZE: u32 = 500;
 
 /// Removes the finalizer from all objects of a kind, and returns how many had it. Nothing is
 /// deleted in Kafka.
-pub async fn release<K: Dependent>(scope: &WatchScope) -> Result<usize, kube::Error> {
+pub async fn release<K: Finalized>(scope: &WatchScope) -> Result<usize, kube::Error> {
     let objects: Api<K> = scope.api();
     let mut page = ListParams::default().limit(PAGE_SIZE);
     let mut released = 0;

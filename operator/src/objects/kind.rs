@@ -1,9 +1,11 @@
-//! The kinds of Kubernetes objects that make up a cluster.
+//! The kinds of Kubernetes objects that the operator creates.
 
-use k8s_openapi::api::apps::v1::StatefulSet;
+use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
+use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
 use k8s_openapi::api::networking::v1::NetworkPolicy;
 use k8s_openapi::api::policy::v1::PodDisruptionBudget;
+use k8s_openapi::api::rbac::v1::{Role, RoleBinding};
 use kube::core::{ApiResource, GroupVersionKind};
 
 /// A kind of object that the operator applies and watches. Secrets are not included, because their
@@ -18,10 +20,14 @@ pub enum Kind {
     StatefulSet,
     /// Available only if the Prometheus Operator is installed.
     PodMonitor,
+    Role,
+    RoleBinding,
+    Deployment,
+    Job,
 }
 
 impl Kind {
-    /// The kinds that are built into Kubernetes.
+    /// A cluster's kinds that are built into Kubernetes.
     pub const BUILT_IN: [Kind; 6] = [
         Kind::ServiceAccount,
         Kind::ConfigMap,
@@ -39,6 +45,10 @@ impl Kind {
             Kind::NetworkPolicy => ApiResource::erase::<NetworkPolicy>(&()),
             Kind::PodDisruptionBudget => ApiResource::erase::<PodDisruptionBudget>(&()),
             Kind::StatefulSet => ApiResource::erase::<StatefulSet>(&()),
+            Kind::Role => ApiResource::erase::<Role>(&()),
+            Kind::RoleBinding => ApiResource::erase::<RoleBinding>(&()),
+            Kind::Deployment => ApiResource::erase::<Deployment>(&()),
+            Kind::Job => ApiResource::erase::<Job>(&()),
             Kind::PodMonitor => ApiResource::from_gvk(&GroupVersionKind::gvk(
                 "monitoring.coreos.com",
                 "v1",
@@ -56,6 +66,10 @@ impl Kind {
             Kind::PodDisruptionBudget => "PodDisruptionBudget",
             Kind::StatefulSet => "StatefulSet",
             Kind::PodMonitor => "PodMonitor",
+            Kind::Role => "Role",
+            Kind::RoleBinding => "RoleBinding",
+            Kind::Deployment => "Deployment",
+            Kind::Job => "Job",
         }
     }
 
@@ -66,8 +80,14 @@ impl Kind {
             Kind::NetworkPolicy
             | Kind::PodDisruptionBudget
             | Kind::StatefulSet
-            | Kind::PodMonitor => true,
-            Kind::ServiceAccount | Kind::ConfigMap | Kind::Service => false,
+            | Kind::PodMonitor
+            | Kind::Deployment
+            | Kind::Job => true,
+            Kind::ServiceAccount
+            | Kind::ConfigMap
+            | Kind::Service
+            | Kind::Role
+            | Kind::RoleBinding => false,
         }
     }
 }

@@ -28,7 +28,12 @@ mod tests;
 
 pub use inter_broker::{TLS_MODE_ANNOTATION, TlsMode};
 pub use kind::Kind;
-pub use pod::{ADDRESS_ANNOTATION_PREFIX, BROKER_CONTAINER, RACK_ANNOTATION, SECRETS_ANNOTATION};
+pub use merge::merge_json;
+pub use pod::{
+    ADDRESS_ANNOTATION_PREFIX, BROKER_CONTAINER, RACK_ANNOTATION, SECRETS_ANNOTATION, USER_ID,
+    env_from_field, restricted_security_context,
+};
+pub use privileges::find as find_privileges;
 pub use settings::render as render_properties;
 pub use stateful_set::{CLUSTER_ID_ANNOTATION, REVISION_ANNOTATION};
 
@@ -65,8 +70,8 @@ pub struct PlannedPool {
 }
 
 impl PlannedPool {
-    /// Returns whether the pool is no longer in the spec. Its objects are then left as they are until
-    /// it is drained, because its template and storage are unknown.
+    /// Returns whether the pool is no longer in the spec. Its objects are then left as they are
+    /// until it is drained, because its template and storage are unknown.
     pub fn is_removed(&self) -> bool {
         self.spec.replicas == 0
     }

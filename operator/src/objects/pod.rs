@@ -10,7 +10,7 @@ use crate::api::template::{PodTemplate, Template};
 use serde_json::{Value, json};
 
 /// The user ID that the image runs as.
-const USER_ID: i64 = 10001;
+pub const USER_ID: i64 = 10001;
 const CONFIG_DIR: &str = "/etc/millrace/config";
 pub const DATA_VOLUME: &str = "data";
 pub const BROKER_CONTAINER: &str = "broker";
@@ -306,11 +306,11 @@ fn broker_id_env() -> Value {
     )
 }
 
-fn env_from_field(name: &str, field: &str) -> Value {
+pub fn env_from_field(name: &str, field: &str) -> Value {
     json!({ "name": name, "valueFrom": { "fieldRef": { "fieldPath": field } } })
 }
 
-fn restricted_security_context() -> Value {
+pub fn restricted_security_context() -> Value {
     json!({
         "allowPrivilegeEscalation": false,
         "readOnlyRootFilesystem": true,

@@ -1,8 +1,8 @@
 //! Finds host access and privileges in a pod template.
 //!
 //! The operator creates pods with its own permissions, so a KafkaCluster must not obtain through it
-//! what its author could not. The rules are those of the `baseline` Pod Security Standard, tightened
-//! for volumes, capabilities, SELinux and the service account.
+//! what its author could not. The rules are those of the `baseline` Pod Security Standard,
+//! tightened for volumes, capabilities, SELinux and the service account.
 
 use serde_json::Value;
 

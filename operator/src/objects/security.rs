@@ -94,8 +94,8 @@ pub fn admin_client_settings() -> BTreeMap<String, String> {
     to_properties("", settings)
 }
 
-/// Returns the user name for a certificate from the internal CA. Super users apply on all listeners,
-/// so the name includes the KafkaCluster's UID, which clients can neither see nor guess.
+/// Returns the user name for a certificate from the internal CA. Super users apply on all
+/// listeners, so the name includes the KafkaCluster's UID, which clients can neither see nor guess.
 fn internal_principal(plan: &ClusterPlan<'_>, common_name: &str) -> String {
     let uid = plan.cluster.metadata.uid.as_deref().unwrap_or_default();
     format!("millrace:{common_name}:{uid}")

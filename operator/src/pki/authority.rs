@@ -20,6 +20,8 @@ pub(super) const BACKDATE: SignedDuration = SignedDuration::from_hours(1);
 /// Trusted certificates are copied into the status and into the Secret of each user.
 pub(super) const MAX_TRUSTED: usize = 30;
 const CERTIFICATE_LIFETIME: SignedDuration = SignedDuration::from_hours(365 * 24);
+/// Such a certificate is never renewed.
+const SELF_SIGNED_LIFETIME: SignedDuration = SignedDuration::from_hours(100 * 365 * 24);
 
 /// A CA that can sign.
 pub struct Authority {
@@ -65,6 +67,23 @@ impl Identity {
         Some(Identity { key_pem, chain })
     }
 
+    /// Creates a certificate that a group of processes shares and trusts, as servers and as
+    /// clients.
+    pub fn self_signed(host: &str, now: Timestamp) -> Result<Identity, Error> {
+        let request = CertificateRequest {
+            common_name: host,
+            organization: None,
+            hosts: [host.to_owned()].into(),
+            usage: Usage::ServerAndClient,
+        };
+        let key = KeyPair::generate()?;
+        let params = new_params(&request, now, now + SELF_SIGNED_LIFETIME)?;
+        Ok(Identity {
+            chain: vec![params.self_signed(&key)?.into()],
+            key_pem: key.serialize_pem(),
+        })
+    }
+
     /// Returns the key and the chain as one file, which is the format of a PEM keystore.
     pub fn to_pem(&self) -> String {
         format!("{}{}", self.key_pem, Certificate::to_pem(&self.chain))
@@ -105,8 +124,8 @@ impl Authority {
         })
     }
 
-    /// Returns the certificates that the peers of this CA must trust: `ca.crt`, or else the CA's own
-    /// certificate. This needs no key.
+    /// Returns the certificates that the peers of this CA must trust: `ca.crt`, or else the CA's
+    /// own certificate. This needs no key.
     pub fn trusted(data: &SecretData) -> Result<Vec<Certificate>, Error> {
         if data.get(TRUSTED_KEY).is_none_or(Vec::is_empty)
             && let Ok(mut chain) = Certificate::from_secret(data, CERTIFICATE_KEY)

@@ -145,8 +145,8 @@ async fn delete_topic(client: &Client, id: uuid::Uuid) -> Result<(), Error> {
     }
 }
 
-/// Returns those `brokers` that accept new replicas, or `None` if a reassignment is in progress or has
-/// changed `partitions`. During a move, a partition seems to have too many replicas.
+/// Returns those `brokers` that accept new replicas, or `None` if a reassignment is in progress or
+/// has changed `partitions`. During a move, a partition seems to have too many replicas.
 pub async fn prepare_reassignment(
     clients: &KafkaClients,
     cluster: &ClusterEndpoint,

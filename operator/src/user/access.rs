@@ -46,8 +46,8 @@ pub fn to_user(user: &KafkaUser, cluster: &KafkaCluster) -> Result<Access, Strin
     Ok(access)
 }
 
-/// Returns whether the rule is within the namespace's grants. This bounds deny rules too, because any
-/// ACL closes a resource that `allow.everyone.if.no.acl.found` leaves open to other users.
+/// Returns whether the rule is within the namespace's grants. This bounds deny rules too, because
+/// any ACL closes a resource that `allow.everyone.if.no.acl.found` leaves open to other users.
 pub fn is_rule_granted(rule: &AclRule, user: &KafkaUser, cluster: &KafkaCluster) -> bool {
     if is_local(user, cluster) {
         return true;

@@ -1166,8 +1166,8 @@ spec:
                       - broker
                       - controller
                       description: |-
-                        Roles of the pool's nodes. Brokers hold partitions and serve clients, and controllers vote on
-                        the metadata. Defaults to both. Cannot be updated.
+                        Roles of the pool's nodes. Brokers hold partitions and serve clients, and controllers vote
+                        on the metadata. Defaults to both. Cannot be updated.
                       items:
                         enum:
                         - broker
@@ -1760,7 +1760,8 @@ spec:
               replicas:
                 description: |-
                   Number of brokers. Defaults to 3. Can be changed with `kubectl scale`. Lowering it drains
-                  the last brokers, and then deletes their pods and volumes. Cannot be set together with `pools`.
+                  the last brokers, and then deletes their pods and volumes. Cannot be set together with
+                  `pools`.
                 format: int32
                 maximum: 1000.0
                 minimum: 1.0

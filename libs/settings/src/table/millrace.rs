@@ -65,7 +65,7 @@ settings! {
         "The limit on the total rate at which this broker sends records to replicas that are far \
          behind. Records that are produced while a replica catches up do not count against it.";
     "millrace.reassignment.bytes.per.second", Long, "52428800", AtLeast(1_048_576), Medium, ClusterWide, Supported,
-        "The limit on the total rate at which a broker receives the sealed records of partitions \
+        "The limit on the total rate at which a broker receives the existing records of partitions \
          that are being reassigned to it. follower.replication.throttled.rate takes precedence.";
     "millrace.balancer.enabled", Boolean, "true", Any, High, ClusterWide, Supported,
         "Whether the active controller moves replicas and leaders to even out the brokers' load, \

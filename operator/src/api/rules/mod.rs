@@ -7,8 +7,10 @@
 //! **Invariant:** each message says what is wrong and what would be right.
 
 pub mod cluster;
+pub mod connect;
 pub mod listener;
 mod settings;
+pub mod stream;
 pub mod topic;
 pub mod user;
 
@@ -83,6 +85,14 @@ impl Rule {
 
 fn rule_set(rules: impl IntoIterator<Item = Rule>) -> Value {
     rules.into_iter().map(Rule::into_json).collect()
+}
+
+/// Returns the rule for the name of a resource with pods. The limit leaves room for suffixes.
+fn workload_name() -> Rule {
+    Rule::invalid(
+        "self.metadata.name.matches('^[a-z]([-a-z0-9]{0,38}[a-z0-9])?$')",
+        "metadata.name must start with a letter and have at most 40 letters, digits and dashes",
+    )
 }
 
 /// Formats a CEL list of strings.

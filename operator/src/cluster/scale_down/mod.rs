@@ -1,8 +1,8 @@
-//! Removes the brokers that are no longer in the spec: drains them, deletes their pods and then their
-//! volumes, and unregisters them. `decide.rs` chooses each step.
+//! Removes the brokers that are no longer in the spec: drains them, deletes their pods and then
+//! their volumes, and unregisters them. `decide.rs` chooses each step.
 //!
-//! The brokers and the phase are written to the status before they are acted on, so any operator can
-//! continue, and only drains that an operator started are cancelled.
+//! The brokers and the phase are written to the status before they are acted on, so any operator
+//! can continue, and only drains that an operator started are cancelled.
 
 mod decide;
 

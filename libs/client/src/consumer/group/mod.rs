@@ -220,18 +220,23 @@ impl GroupConsumer {
 
     /// Commits the offsets of all records that `poll` has returned.
     pub async fn commit(&mut self) -> Result<(), Error> {
-        let Some(membership) = self.membership.clone() else {
-            return Ok(());
-        };
-        let positions = self.consumer.consumed_offsets();
-        let uncommitted: BTreeMap<TopicPartition, CommittedOffset> = positions
-            .iter()
-            .filter(|(tp, offset)| self.committed.get(*tp) != Some(*offset))
-            .map(|(tp, &offset)| (tp.clone(), CommittedOffset::at(offset)))
-            .collect();
-        if uncommitted.is_empty() {
+        let mut offsets = self.offsets_to_commit();
+        offsets.retain(|tp, offset| self.committed.get(tp) != Some(&offset.offset));
+        self.commit_offsets(&offsets).await
+    }
+
+    /// Commits the given offsets as a member of the current generation. Without offsets, does
+    /// nothing.
+    pub async fn commit_offsets(
+        &mut self,
+        offsets: &BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> Result<(), Error> {
+        if offsets.is_empty() {
             return Ok(());
         }
+        let Some(membership) = self.membership.clone() else {
+            return Err(Error::from_code(ErrorCode::UnknownMemberId, None));
+        };
         let committer = Committer {
             generation: membership.generation,
             member_id: membership.member_id,
@@ -241,7 +246,7 @@ impl GroupConsumer {
         let result = coordinator
             .with_request_timeout(async {
                 let connection = coordinator.connection().await?;
-                commit_offsets(&connection, coordinator.key(), &committer, &uncommitted).await
+                commit_offsets(&connection, coordinator.key(), &committer, offsets).await
             })
             .await;
         let results = match result {
@@ -263,8 +268,8 @@ impl GroupConsumer {
                 }
                 return Err(error);
             }
-            if let Some(&offset) = positions.get(&tp) {
-                self.committed.insert(tp, offset);
+            if let Some(committed) = offsets.get(&tp) {
+                self.committed.insert(tp, committed.offset);
             }
         }
         Ok(())

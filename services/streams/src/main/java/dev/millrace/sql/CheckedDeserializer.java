@@ -101,8 +101,9 @@ final class CheckedDeserializer implements KafkaRecordDeserializationSchema<RowD
         "malformed record in topic %s, partition %d, offset %d: %.200s"
             .formatted(record.topic(), record.partition(), record.offset(), reason);
     if (!skips) {
+      String remedy = UserError.remedy("Use --on-malformed skip", "Set spec.onMalformed: skip");
       throw new SuppressRestartsException(
-          new UserError("%s%nUse --on-malformed skip to skip such records.", description));
+          new UserError("%s%n%s to skip such records.", description, remedy));
     }
     skipped.inc();
     if (skipped.getCount() <= MAX_NAMED_RECORDS || skipped.getCount() % 1000 == 0) {

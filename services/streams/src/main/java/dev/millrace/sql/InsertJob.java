@@ -19,11 +19,12 @@ import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.runtime.jobgraph.SavepointRestoreSettings;
 import org.apache.flink.runtime.jobmaster.JobResult;
 import org.apache.flink.runtime.minicluster.MiniCluster;
+import org.apache.flink.streaming.api.graph.StreamGraph;
 
 /** A job that writes to tables. It resumes from its latest checkpoint or savepoint. */
 final class InsertJob {
   /** Every run has the same ID, which is the name of its checkpoint directory. */
-  private static final JobID JOB_ID = new JobID(0, 1);
+  static final JobID JOB_ID = new JobID(0, 1);
 
   private static final Duration STOP_TIMEOUT = Duration.ofSeconds(60);
 
@@ -47,7 +48,7 @@ final class InsertJob {
     lock = state.lock();
     try {
       Optional<JobState.Snapshot> snapshot = state.latest();
-      JobGraph graph = prepare(plan, state, snapshot, options);
+      JobGraph graph = prepare(plan, state, snapshot, options).getJobGraph();
       prepareTopics(plan, cluster);
       if (snapshot.isPresent()) {
         String kind = snapshot.get().isSavepoint() ? "savepoint" : "checkpoint";
@@ -80,43 +81,57 @@ final class InsertJob {
     }
   }
 
-  private static JobGraph prepare(
+  /** Returns the job, set to resume from the snapshot. Fails if that would discard state. */
+  static StreamGraph prepare(
       Session.Plan plan, JobState state, Optional<JobState.Snapshot> snapshot, Options options) {
     Configuration settings = plan.configuration();
-    settings.setString("execution.checkpointing.dir", state.directory.toUri().toString());
+    settings.setString("execution.checkpointing.dir", state.directory.toString());
     settings.setString(
         "execution.checkpointing.externalized-checkpoint-retention", "RETAIN_ON_CANCELLATION");
     if (plan.isBounded()) {
       settings.setString("restart-strategy.exponential-delay.attempts-before-reset-backoff", "5");
     }
-    JobGraph graph = LocalFlink.graph(plan);
-    graph.setJobID(JOB_ID);
+    StreamGraph graph = plan.graph();
+    graph.setJobId(JOB_ID);
     plan.warnings().forEach(warning -> System.err.println("warning: " + warning));
     if (snapshot.isEmpty()) {
       return graph;
     }
-    List<String> lost = snapshot.get().unclaimedBy(graph);
+    // A KafkaStream is validated while its previous job runs, which will stop with a savepoint.
+    boolean isCommitted =
+        snapshot.get().isSavepoint() || (UserError.isResource && options.has("validate"));
+    List<String> lost = snapshot.get().unclaimedBy(plan.graph().getJobGraph(), isCommitted);
     if (!lost.isEmpty() && !options.has("allow-state-loss")) {
       throw new UserError(
-          "job %s has saved state that this SQL cannot use: %s%nRestore the SQL, continue without "
-              + "that state with --allow-state-loss, or start over after --name %s --delete.",
-          plan.name(), String.join(", ", lost), plan.name());
+          "job %s has saved state that this SQL cannot use: %s%nRestore the SQL, %s.",
+          plan.name(),
+          String.join(", ", lost),
+          UserError.remedy(
+              "continue without that state with --allow-state-loss, or start over after --name %s --delete"
+                  .formatted(plan.name()),
+              "or set spec.allowStateLoss: true to continue without that state"));
     }
     // Flink deletes a claimed snapshot once a later one is complete.
-    String path = snapshot.get().directory().toUri().toString();
+    String path = snapshot.get().directory().toString();
     graph.setSavepointRestoreSettings(
         SavepointRestoreSettings.forPath(path, true, RecoveryClaimMode.CLAIM));
     return graph;
   }
 
-  /** Checks that the topics to read exist, and creates those to write. */
-  static void prepareTopics(Session.Plan plan, Cluster cluster) {
+  /** Checks that the topics to read exist, and returns all topics. */
+  static Set<String> checkTopics(Session.Plan plan, Cluster cluster) {
     Set<String> existing = cluster.topics();
     for (String topic : plan.readTopics()) {
       if (!existing.contains(topic) && !plan.writtenTopics().containsKey(topic)) {
         throw new UserError("topic %s does not exist, or this user may not describe it", topic);
       }
     }
+    return existing;
+  }
+
+  /** Checks that the topics to read exist, and creates those to write. */
+  static void prepareTopics(Session.Plan plan, Cluster cluster) {
+    Set<String> existing = checkTopics(plan, cluster);
     plan.writtenTopics().entrySet().stream()
         .filter(topic -> !existing.contains(topic.getKey()))
         .forEach(topic -> cluster.createTopic(topic.getKey(), topic.getValue()));
@@ -165,7 +180,7 @@ final class InsertJob {
     try {
       flink
           .stopWithSavepoint(
-              JOB_ID, state.directory.toUri().toString(), false, SavepointFormatType.NATIVE)
+              JOB_ID, state.directory.toString(), false, SavepointFormatType.NATIVE)
           .get(STOP_TIMEOUT.toSeconds(), TimeUnit.SECONDS);
     } catch (ExecutionException | TimeoutException error) {
       if (!isDone()) {

@@ -111,6 +111,9 @@ final class Interpreter {
   }
 
   private void select(Statement statement, QueryOperation operation) throws Exception {
+    if (UserError.isResource) {
+      throw new UserError("the result of this query needs a topic; use INSERT INTO");
+    }
     Query query = new Query(operation);
     Session.Plan plan = session.plan(query);
     if (options.has("validate")) {

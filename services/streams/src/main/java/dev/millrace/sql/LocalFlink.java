@@ -5,7 +5,6 @@ import org.apache.flink.configuration.Configuration;
 import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.runtime.minicluster.MiniCluster;
 import org.apache.flink.runtime.minicluster.MiniClusterConfiguration;
-import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
 
 /** Runs a job on a Flink cluster within this process. */
 final class LocalFlink {
@@ -20,13 +19,6 @@ final class LocalFlink {
           "heartbeat.timeout", "365d");
 
   private LocalFlink() {}
-
-  static JobGraph graph(Session.Plan plan) {
-    var environment = new StreamExecutionEnvironment(plan.configuration());
-    var graph = environment.generateStreamGraph(plan.sinks());
-    graph.setJobName(plan.name());
-    return graph.getJobGraph();
-  }
 
   static MiniCluster run(JobGraph graph, Configuration jobSettings) throws Exception {
     Configuration settings = Configuration.fromMap(SETTINGS);

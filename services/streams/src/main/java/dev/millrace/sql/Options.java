@@ -23,6 +23,7 @@ final class Options {
         --name NAME                   The job's name, which is also its consumer group and starts its
                                       transactional IDs. Defaults to the file's name.
         --checkpoint-dir DIR          Where jobs keep their state. Defaults to ./millrace-sql.
+        --checkpoint-interval SECONDS How often a job saves its state and commits. Defaults to 2.
         --parallelism N               Defaults to 1.
         --guarantee GUARANTEE         exactly-once (default) or at-least-once.
         --on-malformed ACTION         fail (default) or skip.
@@ -43,12 +44,19 @@ final class Options {
           "execute",
           "name",
           "checkpoint-dir",
+          "checkpoint-interval",
           "parallelism",
           "guarantee",
           "on-malformed");
 
   /** The number of key groups. It is part of the state's format, and so can never change. */
   static final int MAX_PARALLELISM = 120;
+
+  /** A third of the transaction timeout. */
+  private static final int MAX_CHECKPOINT_INTERVAL_SECONDS = 300;
+
+  /** No part after a dot is "sql", so the transactional IDs of two jobs never share a prefix. */
+  private static final String JOB_NAME = "[\\w-]+(\\.(?!sql\\b(?!-))[\\w-]+)*";
 
   private final Map<String, String> given = new HashMap<>();
 
@@ -74,6 +82,7 @@ final class Options {
     isExactlyOnce();
     skipsMalformed();
     parallelism();
+    checkpointIntervalSeconds();
     jobName();
   }
 
@@ -95,21 +104,32 @@ final class Options {
   }
 
   int parallelism() {
-    String text = given.getOrDefault("parallelism", "1");
-    if (!text.matches("[1-9]\\d{0,2}") || Integer.parseInt(text) > MAX_PARALLELISM) {
-      throw new UserError("--parallelism %s: expected 1 to %d", text, MAX_PARALLELISM);
-    }
-    return Integer.parseInt(text);
+    return number("parallelism", 1, MAX_PARALLELISM);
+  }
+
+  int checkpointIntervalSeconds() {
+    return number("checkpoint-interval", 2, MAX_CHECKPOINT_INTERVAL_SECONDS);
+  }
+
+  /** Returns the URL of the directory that has a subdirectory for each job. */
+  String checkpointRoot() {
+    String root = given.getOrDefault("checkpoint-dir", "");
+    return UserError.isResource ? root : "file:" + checkpointDirectory();
   }
 
   Path checkpointDirectory() {
-    return Path.of(given.getOrDefault("checkpoint-dir", "millrace-sql")).toAbsolutePath();
+    String directory = given.getOrDefault("checkpoint-dir", "millrace-sql");
+    if (directory.contains("://")) {
+      throw new UserError("--checkpoint-dir %s: expected a local directory", directory);
+    }
+    return Path.of(directory).toAbsolutePath();
   }
 
   /** Returns null if neither --name nor --file is given. */
   String jobName() {
-    if (has("name") && !get("name").equals(toJobName(get("name")))) {
-      throw new UserError("--name %s: use only letters, digits, '-' and '_'", get("name"));
+    if (has("name") && !get("name").matches(JOB_NAME)) {
+      throw new UserError(
+          "--name %s: use only letters, digits, '-', '_' and '.', without '.sql'", get("name"));
     }
     if (has("name") || !has("file")) {
       return get("name");
@@ -117,9 +137,16 @@ final class Options {
     return toJobName(Path.of(get("file")).getFileName().toString().replaceFirst("\\.sql$", ""));
   }
 
-  /** A job's name has no dots, so the transactional IDs of two jobs never share a prefix. */
   static String toJobName(String text) {
     return text.isEmpty() ? "job" : text.replaceAll("[^A-Za-z0-9_-]", "-");
+  }
+
+  private int number(String name, int defaultValue, int max) {
+    String text = given.getOrDefault(name, "" + defaultValue);
+    if (!text.matches("[1-9]\\d{0,2}") || Integer.parseInt(text) > max) {
+      throw new UserError("--%s %s: expected 1 to %d", name, text, max);
+    }
+    return Integer.parseInt(text);
   }
 
   private boolean isDefault(String name, String defaultValue, String alternative) {

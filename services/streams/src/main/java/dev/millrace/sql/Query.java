@@ -74,7 +74,7 @@ final class Query implements DynamicTableSink {
       throws Exception {
     plan.configuration().removeKey("execution.checkpointing.interval");
     plan.configuration().setString("restart-strategy.type", "none");
-    JobGraph graph = LocalFlink.graph(plan);
+    JobGraph graph = plan.graph().getJobGraph();
     ROWS.clear();
     try (MiniCluster flink = LocalFlink.run(graph, plan.configuration())) {
       CompletableFuture<JobResult> result = flink.requestJobResult(graph.getJobID());

@@ -14,6 +14,8 @@ import org.apache.flink.api.dag.Transformation;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.configuration.PipelineOptions;
 import org.apache.flink.connector.kafka.source.KafkaSource;
+import org.apache.flink.streaming.api.environment.StreamExecutionEnvironment;
+import org.apache.flink.streaming.api.graph.StreamGraph;
 import org.apache.flink.streaming.api.transformations.SinkTransformation;
 import org.apache.flink.streaming.api.transformations.SourceTransformation;
 import org.apache.flink.table.api.EnvironmentSettings;
@@ -33,7 +35,6 @@ import org.apache.flink.table.operations.command.SetOperation;
 final class Session {
   private static final Map<String, String> DEFAULTS =
       Map.ofEntries(
-          Map.entry("execution.checkpointing.interval", "2s"),
           Map.entry("execution.checkpointing.incremental", "true"),
           Map.entry("pipeline.max-parallelism", "" + Options.MAX_PARALLELISM),
           Map.entry("pipeline.object-reuse", "true"),
@@ -61,7 +62,13 @@ final class Session {
       boolean isBounded,
       Set<String> readTopics,
       Map<String, Boolean> writtenTopics,
-      List<String> warnings) {}
+      List<String> warnings) {
+    StreamGraph graph() {
+      StreamGraph graph = new StreamExecutionEnvironment(configuration).generateStreamGraph(sinks);
+      graph.setJobName(name);
+      return graph;
+    }
+  }
 
   private final Options options;
   private final Map<String, String> defaults = new HashMap<>(DEFAULTS);
@@ -72,6 +79,7 @@ final class Session {
   Session(Cluster cluster, Options options) {
     this.options = options;
     defaults.put("parallelism.default", "" + options.parallelism());
+    defaults.put("execution.checkpointing.interval", options.checkpointIntervalSeconds() + "s");
     var settings =
         EnvironmentSettings.newInstance().withConfiguration(Configuration.fromMap(defaults));
     tables = TableEnvironmentImpl.create(settings.build());

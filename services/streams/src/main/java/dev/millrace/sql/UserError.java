@@ -4,8 +4,16 @@ package dev.millrace.sql;
 final class UserError extends RuntimeException {
   private static final long serialVersionUID = 1;
 
+  /** Whether the job's settings come from a KafkaStream, and not from the command line. */
+  static boolean isResource;
+
   UserError(String format, Object... arguments) {
     super(format.formatted(arguments));
+  }
+
+  /** Selects the advice that fits the way in which the job was started. */
+  static String remedy(String forCommandLine, String forResource) {
+    return isResource ? forResource : forCommandLine;
   }
 
   /** Returns the most specific message in the chain of causes. */

@@ -17,10 +17,10 @@ import java.util.stream.Stream;
 import javax.tools.ToolProvider;
 
 /**
- * Downloads the jars in libraries.lock and compiles the SQL runner.
+ * Downloads the jars in a service's lock files and compiles its sources.
  *
- * <p>Usage: {@code java Install.java SOURCE_DIR JAR_DIR BUILD_DIR}. The last step writes the class
- * path to {@code BUILD_DIR/arguments}, so that file marks a complete installation.
+ * <p>Usage: {@code java Install.java TITLE SOURCE_DIR JAR_DIR BUILD_DIR LOCK_FILE...}. The last step
+ * writes the class path to {@code BUILD_DIR/arguments}, so that file marks a complete installation.
  */
 public class Install {
   static final String REPOSITORY =
@@ -32,14 +32,18 @@ public class Install {
   record Jar(String sha256, long bytes, String path) {}
 
   public static void main(String[] args) throws Exception {
-    Path source = Path.of(args[0]).toAbsolutePath();
-    Path jarDirectory = Files.createDirectories(Path.of(args[1]).toAbsolutePath());
-    Path build = Files.createDirectories(Path.of(args[2]).toAbsolutePath());
+    Path source = Path.of(args[1]).toAbsolutePath();
+    Path jarDirectory = Files.createDirectories(Path.of(args[2]).toAbsolutePath());
+    Path build = Files.createDirectories(Path.of(args[3]).toAbsolutePath());
     // Another process may be installing at the same time.
     try (var file = new RandomAccessFile(jarDirectory.resolve("lock").toFile(), "rw")) {
       file.getChannel().lock();
       if (!Files.exists(build.resolve("arguments"))) {
-        compile(source, download(source.resolve("libraries.lock"), jarDirectory), build);
+        List<String> lines = new ArrayList<>();
+        for (String name : List.of(args).subList(4, args.length)) {
+          lines.addAll(Files.readAllLines(source.resolve(name)));
+        }
+        compile(source, download(args[0], lines, jarDirectory), build);
       }
     } catch (IOException error) {
       System.err.println("\nerror: " + error.getMessage());
@@ -48,9 +52,9 @@ public class Install {
   }
 
   /** Returns the paths of all jars. */
-  static List<String> download(Path lockFile, Path directory) throws Exception {
+  static List<String> download(String title, List<String> lines, Path directory) throws Exception {
     List<Jar> jars =
-        Files.readAllLines(lockFile).stream()
+        lines.stream()
             .filter(line -> !line.startsWith("#"))
             .map(line -> line.split(" "))
             .map(fields -> new Jar(fields[0], Long.parseLong(fields[1]), fields[2]))
@@ -60,7 +64,7 @@ public class Install {
     long total = missing.stream().mapToLong(Jar::bytes).sum();
     long done = 0;
     if (total > 0) {
-      System.err.printf("Installing Apache Flink (%d MB) in %s%n", total / 1_000_000, directory);
+      System.err.printf("Installing %s (%d MB) in %s%n", title, total / 1_000_000, directory);
     }
     for (Jar jar : missing) {
       for (int attempt = 1; ; attempt++) {
@@ -126,7 +130,7 @@ public class Install {
     var compiler = ToolProvider.getSystemJavaCompiler();
     var messages = new ByteArrayOutputStream();
     if (compiler.run(null, messages, messages, arguments.toArray(String[]::new)) != 0) {
-      throw new IOException("cannot compile the SQL runner:\n" + messages);
+      throw new IOException("cannot compile " + source + ":\n" + messages);
     }
     Path resources = source.resolve("src/main/resources");
     try (Stream<Path> files = Files.walk(resources)) {

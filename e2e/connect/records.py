@@ -1,0 +1,71 @@
+"""Writes and reads the records of the native connectors' tests."""
+
+import json
+from contextlib import closing
+
+from confluent_kafka import Consumer, Producer, TopicPartition
+from harness import wait_until
+from harness.clients import TIMEOUT_S
+
+DEAD_LETTERS = "dead-letters"
+TOLERANT = {"errors.tolerance": "all", "errors.deadletterqueue.topic.name": DEAD_LETTERS}
+
+
+def send(cluster, topic, values, keys=None, **options):
+    """Sends dictionaries as JSON, and other values as they are. `options` apply to each record."""
+    config = {"enable.idempotence": True, "queue.buffering.max.messages": 0}
+    producer = Producer(cluster.client_config() | config)
+    errors = []
+    options["on_delivery"] = lambda error, _: error and errors.append(error)
+    for value, key in zip(values, keys or [None] * len(values), strict=True):
+        producer.produce(topic, json.dumps(value) if type(value) is dict else value, key, **options)
+    assert producer.flush(TIMEOUT_S) == 0, f"records were not acknowledged within {TIMEOUT_S} s"
+    assert errors == []
+
+
+def send_numbers(cluster, topic, numbers):
+    """Sends `{"id": n}` with the key n, which spreads the records over all partitions."""
+    send(cluster, topic, [{"id": number} for number in numbers], list(map(str, numbers)))
+
+
+def open_reader(cluster, topic, partitions=1):
+    """Returns a context manager for a consumer at the start of a topic."""
+    config = {"group.id": "unused", "enable.auto.commit": False}
+    consumer = Consumer(cluster.client_config() | config)
+    consumer.assign([TopicPartition(topic, number, 0) for number in range(partitions)])
+    return closing(consumer)
+
+
+def poll(consumer):
+    """Returns the available messages. The client reports lost connections, and retries."""
+    return [message for message in consumer.consume(100_000, 0.2) if not message.error()]
+
+
+def read_messages(cluster, topic, count):
+    """Waits for at least `count` messages in a topic with one partition, and returns them."""
+    messages = []
+    with open_reader(cluster, topic) as consumer:
+        wait_until(
+            f"{topic} has {count} records",
+            lambda: messages.extend(poll(consumer)) or len(messages) >= count,
+        )
+    return messages
+
+
+def read_dead_letters(cluster, count):
+    """Returns the value and the error headers, without their prefix, of each dead letter."""
+    return [
+        (it.value(), {k.removeprefix("__connect.errors."): v.decode() for k, v in it.headers()})
+        for it in read_messages(cluster, DEAD_LETTERS, count)
+    ]
+
+
+def wait_for_commit(worker, connector, total):
+    """Waits until the committed offsets of a sink add up to `total`."""
+
+    def is_committed():
+        status, body = worker.request("GET", f"/connectors/{connector}/offsets")
+        offsets = body["offsets"] if status == 200 else []
+        return sum(it["offset"]["kafka_offset"] for it in offsets) == total
+
+    worker.wait_until(f"{connector} has committed {total} records", is_committed)

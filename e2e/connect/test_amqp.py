@@ -1,0 +1,156 @@
+"""The AMQP source and sink, against ActiveMQ Artemis with a JMS client on the other side."""
+
+import json
+import re
+
+import pytest
+from harness.artemis import PASSWORD, USER, ArtemisServer
+from harness.clients import create_topic
+from harness.connect import BYTES_CONVERTER, STRING_CONVERTER
+from outages import BATCH_SIZE, PARTITIONS, assert_no_number_lost, run_with_kills
+from records import open_reader, poll, read_messages, send
+
+
+@pytest.fixture(scope="module")
+def artemis(tmp_path_factory):
+    with ArtemisServer(tmp_path_factory.mktemp("artemis")) as server:
+        yield server
+
+
+@pytest.fixture
+def receive(artemis, tmp_path):
+    """Returns a function that starts a JMS consumer. Its result returns the output so far."""
+    programs = []
+
+    def start(queue):
+        program = artemis.start_receiver(f"queue:{queue}", tmp_path / queue)
+        programs.append(program)
+
+        def output():
+            program.assert_no_failure()
+            return program.output_path.read_text()
+
+        return output
+
+    yield start
+    for program in programs:
+        program.kill()
+
+
+def connector(artemis, kind, name, settings=None):
+    """Connects the topic `name` with the JMS destination of the same name."""
+    return {
+        "name": name,
+        "connector.class": f"Amqp{kind}",
+        "topics" if kind == "Sink" else "kafka.topic": name,
+        "amqp.url": artemis.url,
+        "amqp.username": USER,
+        "amqp.password": PASSWORD,
+        "jms.destination.name": name,
+        "value.converter": STRING_CONVERTER,
+    } | (settings or {})
+
+
+def test_sink_loses_no_record_when_processes_are_killed(
+    start_cluster, connect_worker, artemis, receive
+):
+    cluster = start_cluster(nodes=3)
+    create_topic(cluster, "outbound", PARTITIONS)
+    output = receive("outbound")
+    worker = connect_worker(cluster, [connector(artemis, "Sink", "outbound")])
+
+    def feed(numbers):
+        texts = list(map(str, numbers))
+        send(cluster, "outbound", texts, texts)
+
+    def received():
+        return set(map(int, re.findall(r"^text (\d+) ", output(), re.M)))
+
+    run_with_kills(cluster, worker, "outbound", feed, lambda: len(received()), artemis)
+    assert_no_number_lost(received())
+
+
+def test_source_loses_no_message_when_processes_are_killed(start_cluster, connect_worker, artemis):
+    cluster = start_cluster(nodes=3)
+    create_topic(cluster, "inbound", PARTITIONS)
+    source = connector(artemis, "Source", "inbound", {"batch.size": BATCH_SIZE})
+    worker = connect_worker(cluster, [source])
+    received = set()
+
+    def feed(numbers):
+        artemis.send("queue:inbound", [f"text {number}" for number in numbers])
+
+    with open_reader(cluster, "inbound", PARTITIONS) as consumer:
+
+        def count():
+            received.update(int(message.value()) for message in poll(consumer))
+            return len(received)
+
+        run_with_kills(cluster, worker, "inbound", feed, count, artemis, feeds_system=True)
+    assert_no_number_lost(received)
+
+
+@pytest.mark.parametrize(
+    ("converter", "kind", "body"),
+    [(STRING_CONVERTER, "text", "hi"), (BYTES_CONVERTER, "bytes", "6869")],
+    ids=["text", "bytes"],
+)
+def test_sink_sends_the_key_as_correlation_id_and_headers_as_properties(
+    start_cluster, connect_worker, artemis, receive, converter, kind, body
+):
+    cluster = start_cluster()
+    create_topic(cluster, kind)
+    send(cluster, kind, ["hi"], ["k1"], headers={"region": "eu"})
+    sink = connector(artemis, "Sink", kind, {"value.converter": converter})
+    worker = connect_worker(cluster, [sink])
+    output = receive(kind)
+    worker.wait_until("the JMS client has a message", lambda: "\n" in output())
+    assert output() == f"{kind} {body} JMSCorrelationID=k1 region=eu\n"
+
+
+def test_source_converts_each_kind_of_message_with_its_properties(
+    start_cluster, connect_worker, artemis
+):
+    cluster = start_cluster()
+    create_topic(cluster, "kinds")
+    lines = ["text hi JMSCorrelationID=k1 region=eu", "bytes ff00", "map a=1,b=2"]
+    artemis.send("queue:kinds", lines)
+    source = connector(artemis, "Source", "kinds", {"value.converter": BYTES_CONVERTER})
+    connect_worker(cluster, [source])
+    text, binary, mapping = read_messages(cluster, "kinds", 3)
+    assert (text.key(), text.value()) == (b"k1", b"hi")
+    headers = dict(text.headers())
+    assert headers.pop("JMSMessageID").startswith(b"ID:")
+    assert headers == {"region": b"eu"}
+    assert (binary.key(), binary.value()) == (None, b"\xff\x00")
+    assert json.loads(mapping.value()) == {"a": 1, "b": 2}
+
+
+def test_topic_subscription_keeps_messages_while_the_worker_is_stopped(
+    start_cluster, connect_worker, artemis
+):
+    cluster = start_cluster()
+    create_topic(cluster, "prices")
+    source = connector(artemis, "Source", "prices", {"jms.destination.type": "topic"})
+    worker = connect_worker(cluster, [source])
+
+    def is_subscribed():
+        artemis.send("topic:prices", ["text before"])
+        return worker.metric("records_written_total", "prices")
+
+    worker.wait_until("the source has subscribed", is_subscribed)
+    assert worker.stop() == 0
+    artemis.send("topic:prices", ["text meanwhile"])
+    worker.start()
+    with open_reader(cluster, "prices") as consumer:
+        worker.wait_until(
+            "the message from the downtime arrives",
+            lambda: b"meanwhile" in [message.value() for message in poll(consumer)],
+            timeout_s=30,
+        )
+
+
+def test_wrong_password_fails_the_task(start_cluster, connect_worker, artemis):
+    source = connector(artemis, "Source", "denied", {"amqp.password": "wrong"})
+    worker = connect_worker(start_cluster(), [source])
+    assert "amqp.password" in worker.wait_for_failure("denied")

@@ -1,0 +1,209 @@
+"""The PostgreSQL sink."""
+
+import pytest
+from confluent_kafka import Producer
+from confluent_kafka.admin import AdminClient
+from harness import wait_until
+from harness.certificates import CertificateAuthority
+from harness.clients import TIMEOUT_S, create_topic
+from harness.postgres import PASSWORD, USER, PostgresServer
+from harness.security import SecuredCluster, acl, create_acls, sasl_login
+from outages import BATCH_SIZE, PARTITIONS, RECORDS, assert_each_number_once, run_with_kills
+from records import TOLERANT, read_dead_letters, send, send_numbers, wait_for_commit
+
+UPSERT = {"insert.mode": "upsert", "pk.mode": "record_key", "pk.fields": "id"}
+
+
+@pytest.fixture
+def postgres(tmp_path):
+    with PostgresServer(tmp_path / "postgres") as server:
+        yield server
+
+
+@pytest.fixture
+def cluster(start_cluster):
+    cluster = start_cluster()
+    create_topic(cluster, "orders")
+    return cluster
+
+
+def sink(postgres, settings=None):
+    return {
+        "name": "sink",
+        "connector.class": "PostgresSink",
+        "topics": "orders",
+        "connection.url": postgres.jdbc_url,
+        "connection.user": USER,
+        "connection.password": PASSWORD,
+    } | (settings or {})
+
+
+def ids(postgres):
+    return list(map(int, postgres.execute("SELECT id FROM orders ORDER BY id").split()))
+
+
+def test_each_record_is_inserted_once_when_processes_are_killed(
+    start_cluster, connect_worker, postgres
+):
+    """The table has no primary key, and the worker has only the ACLs that a sink needs."""
+    cluster = start_cluster(SecuredCluster, nodes=3, users=["connect"])
+    create_topic(cluster, "orders", PARTITIONS)
+    needed = [("TOPIC", "orders"), ("GROUP", "connect-sink")]
+    create_acls(cluster, *(acl("connect", *resource, "READ") for resource in needed))
+    connector = sink(postgres, {"tasks.max": 2, "batch.size": BATCH_SIZE})
+    config = cluster.client_config(sasl_login("connect"))
+    worker = connect_worker(cluster, [connector], config=config)
+
+    def feed(numbers):
+        send_numbers(cluster, "orders", numbers)
+
+    run_with_kills(cluster, worker, "orders", feed, lambda: postgres.count("orders"), postgres)
+    wait_for_commit(worker, "sink", RECORDS)
+    assert_each_number_once(ids(postgres))
+
+
+def test_offsets_in_the_database_take_precedence_over_the_group(cluster, connect_worker, postgres):
+    """A crash between the two commits also leaves the group behind the database."""
+    send_numbers(cluster, "orders", range(3))
+    worker = connect_worker(cluster, [sink(postgres)])
+    wait_for_commit(worker, "sink", 3)
+    assert worker.stop() == 0
+    admin = AdminClient(cluster.client_config())
+    admin.delete_consumer_groups(["connect-sink"])["connect-sink"].result(TIMEOUT_S)
+    send_numbers(cluster, "orders", [3])
+    worker.start()
+    wait_for_commit(worker, "sink", 4)
+    assert ids(postgres) == [0, 1, 2, 3]
+
+
+def test_upsert_keeps_the_last_value_and_a_tombstone_deletes(cluster, connect_worker, postgres):
+    send(cluster, "orders", [{"amount": 1}, {"amount": 2}, {"amount": 3}], ["a", "b", "a"])
+    worker = connect_worker(cluster, [sink(postgres, UPSERT | {"delete.enabled": True})])
+    wait_for_commit(worker, "sink", 3)
+    query = "SELECT * FROM orders ORDER BY id"
+    assert postgres.rows(query) == [{"id": "a", "amount": 3}, {"id": "b", "amount": 2}]
+    send(cluster, "orders", [None, {"amount": 4}], ["a", "b"])
+    wait_for_commit(worker, "sink", 5)
+    assert postgres.rows(query) == [{"id": "b", "amount": 4}]
+
+
+def test_table_is_created_and_gains_a_column_for_each_new_field(cluster, connect_worker, postgres):
+    first, added = {"id": 1, "note": "it's"}, {"price": 1.5, "paid": True, "tags": ["a"]}
+    send(cluster, "orders", [first])
+    worker = connect_worker(cluster, [sink(postgres)])
+    wait_for_commit(worker, "sink", 1)
+    send(cluster, "orders", [{"id": 2} | added])
+    wait_for_commit(worker, "sink", 2)
+    rows = postgres.rows("SELECT * FROM orders ORDER BY id")
+    assert rows == [first | dict.fromkeys(added), {"id": 2, "note": None} | added]
+    types = postgres.execute(
+        "SELECT data_type FROM information_schema.columns WHERE table_name = 'orders' "
+        "ORDER BY ordinal_position"
+    )
+    assert types.splitlines() == ["bigint", "text", "double precision", "boolean", "jsonb"]
+
+
+def test_table_may_have_the_name_of_a_built_in_type(cluster, connect_worker, postgres):
+    send_numbers(cluster, "orders", [7])
+    worker = connect_worker(cluster, [sink(postgres, {"table.name.format": "line"})])
+    wait_for_commit(worker, "sink", 1)
+    assert postgres.rows("SELECT * FROM line") == [{"id": 7}]
+
+
+def test_bad_record_fails_the_task_with_its_position(cluster, connect_worker, postgres):
+    send(cluster, "orders", [{"id": 0}, {"id": 1}, "not JSON"])
+    worker = connect_worker(cluster, [sink(postgres)])
+    assert "topic orders, partition 0, offset 2" in worker.wait_for_failure("sink")
+    assert worker.metric("task_failed", "sink") == 1
+
+
+def test_dead_letter_has_the_origin_and_the_reason_in_headers(cluster, connect_worker, postgres):
+    send(cluster, "orders", [{"id": 0}, "not JSON", {"id": 2}], headers={"trace": "t1"})
+    worker = connect_worker(cluster, [sink(postgres, TOLERANT)])
+    wait_for_commit(worker, "sink", 3)
+    assert ids(postgres) == [0, 2]
+    [(value, headers)] = read_dead_letters(cluster, 1)
+    assert value == b"not JSON"
+    assert "invalid JSON" in headers.pop("exception.message")
+    origin = {"topic": "orders", "partition": "0", "offset": "1"}
+    assert headers == origin | {"connector.name": "sink", "task.id": "0", "trace": "t1"}
+    assert worker.metric("records_rejected_total", "sink") == 1
+
+
+def test_only_the_records_that_violate_a_constraint_are_rejected(cluster, connect_worker, postgres):
+    postgres.execute("CREATE TABLE orders (id integer CHECK (id NOT IN (13, 77)))")
+    send_numbers(cluster, "orders", range(100))
+    worker = connect_worker(cluster, [sink(postgres, TOLERANT)])
+    wait_for_commit(worker, "sink", 100)
+    assert ids(postgres) == sorted(set(range(100)) - {13, 77})
+    rejected = [headers for _, headers in read_dead_letters(cluster, 2)]
+    assert [headers["offset"] for headers in rejected] == ["13", "77"]
+    assert "orders_id_check" in rejected[0]["exception.message"]
+
+
+def test_offset_reset_reads_the_topic_again(cluster, connect_worker, postgres):
+    send_numbers(cluster, "orders", range(2))
+    worker = connect_worker(cluster, [sink(postgres)])
+    wait_for_commit(worker, "sink", 2)
+    worker.call("PUT", "/connectors/sink/stop")
+    worker.call("DELETE", "/connectors/sink/offsets")
+    worker.call("PUT", "/connectors/sink/resume")
+    wait_for_commit(worker, "sink", 2)
+    assert ids(postgres) == [0, 0, 1, 1]
+
+
+def test_wrong_password_fails_the_task_and_is_not_logged(cluster, connect_worker, postgres):
+    worker = connect_worker(cluster, [sink(postgres, {"connection.password": "wrong-9d2c"})])
+    assert "password authentication failed" in worker.wait_for_failure("sink")
+    assert "wrong-9d2c" not in worker.log()
+
+
+def test_verify_full_accepts_only_the_trusted_ca(cluster, connect_worker, tmp_path):
+    trusted, other = (CertificateAuthority(tmp_path / name, name) for name in ("trusted", "other"))
+    send_numbers(cluster, "orders", [1])
+    with PostgresServer(tmp_path / "postgres", tls=trusted.issue("postgres", "server")) as postgres:
+
+        def url(ca):
+            options = f"sslmode=verify-full&sslrootcert={ca.certificate}"
+            return {"connection.url": f"{postgres.jdbc_url}?{options}"}
+
+        worker = connect_worker(cluster, [sink(postgres, url(other))])
+        trace = wait_until("the task has an error", lambda: worker.tasks("sink")[0].get("trace"))
+        assert "certificate" in trace
+        assert postgres.count("orders") == 0
+        worker.call("PATCH", "/connectors/sink/config", url(trusted))
+        wait_for_commit(worker, "sink", 1)
+        assert ids(postgres) == [1]
+
+
+@pytest.mark.parametrize("is_running", [False, True], ids=["stopped", "running"])
+def test_recreated_topic_is_read_from_its_start(cluster, connect_worker, postgres, is_running):
+    send_numbers(cluster, "orders", range(3))
+    worker = connect_worker(cluster, [sink(postgres)])
+    wait_for_commit(worker, "sink", 3)
+    if not is_running:
+        assert worker.stop() == 0
+    admin = AdminClient(cluster.client_config())
+    admin.delete_topics(["orders"])["orders"].result(TIMEOUT_S)
+    create_topic(cluster, "orders")
+    # The new topic grows beyond the stored offset, which therefore looks valid.
+    send_numbers(cluster, "orders", range(3, 10))
+    if not is_running:
+        worker.start()
+    wait_for_commit(worker, "sink", 7)
+    assert ids(postgres) == list(range(10))
+
+
+def test_records_of_aborted_transactions_never_arrive(cluster, connect_worker, postgres):
+    worker = connect_worker(cluster, [sink(postgres)])
+    producer = Producer(cluster.client_config() | {"transactional.id": "writer"})
+    producer.init_transactions(TIMEOUT_S)
+    abort, commit = producer.abort_transaction, producer.commit_transaction
+    for number, end_transaction in enumerate([abort, commit, abort]):
+        producer.begin_transaction()
+        producer.produce("orders", f'{{"id": {number}}}')
+        assert producer.flush(TIMEOUT_S) == 0
+        end_transaction(TIMEOUT_S)
+    # Each transaction has one record and one marker.
+    wait_for_commit(worker, "sink", 6)
+    assert ids(postgres) == [1]

@@ -1,0 +1,138 @@
+"""The S3 sink, against SeaweedFS."""
+
+import gzip
+import json
+import subprocess
+
+import pytest
+from harness.clients import create_topic
+from harness.connect import BYTES_CONVERTER
+from harness.s3 import CREDENTIALS, S3Server
+from harness.server import ensure_installed
+from outages import BATCH_SIZE, PARTITIONS, RECORDS, assert_each_number_once, run_with_kills
+from records import send, send_numbers, wait_for_commit
+
+
+@pytest.fixture(scope="module")
+def s3(tmp_path_factory):
+    with S3Server(tmp_path_factory.mktemp("s3"), "archive") as server:
+        yield server
+
+
+def sink(s3, topic, settings):
+    return {
+        "name": "sink",
+        "connector.class": "S3Sink",
+        "topics": topic,
+        "store.url": s3.endpoint,
+        "s3.bucket.name": s3.bucket,
+        "aws.access.key.id": CREDENTIALS["AWS_ACCESS_KEY_ID"],
+        "aws.secret.access.key": CREDENTIALS["AWS_SECRET_ACCESS_KEY"],
+    } | settings
+
+
+def objects(s3, topic):
+    """Returns the content of a topic's objects by their keys below the topic's directory."""
+    prefix = f"topics/{topic}/"
+    return {key.removeprefix(prefix): s3.read(key) for key in s3.keys(prefix)}
+
+
+@pytest.fixture
+def upload(start_cluster, connect_worker, s3):
+    """Returns a function that uploads some values as one range, and returns the objects."""
+
+    def run(topic, values, settings, **options):
+        cluster = start_cluster()
+        create_topic(cluster, topic)
+        send(cluster, topic, values, **options)
+        worker = connect_worker(cluster, [sink(s3, topic, settings | {"flush.size": len(values)})])
+        wait_for_commit(worker, "sink", len(values))
+        return objects(s3, topic)
+
+    return run
+
+
+def test_each_record_is_stored_once_when_processes_are_killed(start_cluster, connect_worker, s3):
+    cluster = start_cluster(nodes=3)
+    create_topic(cluster, "events", PARTITIONS)
+    settings = {
+        "tasks.max": 2,
+        "s3.compression.type": "gzip",
+        "flush.size": 2 * BATCH_SIZE,
+        # Time ends some of the ranges, so their bounds do not follow from the offsets.
+        "rotate.schedule.interval.ms": 300,
+    }
+    worker = connect_worker(cluster, [sink(s3, "events", settings)])
+
+    def feed(numbers):
+        send_numbers(cluster, "events", numbers)
+
+    def lines():
+        return b"".join(map(gzip.decompress, objects(s3, "events").values())).splitlines()
+
+    run_with_kills(cluster, worker, "events", feed, lambda: len(lines()), s3)
+    wait_for_commit(worker, "sink", RECORDS)
+    assert_each_number_once([json.loads(line)["id"] for line in lines()])
+
+
+def test_buffered_records_survive_a_rebalance(start_cluster, connect_worker, s3):
+    cluster = start_cluster()
+    create_topic(cluster, "buffered", 2)
+    connector = sink(s3, "buffered", {"flush.size": 2, "rotate.schedule.interval.ms": -1})
+    first = connect_worker(cluster, [connector])
+    for partition in (0, 1):
+        send(cluster, "buffered", [{"id": 0}], partition=partition)
+    first.wait_until("2 records are read", lambda: first.metric("records_read_total", "sink") == 2)
+    second = connect_worker(cluster, [connector])
+    second.wait_until("a partition has moved", lambda: second.metric("records_read_total", "sink"))
+    for partition in (0, 1):
+        send(cluster, "buffered", [{"id": 1}], partition=partition)
+    wait_for_commit(first, "sink", 4)
+    assert list(objects(s3, "buffered").values()) == [b'{"id":0}\n{"id":1}\n'] * 2
+
+
+def test_field_partitioner_makes_one_directory_for_each_value(upload):
+    values = [{"region": "eu", "id": 0}, {"region": "../us", "id": 1}, {"region": "eu", "id": 2}]
+    settings = {"partitioner.class": "FieldPartitioner", "partition.field.name": "region"}
+    assert upload("sales", values, settings) == {
+        "region=eu/sales+0+0000000000.json": b'{"region":"eu","id":0}\n{"region":"eu","id":2}\n',
+        "region=.._us/sales+0+0000000000.json": b'{"region":"../us","id":1}\n',
+    }
+
+
+def test_time_partitioner_uses_the_timestamp_of_the_record(upload):
+    # The timestamp is 2023-11-14T22:13:20Z.
+    settings = {"partitioner.class": "HourlyPartitioner"}
+    assert upload("clicks", [{"id": 0}], settings, timestamp=1_700_000_000_000) == {
+        "year=2023/month=11/day=14/hour=22/clicks+0+0000000000.json": b'{"id":0}\n'
+    }
+
+
+def test_time_partitioner_can_use_a_field(upload):
+    settings = {"partitioner.class": "DailyPartitioner", "timestamp.extractor": "RecordField"}
+    values = [{"timestamp": "2024-02-29T23:59:59Z"}, {"timestamp": "2024-03-01T00:00:00Z"}]
+    assert list(upload("visits", values, settings)) == [
+        "year=2024/month=02/day=29/visits+0+0000000000.json",
+        "year=2024/month=03/day=01/visits+0+0000000000.json",
+    ]
+
+
+def test_raw_bytes_are_stored_unchanged(upload):
+    settings = {"format.class": "ByteArrayFormat", "value.converter": BYTES_CONVERTER}
+    assert upload("blobs", [b"\xff\x00", b"\x80"], settings) == {
+        "partition=0/blobs+0+0000000000.bin": b"\xff\x00\n\x80\n"
+    }
+
+
+def test_zstd_object_is_readable_by_the_zstd_tool(upload):
+    ensure_installed("zstd")
+    stored = upload("packed", [{"id": 0}, {"id": 1}], {"s3.compression.type": "zstd"})
+    content = stored["partition=0/packed+0+0000000000.json.zst"]
+    text = subprocess.check_output(["zstd", "--decompress"], input=content, timeout=60)
+    assert text == b'{"id":0}\n{"id":1}\n'
+
+
+def test_recreated_topic_overwrites_no_object(upload):
+    upload("reborn", [{"id": 0}], {})
+    # Each call starts a new cluster, in which the topic has another ID.
+    assert sorted(upload("reborn", [{"id": 1}], {}).values()) == [b'{"id":0}\n', b'{"id":1}\n']

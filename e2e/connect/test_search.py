@@ -1,0 +1,93 @@
+"""The sink for OpenSearch and Elasticsearch, and a log pipeline that ends in it."""
+
+import pytest
+from harness.clients import create_topic
+from harness.opensearch import ElasticsearchServer, OpenSearchServer
+from outages import BATCH_SIZE, PARTITIONS, assert_each_number_once, run_with_kills
+from records import TOLERANT, read_dead_letters, send, send_numbers, wait_for_commit
+from rsyslog import Rsyslog
+
+
+@pytest.fixture(scope="module")
+def opensearch(tmp_path_factory):
+    with OpenSearchServer(tmp_path_factory.mktemp("opensearch")) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def elasticsearch(tmp_path_factory):
+    with ElasticsearchServer(tmp_path_factory.mktemp("elasticsearch")) as server:
+        yield server
+
+
+@pytest.fixture(params=["opensearch", "elasticsearch"])
+def server(request):
+    return request.getfixturevalue(request.param)
+
+
+def sink(server, topic, settings=None):
+    return {
+        "name": "sink",
+        "connector.class": "ElasticsearchSink",
+        "topics": topic,
+        "connection.url": server.url,
+    } | (settings or {})
+
+
+def test_each_record_is_indexed_when_processes_are_killed(
+    start_cluster, connect_worker, opensearch
+):
+    """The IDs come from the offsets, so a repeated record must not add a document."""
+    cluster = start_cluster(nodes=3)
+    create_topic(cluster, "events", PARTITIONS)
+    settings = {"key.ignore": True, "batch.size": 2 * BATCH_SIZE}
+    worker = connect_worker(cluster, [sink(opensearch, "events", settings)])
+
+    def feed(numbers):
+        send_numbers(cluster, "events", numbers)
+
+    run_with_kills(cluster, worker, "events", feed, lambda: opensearch.count("events"), opensearch)
+    assert_each_number_once([it["id"] for it in opensearch.documents("events").values()])
+
+
+def test_last_record_of_a_key_wins_and_a_tombstone_deletes(start_cluster, connect_worker, server):
+    cluster = start_cluster()
+    create_topic(cluster, "products")
+    send(cluster, "products", [{"price": 1}, {"price": 2}, {"price": 3}], ["a", "b", "a"])
+    worker = connect_worker(cluster, [sink(server, "products")])
+    wait_for_commit(worker, "sink", 3)
+    assert server.documents("products") == {"a": {"price": 3}, "b": {"price": 2}}
+    send(cluster, "products", [None, None], ["b", "unknown"])
+    wait_for_commit(worker, "sink", 5)
+    assert server.documents("products") == {"a": {"price": 3}}
+
+
+def test_mapping_error_goes_to_the_dead_letter_topic(start_cluster, connect_worker, server):
+    cluster = start_cluster()
+    create_topic(cluster, "stock")
+    server.call("PUT", "/stock", {"mappings": {"properties": {"units": {"type": "long"}}}})
+    send(cluster, "stock", [{"units": 1}, {"units": "many"}, {"units": 3}])
+    worker = connect_worker(cluster, [sink(server, "stock", TOLERANT)])
+    wait_for_commit(worker, "sink", 3)
+    assert server.documents("stock") == {"stock+0+0": {"units": 1}, "stock+0+2": {"units": 3}}
+    [(value, headers)] = read_dead_letters(cluster, 1)
+    assert value == b'{"units": "many"}'
+    assert "failed to parse field [units]" in headers["exception.message"]
+
+
+def test_logs_from_rsyslog_are_found_by_a_query(
+    start_cluster, connect_worker, opensearch, tmp_path
+):
+    cluster = start_cluster()
+    create_topic(cluster, "logs", PARTITIONS)
+    worker = connect_worker(cluster, [sink(opensearch, "logs")])
+    with Rsyslog(tmp_path / "rsyslog", cluster, "logs") as rsyslog:
+        routine = [("info", "web", f"request {number} served") for number in range(998)]
+        errors = [("err", "db", 'disk "sda" is full'), ("err", "web", "upstream timed out")]
+        rsyslog.send(routine + errors)
+        wait_for_commit(worker, "sink", 1000)
+    assert opensearch.count("logs") == 1000
+    terms = [{"match": {"severity": "err"}}, {"match": {"message": "disk"}}]
+    found = opensearch.documents("logs", {"bool": {"must": terms}})
+    expected = {"severity": "err", "program": "db", "message": 'disk "sda" is full'}
+    assert list(found.values()) == [expected]

@@ -1,0 +1,56 @@
+"""SeaweedFS as an S3 server. Tests read its objects through the HTTP API of its filer."""
+
+import json
+import socket
+import urllib.error
+from urllib.parse import quote
+
+from .server import Server, conda_prefix, http
+
+CREDENTIALS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test-secret-key"}
+DIRECTORY_MODE = 1 << 31
+
+
+class S3Server(Server):
+    def __init__(self, directory, bucket, host="127.0.0.1"):
+        super().__init__(directory, host)
+        self.bucket, self.environment = bucket, CREDENTIALS
+        names = ("master", "volume", "filer", "s3")
+        ports = {
+            f"{name}.port{kind}": self.ports.take() for name in names for kind in ("", ".grpc")
+        }
+        self.port = ports["s3.port"]
+        self.endpoint = f"http://{host}:{self.port}"
+        self._filer = f"http://{host}:{ports['filer.port']}"
+        self.command = [
+            f"{conda_prefix('seaweedfs', '4.18')}/bin/weed",
+            *("server", "-s3", f"-dir={directory}", f"-ip={host}", f"-ip.bind={host}"),
+            *("-master.volumeSizeLimitMB=64", "-volume.max=100", "-master.telemetry=false"),
+            "-s3.port.iceberg=0",
+            *(f"-{name}={port}" for name, port in ports.items()),
+        ]
+
+    def probe(self):
+        socket.create_connection((self.host, self.port), timeout=2).close()
+        # Creates the bucket, and needs the volume server because of its size.
+        url = f"{self._filer}/buckets/{self.bucket}/probe"
+        http(url, "PUT", bytes(4096), timeout_s=5)
+        http(url, "DELETE")
+
+    def keys(self, prefix=""):
+        """Returns the keys of all objects below a directory."""
+        url = f"{self._filer}/buckets/{self.bucket}/{quote(prefix)}?limit=100000"
+        try:
+            entries = json.loads(http(url, headers={"Accept": "application/json"}))["Entries"]
+        except urllib.error.HTTPError as error:
+            if error.code != 404:
+                raise
+            return []
+        keys = []
+        for entry in entries or []:
+            key = entry["FullPath"].removeprefix(f"/buckets/{self.bucket}/")
+            keys += self.keys(key + "/") if entry["Mode"] & DIRECTORY_MODE else [key]
+        return sorted(keys)
+
+    def read(self, key):
+        return http(f"{self._filer}/buckets/{self.bucket}/{quote(key)}")

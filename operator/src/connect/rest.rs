@@ -1,0 +1,222 @@
+//! A client for the REST API of Kafka Connect, and the password that protects it.
+
+use crate::api::connector::ConnectorState;
+use crate::cluster;
+use crate::http::{Endpoint, Error, escape};
+use crate::secrets::{SecretData, random_password};
+use crate::workload::{Workload, WorkloadContext, root_cause};
+use axum::http::Method;
+use base64::Engine as _;
+use base64::prelude::BASE64_STANDARD;
+use serde::Deserialize;
+use serde::de::DeserializeOwned;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+pub const REST_PORT: u16 = 8083;
+pub const USERS_FILE: &str = "users.properties";
+const USER: &str = "admin";
+/// Validation may connect to the other system, and wait for a Secret to reach the worker.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(25);
+
+pub type Settings = BTreeMap<String, String>;
+
+pub fn password_secret(workload: &Workload) -> String {
+    format!("{}-rest", workload.name())
+}
+
+/// Returns the password, and creates its Secret if necessary.
+pub async fn ensure_password(
+    context: &WorkloadContext,
+    workload: &Workload,
+) -> Result<String, cluster::Error> {
+    let store = workload.secrets(context.client());
+    let current = store.read_owned(&password_secret(workload)).await?;
+    let password = password_in(&current.data).unwrap_or_else(random_password);
+    let users = crate::objects::render_properties(&[(USER.to_owned(), password.clone())].into());
+    let data = [
+        ("username", USER.to_owned()),
+        ("password", password.clone()),
+        (USERS_FILE, users),
+    ];
+    store
+        .write(
+            &current,
+            &data
+                .map(|(key, value)| (key.to_owned(), value.into()))
+                .into(),
+            Default::default(),
+        )
+        .await?;
+    Ok(password)
+}
+
+pub fn password_in(data: &SecretData) -> Option<String> {
+    String::from_utf8(data.get("password")?.clone())
+        .ok()
+        .filter(|it| !it.is_empty())
+}
+
+#[derive(Debug, Deserialize)]
+pub struct Status {
+    pub connector: Instance,
+    pub tasks: Vec<Instance>,
+}
+
+/// A connector or a task.
+#[derive(Debug, Deserialize)]
+pub struct Instance {
+    #[serde(default)]
+    pub id: i32,
+    pub state: String,
+    #[serde(default)]
+    pub worker_id: String,
+    pub trace: Option<String>,
+}
+
+pub struct ConnectApi(Endpoint);
+
+impl ConnectApi {
+    pub fn new(address: IpAddr, password: &str) -> ConnectApi {
+        ConnectApi(Endpoint {
+            authorization: Some(format!(
+                "Basic {}",
+                BASE64_STANDARD.encode(format!("{USER}:{password}"))
+            )),
+            timeout: REQUEST_TIMEOUT,
+            ..Endpoint::new(SocketAddr::new(address, REST_PORT))
+        })
+    }
+
+    /// Returns the connector classes of a worker that is healthy.
+    pub async fn plugins(&self) -> Result<Vec<String>, Error> {
+        self.0.get::<Value>("/health").await?;
+        let plugins: Vec<Value> = self.0.get("/connector-plugins").await?;
+        Ok(plugins
+            .iter()
+            .filter_map(|it| Some(it["class"].as_str()?.to_owned()))
+            .collect())
+    }
+
+    pub async fn settings(&self, name: &str) -> Result<Option<Settings>, Error> {
+        self.get_optional(name, "/config").await
+    }
+
+    pub async fn status(&self, name: &str) -> Result<Option<Status>, Error> {
+        self.get_optional(name, "/status").await
+    }
+
+    /// Returns each problem after the name of its setting.
+    pub async fn validate(&self, class: &str, settings: &Settings) -> Result<Vec<String>, Error> {
+        let path = format!("/connector-plugins/{}/config/validate", escape(class));
+        let result: Value = self
+            .0
+            .call(Method::PUT, &path, Some(&json!(settings)))
+            .await?;
+        let values = result["configs"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .map(|it| &it["value"]);
+        let problems = values.flat_map(|value| {
+            let errors = value["errors"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .filter_map(Value::as_str);
+            errors.map(|error| {
+                format!(
+                    "{}: {}",
+                    value["name"].as_str().unwrap_or_default(),
+                    root_cause(error)
+                )
+            })
+        });
+        Ok(problems.collect())
+    }
+
+    pub async fn create(
+        &self,
+        name: &str,
+        settings: &Settings,
+        state: ConnectorState,
+    ) -> Result<(), Error> {
+        let body = json!({ "name": name, "config": settings, "initial_state": state.api_name() });
+        self.0
+            .call::<Value>(Method::POST, "/connectors", Some(&body))
+            .await
+            .map(drop)
+    }
+
+    pub async fn update(&self, name: &str, settings: &Settings) -> Result<(), Error> {
+        self.send(Method::PUT, name, "/config", Some(&json!(settings)))
+            .await
+    }
+
+    pub async fn set_state(&self, name: &str, state: ConnectorState) -> Result<(), Error> {
+        let action = match state {
+            ConnectorState::Running => "/resume",
+            ConnectorState::Paused => "/pause",
+            ConnectorState::Stopped => "/stop",
+        };
+        self.send(Method::PUT, name, action, None).await
+    }
+
+    pub async fn restart_failed(&self, name: &str) -> Result<(), Error> {
+        self.send(
+            Method::POST,
+            name,
+            "/restart?includeTasks=true&onlyFailed=true",
+            None,
+        )
+        .await
+    }
+
+    pub async fn reset_offsets(&self, name: &str) -> Result<(), Error> {
+        self.send(Method::DELETE, name, "/offsets", None).await
+    }
+
+    pub async fn delete(&self, name: &str) -> Result<(), Error> {
+        match self.settings(name).await? {
+            Some(_) => self.send(Method::DELETE, name, "", None).await,
+            None => Ok(()),
+        }
+    }
+
+    async fn send(
+        &self,
+        method: Method,
+        name: &str,
+        suffix: &str,
+        body: Option<&Value>,
+    ) -> Result<(), Error> {
+        self.0
+            .call::<Value>(
+                method,
+                &format!("/connectors/{}{suffix}", escape(name)),
+                body,
+            )
+            .await
+            .map(drop)
+    }
+
+    /// A worker that is still starting responds with 404 to every path.
+    async fn get_optional<T: DeserializeOwned>(
+        &self,
+        name: &str,
+        suffix: &str,
+    ) -> Result<Option<T>, Error> {
+        match self
+            .0
+            .get(&format!("/connectors/{}{suffix}", escape(name)))
+            .await
+        {
+            Err(Error::Status { status: 404, .. }) => {
+                self.0.get::<Value>("/health").await.map(|_| None)
+            }
+            result => result.map(Some),
+        }
+    }
+}

@@ -1,0 +1,188 @@
+//! The KafkaConnector controller.
+//!
+//! `native.rs` deploys a connector in its own pods, and `hosted.rs` submits one to a KafkaConnect.
+//! Both result in REST endpoints, through which `control.rs` manages the connector's state in the
+//! same way. `settings.rs` resolves the references to Secrets.
+
+mod control;
+mod hosted;
+mod native;
+mod settings;
+
+use crate::api::conditions::Condition;
+use crate::api::validation::CONNECTORS;
+use crate::api::{KafkaConnector, KafkaConnectorStatus};
+use crate::connect::rest::ConnectApi;
+use crate::controller::Reconciler;
+use crate::dependent::{Outcome, finalizer};
+use crate::object_key::ObjectKey;
+use crate::report::HasConditions;
+use crate::validation_cache::ValidationCache;
+use crate::workload::{self, Workload, WorkloadContext, WorkloadPod};
+use crate::{cluster, http, secrets};
+use jiff::Timestamp;
+use kube::runtime::controller::Action;
+use std::sync::Arc;
+
+/// Runs the controller until shutdown.
+pub async fn run(context: Arc<WorkloadContext>) {
+    let reconciler = ConnectorReconciler {
+        context: context.clone(),
+        validation: ValidationCache::default(),
+    };
+    context.run(reconciler).await;
+}
+
+/// Where a connector runs.
+struct Deployment {
+    /// The connector's name in the REST API.
+    name: String,
+    /// One for each native pod, or one for a whole KafkaConnect. Each has the name of its pod.
+    endpoints: Vec<(String, ConnectApi)>,
+    pods: Vec<WorkloadPod>,
+    /// Whether the current spec is what runs.
+    outcome: Outcome,
+}
+
+/// Ends a reconcile early, with an outcome for the status or with an error to retry.
+enum Interruption {
+    Report(Outcome),
+    Retry(cluster::Error),
+}
+
+type Step<T> = Result<T, Interruption>;
+
+impl From<Outcome> for Interruption {
+    fn from(outcome: Outcome) -> Interruption {
+        Interruption::Report(outcome)
+    }
+}
+
+impl From<cluster::Error> for Interruption {
+    fn from(error: cluster::Error) -> Interruption {
+        workload::to_outcome(error).map_or_else(Interruption::Retry, Interruption::Report)
+    }
+}
+
+impl From<secrets::Error> for Interruption {
+    fn from(error: secrets::Error) -> Interruption {
+        cluster::Error::from(error).into()
+    }
+}
+
+impl From<kube::Error> for Interruption {
+    fn from(error: kube::Error) -> Interruption {
+        cluster::Error::from(error).into()
+    }
+}
+
+impl From<http::Error> for Interruption {
+    fn from(error: http::Error) -> Interruption {
+        Outcome::waiting(
+            "WorkerUnavailable",
+            format!("the worker's REST API failed: {error}"),
+        )
+        .into()
+    }
+}
+
+impl HasConditions for KafkaConnectorStatus {
+    fn conditions(&self) -> &[Condition] {
+        &self.conditions
+    }
+}
+
+struct ConnectorReconciler {
+    context: Arc<WorkloadContext>,
+    validation: ValidationCache,
+}
+
+impl Reconciler<KafkaConnector> for ConnectorReconciler {
+    type Error = cluster::Error;
+
+    async fn reconcile(&self, connector: &KafkaConnector) -> Result<Action, cluster::Error> {
+        let is_deleted = connector.metadata.deletion_timestamp.is_some();
+        let set_finalizer = async |is_present| {
+            finalizer::set_present::<KafkaConnector>(self.context.client(), connector, is_present)
+                .await?;
+            Ok(Action::await_change())
+        };
+        let mut status = connector.status.clone().unwrap_or_default();
+        // Kubernetes deletes the pods of a native connector, which therefore needs no finalizer.
+        let result = match (
+            is_deleted,
+            finalizer::is_present::<KafkaConnector>(connector),
+        ) {
+            (true, false) => return Ok(Action::await_change()),
+            (false, false) if connector.spec.connect_ref.is_some() => {
+                return set_finalizer(true).await;
+            }
+            (false, _) => self.sync(connector, &mut status).await,
+            (true, true) => match hosted::delete(&self.context, connector).await {
+                Ok(()) => return set_finalizer(false).await,
+                Err(interruption) => Err(interruption),
+            },
+        };
+        let outcome = match result {
+            Ok(outcome) | Err(Interruption::Report(outcome)) => outcome,
+            Err(Interruption::Retry(error)) => return Err(error),
+        };
+        status.observed_generation = connector.metadata.generation;
+        let message = format!(
+            "the connector is {}",
+            connector.spec.state.api_name().to_lowercase()
+        );
+        outcome.set_conditions(
+            &mut status.conditions,
+            &message,
+            status.observed_generation,
+            Timestamp::now(),
+        );
+        // The write is conditional, so that a stale view never undoes `status.resetOffsets`.
+        let version = connector.metadata.resource_version.clone();
+        self.context
+            .runtime
+            .reporter
+            .report(connector, connector.status.as_ref(), &status, version)
+            .await?;
+        Ok(workload::requeue(&outcome))
+    }
+
+    fn is_transient(error: &cluster::Error) -> bool {
+        workload::is_transient(error)
+    }
+
+    fn forget(&self, key: &ObjectKey) {
+        self.validation.forget(key);
+    }
+}
+
+impl ConnectorReconciler {
+    async fn sync(
+        &self,
+        connector: &KafkaConnector,
+        status: &mut KafkaConnectorStatus,
+    ) -> Step<Outcome> {
+        let (context, spec) = (&*self.context, &connector.spec);
+        let workload = &Workload::new(
+            connector,
+            "connector",
+            &spec.template.clone().unwrap_or_default(),
+        );
+        context.check(connector, workload, &CONNECTORS, &self.validation)?;
+        // A resource that is restored from a backup must not reset its offsets again.
+        status.reset_offsets.get_or_insert(spec.reset_offsets);
+        let state = control::desired_state(spec, status);
+        let deployment = match &spec.cluster_ref {
+            Some(cluster) => {
+                native::deploy(context, workload, spec, &cluster.key(connector), state).await?
+            }
+            None => hosted::deploy(context, workload, connector, state).await?,
+        };
+        let outcome = control::converge(&deployment, spec, status).await;
+        match deployment.outcome {
+            Outcome::Ready => outcome,
+            other => Ok(other),
+        }
+    }
+}

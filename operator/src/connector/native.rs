@@ -1,0 +1,125 @@
+//! Deploys a native connector. Its pods read their settings from a ConfigMap, so they restart
+//! without the operator.
+
+use super::settings::{self, SecretSetting};
+use super::{Deployment, Step};
+use crate::api::connector::{ConnectorState, KafkaConnectorSpec};
+use crate::connect::objects::{self, CONFIG_DIRECTORY, WORKER_FILE};
+use crate::connect::rest::{self, ConnectApi, REST_PORT};
+use crate::object_key::ObjectKey;
+use crate::objects::{Kind, merge_json, render_properties};
+use crate::workload::{self, Workload, WorkloadContext, secret_env};
+use serde_json::{Value, json};
+
+const CONNECTOR_FILE: &str = "connector.json";
+const VARIABLE_PREFIX: &str = "CONNECTOR_SECRET_";
+
+pub async fn deploy(
+    context: &WorkloadContext,
+    workload: &Workload,
+    spec: &KafkaConnectorSpec,
+    cluster: &ObjectKey,
+    state: ConnectorState,
+) -> Step<Deployment> {
+    let access = context
+        .kafka_access(workload, cluster, spec.user_ref.as_ref())
+        .await??;
+    let secrets = settings::read_secrets(context, workload, spec).await?;
+    let password = rest::ensure_password(context, workload).await?;
+    // A sink may store its offsets under this name, in a database that namespaces share.
+    let name = workload.qualified_name();
+    let mut config = settings::plain(workload, spec, &name);
+    let references = secrets.iter().enumerate().map(|(index, it)| {
+        (
+            it.name.to_owned(),
+            format!("${{env:{VARIABLE_PREFIX}{index}}}"),
+        )
+    });
+    config.extend(references);
+    let versions = Vec::from_iter(secrets.iter().map(|it| &it.version));
+    // The state is not an input, because the REST API changes it without a restart.
+    let inputs = json!([
+        config,
+        versions,
+        password,
+        context.access_version(workload, &access).await?
+    ]);
+    let pod = merge_json(
+        objects::worker_pod(workload, &access),
+        pod(spec, &secrets, &context.images.connect_image),
+    );
+    let replicas = spec.replicas.unwrap_or(1);
+    let (deployment, revision) = objects::deployment(workload, replicas, pod, &inputs.to_string());
+    let mut data = access.config_entries();
+    data.insert(WORKER_FILE, worker_settings(&name));
+    data.insert(
+        CONNECTOR_FILE,
+        format!(
+            "{:#}\n",
+            json!({ "config": config, "initial_state": state.api_name() })
+        ),
+    );
+    let manifests = [
+        workload.service_account(),
+        workload.manifest(Kind::ConfigMap, workload.name(), json!({ "data": data })),
+        // The port also serves the metrics.
+        workload.network_policy(&context.operator_namespace, REST_PORT, REST_PORT),
+        deployment,
+    ];
+    context.sync(workload, &objects::KINDS, &manifests).await?;
+    let pods = context.pods(workload).await?;
+    let endpoints = pods
+        .iter()
+        .filter_map(|pod| Some((pod.name.clone(), ConnectApi::new(pod.address?, &password))));
+    Ok(Deployment {
+        name,
+        endpoints: endpoints.collect(),
+        outcome: workload::rollout(&pods, &revision, replicas),
+        pods: Vec::new(),
+    })
+}
+
+fn worker_settings(name: &str) -> String {
+    let mut settings = objects::fixed_settings();
+    let own = [
+        ("offset.storage.topic", format!("{name}-offsets")),
+        ("config.providers", "env,file".to_owned()),
+        (
+            "config.providers.env.class",
+            "org.apache.kafka.common.config.provider.EnvVarConfigProvider".to_owned(),
+        ),
+    ];
+    settings.extend(own.map(|(name, value)| (name.to_owned(), value)));
+    render_properties(&settings)
+}
+
+fn pod(spec: &KafkaConnectorSpec, secrets: &[SecretSetting<'_>], default_image: &str) -> Value {
+    let env = secrets.iter().enumerate().map(|(index, it)| {
+        secret_env(
+            &format!("{VARIABLE_PREFIX}{index}"),
+            &it.source.name,
+            &it.source.key,
+        )
+    });
+    let default_resources = || {
+        json!({
+            "requests": { "cpu": "50m", "memory": "64Mi" },
+            "limits": { "memory": "512Mi" },
+        })
+    };
+    let mut arguments = objects::worker_arguments().to_vec();
+    arguments.push(format!("{CONFIG_DIRECTORY}/{CONNECTOR_FILE}"));
+    json!({ "spec": { "containers": [{
+        "name": "main",
+        "image": spec.image.as_deref().unwrap_or(default_image),
+        "command": ["/opt/millrace/bin/millrace-connect"],
+        "args": arguments,
+        "env": Vec::from_iter(env),
+        "ports": [{ "name": "metrics", "containerPort": REST_PORT }],
+        "livenessProbe": {
+            "httpGet": { "path": "/health", "port": REST_PORT },
+            "timeoutSeconds": 5,
+        },
+        "resources": spec.resources.as_ref().map_or_else(default_resources, |it| json!(it)),
+    }]}})
+}

@@ -1,0 +1,171 @@
+//! An HTTP client for the admin ports of brokers, Flink and Kafka Connect.
+
+use axum::BoxError;
+use axum::http::{Method, Request, StatusCode, header};
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, Full, Limited};
+use hyper::client::conn::http1;
+use hyper_util::rt::TokioIo;
+use rustls::ClientConfig;
+use rustls::pki_types::ServerName;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::net::SocketAddr;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+/// The default time limit for one request, including connecting.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// Large enough for a response with a long list of partitions.
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+/// The length to which the body of an error response is cut.
+const MAX_ERROR_CHARS: usize = 1000;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// Holds the innermost cause, such as "Connection refused".
+    #[error("{0}")]
+    Transport(String),
+    #[error("no response within {0:?}")]
+    TimedOut(Duration),
+    #[error("HTTP status {status}: {body}")]
+    Status { status: u16, body: String },
+    #[error("invalid response: {0}")]
+    Malformed(String),
+}
+
+/// A pod's port. Each request uses a new connection, because another pod may reuse the address.
+#[derive(Clone)]
+pub struct Endpoint {
+    pub address: SocketAddr,
+    /// The TLS settings, and the name that the server's certificate must have.
+    pub tls: Option<(Arc<ClientConfig>, &'static str)>,
+    /// The value of the `Authorization` header.
+    pub authorization: Option<String>,
+    pub timeout: Duration,
+}
+
+impl Endpoint {
+    pub fn new(address: SocketAddr) -> Endpoint {
+        Endpoint {
+            address,
+            tls: None,
+            authorization: None,
+            timeout: REQUEST_TIMEOUT,
+        }
+    }
+
+    pub async fn get<T: DeserializeOwned>(&self, path: &str) -> Result<T, Error> {
+        self.call(Method::GET, path, None).await
+    }
+
+    /// Sends and receives JSON. An empty response counts as `null`.
+    pub async fn call<T: DeserializeOwned>(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<T, Error> {
+        let response = tokio::time::timeout(self.timeout, self.send(method, path, body)).await;
+        let response = response.map_err(|_| Error::TimedOut(self.timeout))?;
+        let (status, body) = response.map_err(|error| {
+            Error::Transport(anyhow::Error::from_boxed(error).root_cause().to_string())
+        })?;
+        if !status.is_success() {
+            let text = String::from_utf8_lossy(&body);
+            return Err(Error::Status {
+                status: status.as_u16(),
+                body: text.trim().chars().take(MAX_ERROR_CHARS).collect(),
+            });
+        }
+        let json = if body.is_empty() { &b"null"[..] } else { &body };
+        serde_json::from_slice(json).map_err(|error| Error::Malformed(error.to_string()))
+    }
+
+    async fn send(
+        &self,
+        method: Method,
+        path: &str,
+        body: Option<&Value>,
+    ) -> Result<(StatusCode, Bytes), BoxError> {
+        let mut request = Request::builder()
+            .method(method)
+            .uri(path)
+            .header(header::HOST, self.address.to_string())
+            .header(header::CONTENT_TYPE, "application/json");
+        if let Some(authorization) = &self.authorization {
+            request = request.header(header::AUTHORIZATION, authorization);
+        }
+        let request = request.body(body.map(Value::to_string).unwrap_or_default().into())?;
+        let stream = TcpStream::connect(self.address).await?;
+        match &self.tls {
+            None => exchange(stream, request).await,
+            Some((config, name)) => {
+                let connector = TlsConnector::from(config.clone());
+                let stream = connector
+                    .connect(ServerName::try_from(*name)?, stream)
+                    .await?;
+                exchange(stream, request).await
+            }
+        }
+    }
+}
+
+async fn exchange(
+    stream: impl AsyncRead + AsyncWrite + Unpin,
+    request: Request<Full<Bytes>>,
+) -> Result<(StatusCode, Bytes), BoxError> {
+    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    let response = async {
+        let response = sender.send_request(request).await?;
+        let status = response.status();
+        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES);
+        Ok((status, body.collect().await?.to_bytes()))
+    };
+    // The response reports any error of the connection.
+    let drive = async {
+        let _ = connection.await;
+        std::future::pending().await
+    };
+    tokio::select! {
+        response = response => response,
+        never = drive => never,
+    }
+}
+
+/// Escapes a path segment or a query value.
+pub fn escape(text: &str) -> String {
+    percent_encoding::utf8_percent_encode(text, percent_encoding::NON_ALPHANUMERIC).to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+    use tokio::net::TcpListener;
+
+    /// Sends a request to a server that replies with `response`.
+    async fn get_from(response: &'static [u8]) -> Result<Value, Error> {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("a bound address");
+        tokio::spawn(async move {
+            let (mut stream, _) = listener.accept().await?;
+            let _request_bytes = stream.read(&mut [0; 1024]).await?;
+            stream.write_all(response).await
+        });
+        Endpoint::new(address).get("/").await
+    }
+
+    #[tokio::test]
+    async fn returns_body_and_rejects_error_status() {
+        let response = b"HTTP/1.0 200 OK\r\ncontent-type: application/json\r\n\r\n7";
+        assert_eq!(get_from(response).await.expect("a body"), 7);
+        let result = get_from(b"HTTP/1.0 503 Service Unavailable\r\n\r\nstarting\n").await;
+        let message = result.expect_err("an error status").to_string();
+        assert_eq!(message, "HTTP status 503: starting");
+        assert!(get_from(b"SSH-2.0").await.is_err());
+    }
+}

@@ -1,0 +1,406 @@
+//! Reconciles one KafkaStream.
+
+use super::decide::{self, JobState, SpecState};
+use super::flink::JobManager;
+use super::objects::{self, JOB_MANAGER, JobSettings, TASK_MANAGER, VALIDATE};
+use crate::api::conditions::Condition;
+use crate::api::stream::{Phase, Run, Stage};
+use crate::api::validation::STREAMS;
+use crate::api::{KafkaStream, KafkaStreamStatus, grant};
+use crate::cluster::Error;
+use crate::controller::Reconciler;
+use crate::dependent::{self, Dependent as _, Outcome, finalizer};
+use crate::events::EventInfo;
+use crate::http::Endpoint;
+use crate::object_key::ObjectKey;
+use crate::objects::{Kind, Manifest};
+use crate::pki::Identity;
+use crate::pki::client_files::{self, USER_CERTIFICATE_KEY, USER_PRIVATE_KEY_KEY};
+use crate::report::HasConditions;
+use crate::secrets::short_hash;
+use crate::validation_cache::ValidationCache;
+use crate::workload::{self, POLL_INTERVAL, Workload, WorkloadContext, WorkloadPod};
+use jiff::Timestamp;
+use kube::api::Api;
+use kube::runtime::controller::Action;
+use kube::{Resource as _, ResourceExt as _};
+use std::net::SocketAddr;
+use std::sync::Arc;
+
+/// The name in the certificate of a job's processes.
+const TLS_NAME: &str = "flink";
+
+impl HasConditions for KafkaStreamStatus {
+    fn conditions(&self) -> &[Condition] {
+        &self.conditions
+    }
+}
+
+pub struct StreamReconciler {
+    pub(super) context: Arc<WorkloadContext>,
+    validation: ValidationCache,
+}
+
+/// A run and its parsed settings.
+pub(super) type Deployed<'a> = Option<(&'a Run, &'a JobSettings)>;
+
+impl Reconciler<KafkaStream> for StreamReconciler {
+    type Error = Error;
+
+    async fn reconcile(&self, cached: &KafkaStream) -> Result<Action, Error> {
+        let client = self.context.client();
+        let key = ObjectKey::of(cached);
+        // A stale status could bring back the pods of a run that has ended.
+        let streams: Api<KafkaStream> = Api::namespaced(client.clone(), &key.namespace);
+        let Some(stream) = &streams.get_opt(&key.name).await? else {
+            return Ok(Action::await_change());
+        };
+        if !finalizer::is_present::<KafkaStream>(stream) {
+            if stream.metadata.deletion_timestamp.is_none() {
+                finalizer::set_present::<KafkaStream>(client, stream, true).await?;
+            }
+            return Ok(Action::await_change());
+        }
+        let mut status = stream.status.clone().unwrap_or_default();
+        let outcome = match self
+            .sync(stream, &mut status)
+            .await
+            .or_else(|it| workload::to_outcome(it).map(Some))?
+        {
+            Some(outcome) => outcome,
+            None => {
+                finalizer::set_present::<KafkaStream>(client, stream, false).await?;
+                return Ok(Action::await_change());
+            }
+        };
+        let generation = stream.metadata.generation;
+        status.observed_generation = generation;
+        let ready_message = match status.phase {
+            Phase::Suspended => "the job is suspended",
+            Phase::Finished => "the job has finished",
+            _ => "the job is running",
+        };
+        outcome.set_conditions(
+            &mut status.conditions,
+            ready_message,
+            generation,
+            Timestamp::now(),
+        );
+        let reporter = &self.context.runtime.reporter;
+        reporter
+            .report(
+                stream,
+                stream.status.as_ref(),
+                &status,
+                stream.resource_version(),
+            )
+            .await?;
+        Ok(workload::requeue(&outcome))
+    }
+
+    fn is_transient(error: &Error) -> bool {
+        workload::is_transient(error)
+    }
+
+    fn forget(&self, key: &ObjectKey) {
+        self.validation.forget(key);
+    }
+}
+
+impl StreamReconciler {
+    pub fn new(context: Arc<WorkloadContext>) -> StreamReconciler {
+        StreamReconciler {
+            context,
+            validation: ValidationCache::default(),
+        }
+    }
+
+    /// Returns `None` once a deleted resource has been cleaned up.
+    async fn sync(
+        &self,
+        stream: &KafkaStream,
+        status: &mut KafkaStreamStatus,
+    ) -> Result<Option<Outcome>, Error> {
+        let now = Timestamp::now();
+        let workload = &Workload::new(stream, "stream", &stream.spec.template);
+        let run = status.run.clone();
+        let settings = run
+            .as_ref()
+            .map(|run| serde_json::from_str::<JobSettings>(&run.settings));
+        let settings = match settings.transpose() {
+            Ok(settings) => settings,
+            Err(error) => {
+                return Ok(Some(Outcome::rejected(
+                    "Unreadable",
+                    format!("status.run.settings: {error}"),
+                )));
+            }
+        };
+        let deployed = run.as_ref().zip(settings.as_ref());
+        let pods = self.context.pods(workload).await?;
+        let (spec, pending) = self
+            .spec_state(stream, workload, settings.as_ref(), &pods)
+            .await?;
+        let mut job = match deployed {
+            Some(deployed) => {
+                self.observe(stream, workload, deployed, &pods, status)
+                    .await?
+            }
+            None => JobState::NoPods,
+        };
+        if let Some((run, _)) = deployed
+            && matches!(run.stage, Stage::Stopped | Stage::Finished)
+            && job == JobState::NoPods
+            && status.phase == Phase::Stopping
+        {
+            for name in objects::recovery_config_maps(workload, run) {
+                self.context
+                    .delete(workload, Kind::ConfigMap, &name)
+                    .await?;
+            }
+        }
+        if let Some(next) = decide::advance(run.as_ref(), &spec, &job, now) {
+            if next.stage == Stage::Stopped && job != JobState::Finished {
+                let cause = match &job {
+                    JobState::Restarting(cause) | JobState::Failed(cause) => cause,
+                    _ => "it did not respond in time",
+                };
+                let note = format!(
+                    "the job stopped without a savepoint, and will resume from its last \
+                     checkpoint: {cause}"
+                );
+                self.warn(stream, "NoSavepoint", &note).await;
+            }
+            if next.stage == Stage::Active {
+                status.progress = None;
+                status.parallelism = serde_json::from_str::<JobSettings>(&next.settings)
+                    .map_or(0, |it| it.parallelism);
+            }
+            // The pods change only after the status has been written.
+            job = JobState::Starting(None);
+            let outcome;
+            (status.phase, outcome) = decide::describe(Some(&next), &spec, &job, now);
+            status.run = Some(next);
+            return Ok(Some(outcome));
+        }
+        let outcome;
+        (status.phase, outcome) = decide::describe(run.as_ref(), &spec, &job, now);
+        if spec == SpecState::Deleted && job == JobState::NoPods {
+            return self.clean_up(stream, workload, deployed, &pods).await;
+        }
+        let manifests = self.manifests(workload, deployed, pending.as_ref());
+        match self
+            .context
+            .sync(workload, &objects::KINDS, &manifests)
+            .await
+        {
+            Err(Error::NamespaceTerminating) => {}
+            result => result?,
+        }
+        Ok(Some(outcome))
+    }
+
+    /// Also returns the settings to validate.
+    async fn spec_state(
+        &self,
+        stream: &KafkaStream,
+        workload: &Workload,
+        deployed: Option<&JobSettings>,
+        pods: &[WorkloadPod],
+    ) -> Result<(SpecState, Option<JobSettings>), Error> {
+        if stream.metadata.deletion_timestamp.is_some() {
+            return Ok((SpecState::Deleted, None));
+        } else if stream.spec.suspend {
+            return Ok((SpecState::Suspended, None));
+        }
+        let user = stream.spec.user_ref.as_ref();
+        let access = self
+            .context
+            .kafka_access(workload, &stream.cluster_key(), user)
+            .await?;
+        let checked = self
+            .context
+            .check(stream, workload, &STREAMS, &self.validation);
+        let desired = match checked.and_then(|()| self.check_grant(stream)).and(access) {
+            Ok(access) => JobSettings::new(stream, access, &self.context.images.streams_image),
+            Err(outcome) => return Ok((SpecState::Blocked(outcome), None)),
+        };
+        if deployed.is_some_and(|deployed| deployed.satisfies(&desired)) {
+            return Ok((SpecState::Deployed, None));
+        }
+        let revision = desired.revision();
+        let own = || {
+            pods.iter().filter(|pod| {
+                pod.component == VALIDATE && pod.revision == revision && !pod.is_terminating
+            })
+        };
+        let state = if own().any(|pod| pod.has_succeeded) {
+            SpecState::Validated(desired.to_json())
+        } else if let Some(problem) = own().find_map(|pod| pod.problem.clone()) {
+            SpecState::Blocked(Outcome::rejected("ValidationFailed", problem))
+        } else {
+            SpecState::Validating
+        };
+        Ok((state, Some(desired)))
+    }
+
+    /// The operator aborts a deleted job's transactions with its own rights, so the job's name must
+    /// be one that its namespace may use.
+    pub(super) fn check_grant(&self, stream: &KafkaStream) -> Result<(), Outcome> {
+        let (key, namespace) = (stream.cluster_key(), stream.namespace().unwrap_or_default());
+        let cluster = dependent::find_cluster(&self.context.clusters, &key);
+        let cluster = dependent::parsed(&cluster).ok_or_else(|| Outcome::no_cluster(&key))?;
+        let name = stream.job_name();
+        if key.namespace == namespace
+            || grant::access(&cluster.spec.topic_grants(), &namespace, &name).is_ok()
+        {
+            return Ok(());
+        }
+        let message = format!(
+            "KafkaCluster {key} does not grant this namespace the name {name}; set spec.jobName to \
+             a granted name, or extend the cluster's spec.grants"
+        );
+        Err(Outcome::rejected("NotAllowed", message))
+    }
+
+    /// Returns the state of the job, refreshes its progress, and asks a stopping job to stop.
+    async fn observe(
+        &self,
+        stream: &KafkaStream,
+        workload: &Workload,
+        (run, settings): (&Run, &JobSettings),
+        pods: &[WorkloadPod],
+        status: &mut KafkaStreamStatus,
+    ) -> Result<JobState, Error> {
+        let is_flink = |pod: &&WorkloadPod| {
+            matches!(pod.component.as_str(), JOB_MANAGER | TASK_MANAGER) && !pod.has_ended
+        };
+        let pods = Vec::from_iter(pods.iter().filter(is_flink));
+        if run.stage == Stage::Active
+            && pods.is_empty()
+            && stream.metadata.deletion_timestamp.is_none()
+        {
+            self.identity(workload).await?;
+        }
+        let problem = pods
+            .iter()
+            .find_map(|pod| Some(format!("pod {}: {}", pod.name, pod.problem.as_ref()?)));
+        let address = pods
+            .iter()
+            .filter(|pod| pod.component == JOB_MANAGER)
+            .find_map(|pod| pod.address);
+        let (Stage::Active | Stage::Stopping, Some(address)) = (run.stage, address) else {
+            return Ok(if pods.is_empty() {
+                JobState::NoPods
+            } else {
+                JobState::Starting(problem)
+            });
+        };
+        let identity = self.identity(workload).await?;
+        let tls = millrace_tls::client_config(&identity.client_settings(&identity.chain));
+        let flink = JobManager(Endpoint {
+            tls: tls.ok().map(|config| (config, TLS_NAME)),
+            ..Endpoint::new(SocketAddr::new(address, objects::REST_PORT))
+        });
+        let state = match flink.state().await {
+            Ok(JobState::Starting(None)) => JobState::Starting(problem),
+            Ok(state) => state,
+            Err(error) => {
+                return Ok(JobState::Starting(Some(format!(
+                    "the JobManager does not respond: {error}"
+                ))));
+            }
+        };
+        if run.stage == Stage::Stopping && matches!(state, JobState::Running { .. }) {
+            let trigger_id = short_hash(&run.number.to_string()).repeat(2);
+            match flink.stop(&settings.state_directory(), &trigger_id).await {
+                Ok(None) => {}
+                Ok(Some(cause)) => return Ok(JobState::Restarting(cause)),
+                Err(error) => {
+                    tracing::debug!(stream = %workload.key, %error, "cannot stop the job")
+                }
+            }
+        }
+        // Each write of the status triggers another reconcile, which must not write it again.
+        let now = Timestamp::now();
+        let progress = status.progress.as_ref();
+        let is_due = progress
+            .and_then(|it| it.observed_at.as_ref())
+            .is_none_or(|at| now >= at.0 + POLL_INTERVAL);
+        if is_due
+            && matches!(
+                state,
+                JobState::Running {
+                    last_checkpoint: Some(_)
+                } | JobState::Restarting(_)
+            )
+        {
+            match flink.progress(now).await {
+                Ok(progress) => status.progress = Some(progress),
+                Err(error) => {
+                    tracing::debug!(stream = %workload.key, %error, "cannot read the job's metrics")
+                }
+            }
+        }
+        Ok(state)
+    }
+
+    /// Returns the certificate of the job's processes, and creates its Secret if necessary.
+    async fn identity(&self, workload: &Workload) -> Result<Identity, Error> {
+        let store = workload.secrets(self.context.client());
+        let current = store.read_owned(&objects::tls_secret(workload)).await?;
+        let files = current
+            .data
+            .get(USER_PRIVATE_KEY_KEY)
+            .zip(current.data.get(USER_CERTIFICATE_KEY));
+        if let Some(identity) = files.and_then(|(key, chain)| Identity::from_pem(key, chain)) {
+            return Ok(identity);
+        }
+        let identity = Identity::self_signed(TLS_NAME, Timestamp::now())?;
+        let mut data = client_files::identity_entries(&identity, &current.data)?;
+        data.extend(client_files::trust_entries(&identity.chain, &current.data)?);
+        store.write(&current, &data, Default::default()).await?;
+        Ok(identity)
+    }
+
+    fn manifests(
+        &self,
+        workload: &Workload,
+        deployed: Deployed<'_>,
+        pending: Option<&JobSettings>,
+    ) -> Vec<Manifest> {
+        // The validation may need a role that new annotations on the ServiceAccount assign.
+        let latest = pending.or(deployed.map(|(_, settings)| settings));
+        let mut all = Vec::from_iter(latest.map(|it| objects::service_account(workload, it)));
+        if let Some((run, settings)) = deployed
+            && matches!(run.stage, Stage::Active | Stage::Stopping)
+        {
+            all.extend(objects::of_run(
+                workload,
+                run,
+                settings,
+                &self.context.operator_namespace,
+            ));
+        }
+        all.extend(
+            pending
+                .into_iter()
+                .flat_map(|it| objects::of_task(workload, it, VALIDATE)),
+        );
+        all
+    }
+
+    pub(super) async fn warn(&self, stream: &KafkaStream, reason: &str, note: &str) {
+        let event = EventInfo {
+            is_warning: true,
+            reason: reason.to_owned(),
+            note: note.to_owned(),
+        };
+        self.context
+            .runtime
+            .reporter
+            .events
+            .publish(&stream.object_ref(&()), &event)
+            .await;
+    }
+}

@@ -1,0 +1,149 @@
+//! What the controllers of the resources with client pods share.
+//!
+//! Such a controller must poll its pods' REST API anyway, so it keeps no cache of Kubernetes
+//! objects: each reconcile lists the resource's pods.
+//!
+//! - `objects.rs` builds names, labels and pod templates, without I/O.
+//! - `sync.rs` applies and prunes the objects, and `pods.rs` reads the pods.
+//! - `access.rs` finds the client settings for the cluster.
+
+mod access;
+mod objects;
+mod pods;
+mod sync;
+
+pub use access::{CLIENT_DIRECTORY, CLIENT_FILE, KafkaAccess};
+pub use objects::{Workload, default_resources, java_command, secret_env};
+pub use pods::{WorkloadPod, rollout};
+
+use crate::api::validation::Schema;
+use crate::cluster::{Error, GuardedCluster};
+use crate::controller::{Reconciler, is_stale_write, run_controller};
+use crate::dependent::Outcome;
+use crate::object_key::ObjectKey;
+use crate::runtime::ControllerRuntime;
+use crate::settings::{Images, Settings};
+use crate::validation_cache::ValidationCache;
+use futures_util::stream;
+use kube::core::NamespaceResourceScope;
+use kube::runtime::controller::Action;
+use kube::runtime::reflector::{self, Store};
+use kube::{Client, Resource};
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+use std::fmt::Debug;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// The time between reconciles of a resource that is waiting for nothing.
+pub const POLL_INTERVAL: Duration = Duration::from_secs(15);
+const MAX_CAUSE_CHARS: usize = 1000;
+
+pub struct WorkloadContext {
+    pub runtime: ControllerRuntime,
+    pub clusters: Store<GuardedCluster>,
+    pub images: Images,
+    pub operator_namespace: String,
+    allows_privileges: bool,
+    synced: sync::SyncCache,
+}
+
+impl WorkloadContext {
+    pub fn new(
+        runtime: &ControllerRuntime,
+        clusters: Store<GuardedCluster>,
+        settings: &Settings,
+        operator_namespace: String,
+    ) -> WorkloadContext {
+        WorkloadContext {
+            runtime: runtime.clone(),
+            clusters,
+            images: settings.images.clone(),
+            operator_namespace,
+            allows_privileges: settings.clusters.allow_privileged_pods,
+            synced: sync::SyncCache::default(),
+        }
+    }
+
+    pub fn client(&self) -> &Client {
+        &self.runtime.scope.client
+    }
+
+    /// Runs a controller until shutdown.
+    pub async fn run<K>(&self, reconciler: impl Reconciler<K>)
+    where
+        K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+        K: Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+    {
+        // Until the cluster store is ready, every cluster would appear to be missing.
+        tokio::select! {
+            ready = self.clusters.wait_until_ready() => if ready.is_err() { return },
+            () = self.runtime.stop.cancelled() => return,
+        }
+        let (_, writer) = reflector::store();
+        let triggers = stream::pending::<ObjectKey>();
+        run_controller(self.runtime.clone(), writer, triggers, Arc::new(reconciler)).await;
+    }
+
+    /// Rejects a resource that violates its schema, or whose pods would have host access.
+    pub fn check(
+        &self,
+        resource: &(impl Resource + Serialize),
+        workload: &Workload,
+        schema: &Schema,
+        cache: &ValidationCache,
+    ) -> Result<(), Outcome> {
+        let generation = resource.meta().generation;
+        let check = || schema.check_resource(resource);
+        if let Some(message) = cache.validation_error(&workload.key, generation, check) {
+            return Err(Outcome::rejected("Invalid", message));
+        }
+        let fields = workload.privileged_fields();
+        if fields.is_empty() || self.allows_privileges {
+            return Ok(());
+        }
+        let message = format!(
+            "spec.template.podOverrides asks for host access or privileges; remove {}, or ask an \
+             administrator to install the operator with allowPrivilegedPods=true",
+            fields.join(", ")
+        );
+        Err(Outcome::rejected("PrivilegedPod", message))
+    }
+}
+
+/// Turns an error that the user should see into an outcome. Other errors are retried.
+pub fn to_outcome(error: Error) -> Result<Outcome, Error> {
+    match error {
+        Error::PendingDeletion { .. } | Error::NamespaceTerminating => {
+            Ok(Outcome::waiting("Waiting", error.to_string()))
+        }
+        error if error.needs_user_action() => Ok(Outcome::rejected("Rejected", error.to_string())),
+        error => Err(error),
+    }
+}
+
+/// Returns the most specific message in a Java stack trace.
+pub fn root_cause(trace: &str) -> String {
+    // The messages of the SQL runner's own exception are written for the user.
+    let cause = trace
+        .rsplit_once("dev.millrace.sql.UserError: ")
+        .or_else(|| trace.rsplit_once("\nCaused by: "));
+    let cause = cause.map_or(trace, |(_, cause)| cause);
+    let message = cause.lines().take_while(|line| !line.starts_with('\t'));
+    Vec::from_iter(message)
+        .join("\n")
+        .chars()
+        .take(MAX_CAUSE_CHARS)
+        .collect()
+}
+
+pub fn is_transient(error: &Error) -> bool {
+    matches!(error, Error::Api(error) if is_stale_write(error))
+}
+
+pub fn requeue(outcome: &Outcome) -> Action {
+    match outcome {
+        Outcome::Waiting { .. } => outcome.requeue(),
+        Outcome::Ready | Outcome::Rejected { .. } => Action::requeue(POLL_INTERVAL),
+    }
+}

@@ -1,0 +1,198 @@
+//! The names, labels and pod templates of a resource with client pods.
+
+use crate::api::workload::WorkloadTemplate;
+use crate::object_key::ObjectKey;
+use crate::objects::{self, Kind, Manifest, USER_ID, merge_json, names};
+use crate::secrets::SecretStore;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
+use kube::{Client, Resource};
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+const NAME_LABEL: &str = "app.kubernetes.io/name";
+
+#[derive(Clone, Debug)]
+pub struct Workload {
+    pub key: ObjectKey,
+    pub owner: OwnerReference,
+    /// `stream`, `connect` or `connector`. It distinguishes resources of the same name.
+    suffix: &'static str,
+    template: WorkloadTemplate,
+}
+
+impl Workload {
+    pub fn new(
+        resource: &impl Resource<DynamicType = ()>,
+        suffix: &'static str,
+        template: &WorkloadTemplate,
+    ) -> Workload {
+        Workload {
+            key: ObjectKey::of(resource),
+            owner: resource.controller_owner_ref(&()).unwrap_or_default(),
+            suffix,
+            template: template.clone(),
+        }
+    }
+
+    pub fn with_template(&self, template: &WorkloadTemplate) -> Workload {
+        Workload {
+            template: template.clone(),
+            ..self.clone()
+        }
+    }
+
+    /// Returns `<namespace>.<name>`, which is unique among the clients of a cluster.
+    pub fn qualified_name(&self) -> String {
+        format!("{}.{}", self.key.namespace, self.key.name)
+    }
+
+    /// Returns the name of each object of which the resource has only one.
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.key.name, self.suffix)
+    }
+
+    /// Returns the labels of all objects, which also select all pods.
+    pub fn labels(&self) -> BTreeMap<String, String> {
+        [
+            (NAME_LABEL, format!("millrace-{}", self.suffix)),
+            ("app.kubernetes.io/instance", self.key.name.clone()),
+            (names::MANAGED_BY_LABEL, names::MANAGER.to_owned()),
+        ]
+        .map(|(name, value)| (name.to_owned(), value))
+        .into()
+    }
+
+    pub fn component_labels(&self, component: &str) -> BTreeMap<String, String> {
+        let mut labels = self.labels();
+        labels.insert(names::COMPONENT_LABEL.to_owned(), component.to_owned());
+        labels
+    }
+
+    pub fn selector(&self) -> String {
+        let labels = self.labels().into_iter();
+        Vec::from_iter(labels.map(|(name, value)| format!("{name}={value}"))).join(",")
+    }
+
+    pub fn secrets(&self, client: &Client) -> SecretStore {
+        SecretStore::of_owner(
+            client,
+            &self.key.namespace,
+            self.owner.clone(),
+            self.labels(),
+        )
+    }
+
+    pub fn manifest(&self, kind: Kind, name: String, fields: Value) -> Manifest {
+        let resource = kind.resource();
+        let base = json!({
+            "apiVersion": resource.api_version,
+            "kind": resource.kind,
+            "metadata": {
+                "name": name,
+                "namespace": self.key.namespace,
+                "labels": self.labels(),
+                "ownerReferences": [self.owner],
+            },
+        });
+        let body = merge_json(base, fields);
+        Manifest { kind, name, body }
+    }
+
+    pub fn service_account(&self) -> Manifest {
+        let annotations = &self.template.service_account_annotations;
+        let fields = json!({ "metadata": { "annotations": annotations } });
+        self.manifest(Kind::ServiceAccount, self.name(), fields)
+    }
+
+    /// Opens all ports to the resource's own pods, `admin_port` to the operator, and `metrics_port`
+    /// to all sources.
+    pub fn network_policy(
+        &self,
+        operator_namespace: &str,
+        admin_port: u16,
+        metrics_port: u16,
+    ) -> Manifest {
+        let port = |port: u16| json!([{ "protocol": "TCP", "port": port }]);
+        let own = json!({ "matchLabels": self.labels() });
+        let operator = json!({
+            "namespaceSelector": {
+                "matchLabels": { "kubernetes.io/metadata.name": operator_namespace },
+            },
+            "podSelector": { "matchLabels": { NAME_LABEL: names::MANAGER } },
+        });
+        let fields = json!({ "spec": {
+            "podSelector": own,
+            "policyTypes": ["Ingress"],
+            "ingress": [
+                { "from": [{ "podSelector": own }] },
+                { "from": [operator], "ports": port(admin_port) },
+                { "ports": port(metrics_port) },
+            ],
+        }});
+        self.manifest(Kind::NetworkPolicy, self.name(), fields)
+    }
+
+    pub fn deployment(&self, name: String, component: &str, fields: Value, pod: Value) -> Manifest {
+        let spec = json!({
+            "revisionHistoryLimit": 0,
+            "selector": { "matchLabels": self.component_labels(component) },
+            "template": self.pod_template(component, pod),
+        });
+        let fields = json!({ "spec": merge_json(spec, fields) });
+        self.manifest(Kind::Deployment, name, fields)
+    }
+
+    /// Merges `fields` and then the user's overrides into a restricted pod, whose container is
+    /// named `main` and can write only to `/tmp`.
+    pub fn pod_template(&self, component: &str, fields: Value) -> Value {
+        let base = json!({ "spec": {
+            "serviceAccountName": self.name(),
+            "automountServiceAccountToken": false,
+            "enableServiceLinks": false,
+            "securityContext": {
+                "runAsNonRoot": true,
+                "runAsUser": USER_ID,
+                "runAsGroup": USER_ID,
+                "fsGroup": USER_ID,
+                "fsGroupChangePolicy": "OnRootMismatch",
+                "seccompProfile": { "type": "RuntimeDefault" },
+            },
+            "containers": [{
+                "name": "main",
+                "securityContext": objects::restricted_security_context(),
+                "terminationMessagePolicy": "FallbackToLogsOnError",
+                "volumeMounts": [{ "name": "tmp", "mountPath": "/tmp" }],
+            }],
+            "volumes": [{ "name": "tmp", "emptyDir": {} }],
+        }});
+        let overrides = self.template.pod_overrides.clone().unwrap_or_default();
+        let labels = json!({ "metadata": { "labels": self.component_labels(component) } });
+        [fields, overrides.into(), labels]
+            .into_iter()
+            .fold(base, merge_json)
+    }
+
+    pub(super) fn privileged_fields(&self) -> Vec<String> {
+        objects::find_privileges(&self.pod_template("", json!({})), &self.name())
+    }
+}
+
+/// Returns the command that starts a class of a JVM image. `JAVA_TOOL_OPTIONS` can add options.
+pub fn java_command(heap_percent: u32, class: &str) -> Value {
+    let heap = format!("-XX:MaxRAMPercentage={heap_percent}");
+    json!([
+        "/opt/java/bin/java",
+        "@/opt/millrace/jvm.options",
+        heap,
+        class
+    ])
+}
+
+/// There is no CPU limit, because throttling would delay heartbeats.
+pub fn default_resources(memory: &str) -> Value {
+    json!({ "requests": { "cpu": "100m", "memory": memory }, "limits": { "memory": memory } })
+}
+
+pub fn secret_env(name: &str, secret: &str, key: &str) -> Value {
+    json!({ "name": name, "valueFrom": { "secretKeyRef": { "name": secret, "key": key } } })
+}

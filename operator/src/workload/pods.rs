@@ -1,0 +1,131 @@
+//! Reads the pods of a resource, and explains why one is not running.
+
+use super::{Workload, WorkloadContext};
+use crate::cluster::Error;
+use crate::dependent::Outcome;
+use crate::objects::names;
+use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use kube::ResourceExt as _;
+use kube::api::{Api, ListParams};
+use std::net::IpAddr;
+
+/// Holds a hash of what the pod was created for.
+const REVISION_ANNOTATION: &str = "millrace.dev/revision";
+
+#[derive(Clone, Debug, Default)]
+pub struct WorkloadPod {
+    pub name: String,
+    pub component: String,
+    pub revision: String,
+    pub is_terminating: bool,
+    /// `Some` while the pod is ready.
+    pub address: Option<IpAddr>,
+    pub has_succeeded: bool,
+    /// All containers have ended for good, as in an evicted pod.
+    pub has_ended: bool,
+    /// The last error of a container that is not ready, or why the pod cannot start.
+    pub problem: Option<String>,
+}
+
+impl WorkloadPod {
+    /// Returns the fields of a pod template that set `revision`.
+    pub fn revision_metadata(revision: &str) -> serde_json::Value {
+        serde_json::json!({ "annotations": { REVISION_ANNOTATION: revision } })
+    }
+}
+
+impl WorkloadContext {
+    pub async fn pods(&self, workload: &Workload) -> Result<Vec<WorkloadPod>, Error> {
+        let api: Api<Pod> = Api::namespaced(self.client().clone(), &workload.key.namespace);
+        let pods = api
+            .list(&ListParams::default().labels(&workload.selector()))
+            .await?;
+        Ok(pods.into_iter().map(WorkloadPod::from).collect())
+    }
+}
+
+/// Returns `Ready` once all pods have the revision and are ready.
+pub fn rollout(pods: &[WorkloadPod], revision: &str, replicas: i32) -> Outcome {
+    let current = || {
+        pods.iter()
+            .filter(|pod| pod.revision == revision && !pod.has_ended)
+    };
+    let ready = current().filter(|pod| pod.address.is_some()).count();
+    if let Some(problem) =
+        current().find_map(|pod| Some(format!("pod {}: {}", pod.name, pod.problem.as_ref()?)))
+    {
+        Outcome::rejected("PodFailed", problem)
+    } else if ready != replicas as usize
+        || pods.iter().filter(|pod| !pod.has_ended).count() != ready
+    {
+        Outcome::waiting(
+            "Starting",
+            format!("{ready} of {replicas} pods are ready with the current spec"),
+        )
+    } else {
+        Outcome::Ready
+    }
+}
+
+impl From<Pod> for WorkloadPod {
+    fn from(mut pod: Pod) -> WorkloadPod {
+        let status = pod.status.take().unwrap_or_default();
+        let condition = |kind: &str| {
+            status
+                .conditions
+                .iter()
+                .flatten()
+                .find(|it| it.type_ == kind)
+        };
+        let is_terminating = pod.metadata.deletion_timestamp.is_some();
+        let is_ready = !is_terminating && condition("Ready").is_some_and(|it| it.status == "True");
+        let containers = [&status.init_container_statuses, &status.container_statuses];
+        let problem = containers
+            .into_iter()
+            .flatten()
+            .flatten()
+            .find_map(container_problem);
+        let phase = status.phase.as_deref();
+        WorkloadPod {
+            name: pod.name_any(),
+            component: pod
+                .labels()
+                .get(names::COMPONENT_LABEL)
+                .cloned()
+                .unwrap_or_default(),
+            revision: pod
+                .annotations()
+                .get(REVISION_ANNOTATION)
+                .cloned()
+                .unwrap_or_default(),
+            is_terminating,
+            address: status
+                .pod_ip
+                .as_ref()
+                .filter(|_| is_ready)
+                .and_then(|ip| ip.parse().ok()),
+            has_succeeded: phase == Some("Succeeded"),
+            has_ended: matches!(phase, Some("Succeeded" | "Failed")),
+            problem: problem
+                .or_else(|| condition("PodScheduled")?.message.clone())
+                .filter(|_| !is_terminating),
+        }
+    }
+}
+
+fn container_problem(container: &ContainerStatus) -> Option<String> {
+    let state = container.state.as_ref().filter(|_| !container.ready)?;
+    let last = container
+        .last_state
+        .as_ref()
+        .and_then(|it| it.terminated.as_ref());
+    match state.terminated.as_ref().or(last) {
+        Some(ended) if ended.exit_code == 0 => None,
+        Some(ended) => Some(match (ended.reason.as_deref(), &ended.message) {
+            (Some("OOMKilled"), _) => "the container exceeded its memory limit".to_owned(),
+            (_, Some(message)) => message.trim().to_owned(),
+            (_, None) => format!("the container exited with status {}", ended.exit_code),
+        }),
+        None => state.waiting.as_ref()?.message.clone(),
+    }
+}

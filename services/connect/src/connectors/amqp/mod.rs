@@ -1,0 +1,141 @@
+//! A source and a sink for AMQP 1.0, the protocol of most JMS brokers. Both are at least once.
+
+mod sink;
+mod source;
+
+pub use sink::AmqpSink;
+pub use source::AmqpSource;
+
+use crate::error::{Error, Result};
+use crate::settings::{Config, Kind, Setting, SettingError};
+use fe2o3_amqp::connection::{ConnectionHandle, OpenError};
+use fe2o3_amqp::sasl_profile::SaslProfile;
+use fe2o3_amqp::session::SessionHandle;
+use fe2o3_amqp::types::primitives::Symbol;
+use fe2o3_amqp::types::sasl::SaslCode;
+use fe2o3_amqp::{Connection, Session};
+use reqwest::Url;
+use rustls::pki_types::ServerName;
+use std::fmt::Debug;
+use tokio::net::TcpStream;
+use tokio_rustls::TlsConnector;
+
+const URL: Setting = Setting::required(
+    "amqp.url",
+    Kind::Text,
+    "`amqp://HOST:PORT`, or `amqps://HOST:PORT` for TLS.",
+)
+.alias("java.naming.provider.url");
+const USER: Setting =
+    Setting::optional("amqp.username", Kind::Text, "", "The user for SASL PLAIN.")
+        .alias("java.naming.security.principal");
+const PASSWORD: Setting =
+    Setting::optional("amqp.password", Kind::Password, "", "That user's password.")
+        .alias("java.naming.security.credentials");
+const TRUSTSTORE: Setting = Setting::optional(
+    "ssl.truststore.location",
+    Kind::Text,
+    "",
+    "The CAs to trust, as a file or as PEM text. Defaults to the system's.",
+);
+const TRUSTSTORE_PASSWORD: Setting = Setting::optional(
+    "ssl.truststore.password",
+    Kind::Password,
+    "",
+    "The password of that file.",
+);
+const DESTINATION: Setting = Setting::required(
+    "jms.destination.name",
+    Kind::Text,
+    "The address of the queue or topic.",
+);
+const DESTINATION_TYPE: Setting = Setting::optional(
+    "jms.destination.type",
+    Kind::Choice(&["queue", "topic"]),
+    "queue",
+    "The kind of destination.",
+);
+
+/// A broker that sends nothing for this long counts as lost.
+const IDLE_TIMEOUT_MS: u32 = 60_000;
+
+/// Keeps a link's connection open.
+struct Endpoint {
+    session: SessionHandle<()>,
+    _connection: ConnectionHandle<()>,
+}
+
+fn parse_url(config: &Config) -> Result<Url, SettingError> {
+    let url = Url::parse(config.text(URL.name))
+        .ok()
+        .filter(|it| matches!(it.scheme(), "amqp" | "amqps") && it.has_host());
+    url.ok_or_else(|| SettingError::new(URL.name, "expected a URL such as amqp://localhost:5672"))
+}
+
+/// Tells a JMS broker whether the address is a queue or a topic.
+fn capabilities(config: &Config) -> Vec<Symbol> {
+    vec![config.text(DESTINATION_TYPE.name).into()]
+}
+
+async fn connect(config: &Config) -> Result<Endpoint> {
+    let url = parse_url(config).map_err(Error::fatal)?;
+    let (host, uses_tls) = (
+        url.host_str().unwrap_or_default().trim_matches(['[', ']']),
+        url.scheme() == "amqps",
+    );
+    let port = url.port().unwrap_or(if uses_tls { 5671 } else { 5672 });
+    let unreachable = |error| Error::retriable(format!("cannot connect to {host}:{port}: {error}"));
+    let stream = TcpStream::connect((host, port))
+        .await
+        .map_err(unreachable)?;
+    stream.set_nodelay(true).map_err(unreachable)?;
+    let profile = config
+        .optional(USER.name)
+        .map_or(SaslProfile::Anonymous, |user| SaslProfile::Plain {
+            username: user.to_owned(),
+            password: config.text(PASSWORD.name).to_owned(),
+        });
+    // With the link's name, the container's ID identifies a durable subscription.
+    let builder = Connection::builder()
+        .container_id(format!("connect-{}", config.text("name")))
+        .hostname(host)
+        .idle_time_out(IDLE_TIMEOUT_MS)
+        .sasl_profile(profile);
+    let opened = if uses_tls {
+        let tls = super::tls_config(
+            config.optional(TRUSTSTORE.name),
+            config.optional(TRUSTSTORE_PASSWORD.name),
+            true,
+        )?;
+        let name = ServerName::try_from(host.to_owned()).map_err(Error::fatal)?;
+        builder
+            .open_with_stream(
+                TlsConnector::from(tls)
+                    .connect(name, stream)
+                    .await
+                    .map_err(unreachable)?,
+            )
+            .await
+    } else {
+        builder.open_with_stream(stream).await
+    };
+    let mut connection = opened.map_err(|error| match error {
+        OpenError::SaslError {
+            code: SaslCode::Auth,
+            ..
+        } => Error::fatal(format!(
+            "{host}:{port} rejected amqp.username or amqp.password"
+        )),
+        error => link_error(error),
+    })?;
+    let session = Session::begin(&mut connection).await.map_err(link_error)?;
+    Ok(Endpoint {
+        session,
+        _connection: connection,
+    })
+}
+
+/// The library's messages omit the broker's description, which its debug output includes.
+fn link_error(error: impl Debug) -> Error {
+    Error::retriable(format!("AMQP: {error:?}"))
+}

@@ -1,0 +1,267 @@
+//! Receives messages, and accepts them only after they are in Kafka.
+
+use super::{
+    DESTINATION, DESTINATION_TYPE, Endpoint, PASSWORD, TRUSTSTORE, TRUSTSTORE_PASSWORD, URL, USER,
+    link_error,
+};
+use crate::connectors::Description;
+use crate::data::{Data, Record, Type, Value};
+use crate::error::Result;
+use crate::offsets::SourceOffset;
+use crate::settings::{Config, Kind, Setting, SettingError};
+use crate::source::{Source, SourceRecord};
+use async_trait::async_trait;
+use bytes::Bytes;
+use fe2o3_amqp::Receiver;
+use fe2o3_amqp::link::RecvError;
+use fe2o3_amqp::link::delivery::DeliveryInfo;
+use fe2o3_amqp::link::receiver::CreditMode;
+use fe2o3_amqp::types::messaging::{
+    self, Body, Message, MessageId, TerminusDurability, TerminusExpiryPolicy,
+};
+use fe2o3_amqp::types::primitives::Value as AmqpValue;
+use std::time::Duration;
+
+const SETTINGS: &[Setting] = &[
+    URL,
+    USER,
+    PASSWORD,
+    TRUSTSTORE,
+    TRUSTSTORE_PASSWORD,
+    DESTINATION,
+    DESTINATION_TYPE,
+    Setting::optional(
+        "jms.subscription.name",
+        Kind::Text,
+        "millrace",
+        "The name of the durable subscription to a topic.",
+    ),
+    Setting::required("kafka.topic", Kind::Text, "The topic to write.").alias("topic"),
+    Setting::optional(
+        "batch.size",
+        Kind::Number(1, 10_000),
+        "1000",
+        "The most messages that are not yet acknowledged.",
+    ),
+];
+
+const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+/// How long a batch waits for its next message.
+const LINGER: Duration = Duration::from_millis(2);
+
+pub struct AmqpSource {
+    config: Config,
+    link: Option<(Receiver, Endpoint)>,
+    unsettled: Vec<DeliveryInfo>,
+}
+
+#[async_trait(?Send)]
+impl Source for AmqpSource {
+    fn describe() -> Description {
+        Description::new("dev.millrace.connect.AmqpSourceConnector", SETTINGS)
+    }
+
+    fn new(config: &Config) -> Result<AmqpSource, SettingError> {
+        super::parse_url(config)?;
+        if config.text(DESTINATION_TYPE.name) == "topic" && config.number("tasks.max") > 1 {
+            return Err(SettingError::new(
+                "tasks.max",
+                "must be 1 for a topic, whose subscription has one consumer",
+            ));
+        }
+        Ok(AmqpSource {
+            config: config.clone(),
+            link: None,
+            unsettled: Vec::new(),
+        })
+    }
+
+    async fn open(&mut self, _: Vec<SourceOffset>) -> Result<()> {
+        let config = &self.config;
+        let mut endpoint = super::connect(config).await?;
+        let mut source = messaging::Source::builder()
+            .address(config.text(DESTINATION.name))
+            .capabilities(super::capabilities(config));
+        if config.text(DESTINATION_TYPE.name) == "topic" {
+            source = source
+                .durable(TerminusDurability::UnsettledState)
+                .expiry_policy(TerminusExpiryPolicy::Never);
+        }
+        let builder = Receiver::builder()
+            .name(config.text("jms.subscription.name"))
+            .source(source.build())
+            .auto_accept(false)
+            .credit_mode(CreditMode::Auto(config.number("batch.size") as u32));
+        self.link = Some((
+            builder
+                .attach(&mut endpoint.session)
+                .await
+                .map_err(link_error)?,
+            endpoint,
+        ));
+        Ok(())
+    }
+
+    async fn poll(&mut self) -> Result<Vec<SourceRecord>> {
+        let (receiver, _) = self.link.as_mut().expect("the source is open");
+        let mut records = Vec::new();
+        while records.len() < self.config.number("batch.size") {
+            let wait = if records.is_empty() {
+                IDLE_INTERVAL
+            } else {
+                LINGER
+            };
+            let Ok(received) = tokio::time::timeout(wait, receiver.recv::<Body<AmqpValue>>()).await
+            else {
+                break;
+            };
+            let (delivery, message) = match received {
+                Ok(delivery) => {
+                    let (delivery, message) = delivery.into_parts();
+                    (delivery, Ok(message))
+                }
+                Err(RecvError::MessageDecode(error)) => (error.info, Err(error.source.to_string())),
+                Err(error) => return Err(link_error(error)),
+            };
+            self.unsettled.push(delivery);
+            let id = message
+                .as_ref()
+                .ok()
+                .and_then(|it| it.properties.as_ref()?.message_id.clone());
+            records.push(SourceRecord {
+                origin: format!(
+                    "with the message ID {}",
+                    id.map_or_else(|| "(none)".to_owned(), id_text)
+                ),
+                record: message
+                    .and_then(|message| to_record(self.config.text("kafka.topic"), message)),
+            });
+        }
+        Ok(records)
+    }
+
+    async fn acknowledge(&mut self) -> Result<Vec<SourceOffset>> {
+        let (receiver, _) = self.link.as_ref().expect("the source is open");
+        receiver
+            .accept_all(self.unsettled.drain(..))
+            .await
+            .map_err(link_error)?;
+        Ok(Vec::new())
+    }
+}
+
+impl Drop for AmqpSource {
+    /// Dropping the receiver would close its link, which deletes a durable subscription. Ending the
+    /// session first only suspends it.
+    fn drop(&mut self) {
+        if let Some((receiver, mut endpoint)) = self.link.take() {
+            tokio::spawn(async move {
+                let _ = tokio::time::timeout(IDLE_INTERVAL, endpoint.session.end()).await;
+                drop((endpoint, receiver));
+            });
+        }
+    }
+}
+
+fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Result<Record, String> {
+    let value = match message.body {
+        Body::Empty => Value::Null,
+        Body::Value(value) => convert(value.0)?,
+        Body::Data(sections) => Value::Bytes(
+            sections
+                .into_iter()
+                .flat_map(|it| it.0.into_vec())
+                .collect(),
+        ),
+        Body::Sequence(sections) => convert(AmqpValue::List(
+            sections.into_iter().flat_map(|it| it.0).collect(),
+        ))?,
+    };
+    let mut headers = Vec::new();
+    for (name, value) in message
+        .application_properties
+        .into_iter()
+        .flat_map(|it| it.0)
+    {
+        let value = Some(convert(value.into())?).filter(|it| *it != Value::Null);
+        headers.push((
+            Bytes::from(name),
+            value.map(|it| it.to_bytes().into_owned().into()),
+        ));
+    }
+    let properties = message.properties.unwrap_or_default();
+    headers.extend(
+        properties
+            .message_id
+            .map(|id| ("JMSMessageID".into(), Some(id_text(id).into()))),
+    );
+    let key = properties
+        .group_id
+        .or(properties.correlation_id.map(id_text));
+    Ok(Record {
+        topic: topic.into(),
+        key: key
+            .map(|key| Data::typed(Type::String, Value::Text(key)))
+            .unwrap_or_default(),
+        value: match value {
+            Value::Text(_) => Data::typed(Type::String, value),
+            Value::Bytes(_) => Data::typed(Type::Bytes, value),
+            _ => Data::schemaless(value),
+        },
+        headers: headers.into_iter().collect(),
+        ..Record::default()
+    })
+}
+
+fn id_text(id: MessageId) -> String {
+    match id {
+        MessageId::String(text) => text,
+        MessageId::Ulong(number) => number.to_string(),
+        MessageId::Uuid(id) => format!("{id:x}"),
+        MessageId::Binary(bytes) => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+    }
+}
+
+fn convert(value: AmqpValue) -> Result<Value, String> {
+    let list = |items: Vec<AmqpValue>| {
+        items
+            .into_iter()
+            .map(convert)
+            .collect::<Result<_, _>>()
+            .map(Value::Array)
+    };
+    Ok(match value {
+        AmqpValue::Null => Value::Null,
+        AmqpValue::Bool(value) => Value::Boolean(value),
+        AmqpValue::Ubyte(number) => Value::Integer(number.into()),
+        AmqpValue::Ushort(number) => Value::Integer(number.into()),
+        AmqpValue::Uint(number) => Value::Integer(number.into()),
+        AmqpValue::Ulong(number) => {
+            i64::try_from(number).map_or_else(|_| Value::Text(number.to_string()), Value::Integer)
+        }
+        AmqpValue::Byte(number) => Value::Integer(number.into()),
+        AmqpValue::Short(number) => Value::Integer(number.into()),
+        AmqpValue::Int(number) => Value::Integer(number.into()),
+        AmqpValue::Long(number) => Value::Integer(number),
+        AmqpValue::Float(number) => Value::Float(number.0.into()),
+        AmqpValue::Double(number) => Value::Float(number.0),
+        AmqpValue::Timestamp(time) => Value::Integer(time.milliseconds()),
+        AmqpValue::Char(character) => Value::Text(character.into()),
+        AmqpValue::Uuid(id) => Value::Text(format!("{id:x}")),
+        AmqpValue::String(text) => Value::Text(text),
+        AmqpValue::Symbol(symbol) => Value::Text(symbol.0),
+        AmqpValue::Binary(bytes) => Value::Bytes(bytes.into_vec().into()),
+        AmqpValue::List(items) => list(items)?,
+        AmqpValue::Array(items) => list(items.0)?,
+        AmqpValue::Map(entries) => {
+            let entries = entries
+                .into_iter()
+                .map(|(key, value)| Ok((convert(key)?.to_text(), convert(value)?)));
+            Value::Object(entries.collect::<Result<_, String>>()?)
+        }
+        AmqpValue::Described(described) => convert(described.value)?,
+        AmqpValue::Decimal32(_) | AmqpValue::Decimal64(_) | AmqpValue::Decimal128(_) => {
+            return Err("AMQP's decimal types are not supported".to_owned());
+        }
+    })
+}

@@ -1,0 +1,93 @@
+//! Appends each record's value to a file, or to standard output, as a line.
+
+use super::Description;
+use crate::error::{Error, Result};
+use crate::settings::{Config, Kind, Setting, SettingError};
+use crate::sink::{Batch, Batching, Offsets, Partitions, Sink};
+use async_trait::async_trait;
+use std::fs::File;
+use std::io::{self, Write as _};
+use std::os::unix::fs::FileExt as _;
+
+const SETTINGS: &[Setting] = &[Setting::optional(
+    "file",
+    Kind::Text,
+    "",
+    "The file to append to. Defaults to standard output.",
+)];
+
+pub struct FileSink {
+    path: Option<String>,
+    file: Option<File>,
+}
+
+#[async_trait(?Send)]
+impl Sink for FileSink {
+    fn describe() -> Description {
+        Description::new(
+            "org.apache.kafka.connect.file.FileStreamSinkConnector",
+            SETTINGS,
+        )
+    }
+
+    fn new(config: &Config) -> Result<FileSink, SettingError> {
+        Ok(FileSink {
+            path: config.optional("file").map(str::to_owned),
+            file: None,
+        })
+    }
+
+    fn batching(&self) -> Batching {
+        Batching::immediate(2000)
+    }
+
+    async fn open(&mut self, _: &Partitions) -> Result<Offsets> {
+        if let (Some(path), None) = (&self.path, &self.file) {
+            self.file = Some(
+                open_at_line_start(path)
+                    .map_err(|error| Error::fatal(format!("cannot open {path}: {error}")))?,
+            );
+        }
+        Ok(Offsets::new())
+    }
+
+    async fn write(&mut self, batch: &Batch<'_>) -> Result<()> {
+        let mut lines = Vec::new();
+        for item in batch.records() {
+            lines.extend_from_slice(&item?.record.value.value.to_bytes());
+            lines.push(b'\n');
+        }
+        // One write keeps the lines of several tasks apart.
+        let written = match &mut self.file {
+            Some(file) => file.write_all(&lines).and_then(|()| sync(file)),
+            None => io::stdout().write_all(&lines),
+        };
+        written.map_err(|error| Error::retriable(format!("cannot write the file: {error}")))
+    }
+}
+
+/// Ends a line that a crash has cut short, so that its repetition gets a line of its own.
+fn open_at_line_start(path: &str) -> io::Result<File> {
+    let mut file = File::options()
+        .read(true)
+        .append(true)
+        .create(true)
+        .open(path)?;
+    let mut last = [b'\n'];
+    if let Some(position) = file.metadata()?.len().checked_sub(1) {
+        file.read_exact_at(&mut last, position)?;
+    }
+    if last != [b'\n'] {
+        file.write_all(b"\n")?;
+    }
+    Ok(file)
+}
+
+/// Devices and pipes cannot be synced.
+fn sync(file: &File) -> io::Result<()> {
+    if file.metadata()?.is_file() {
+        file.sync_data()
+    } else {
+        Ok(())
+    }
+}

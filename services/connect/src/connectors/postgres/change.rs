@@ -1,0 +1,369 @@
+//! Turns a record into a change to one row. This module does no I/O.
+
+use crate::data::logical::{self, Logical};
+use crate::data::{Data, Record, Schema, Type, Value};
+use crate::settings::{Config, SettingError};
+use millrace_client::consumer::ConsumerRecord;
+use std::rc::Rc;
+
+/// Debezium sends this in place of a large value that an update did not change.
+const UNAVAILABLE: &str = "__debezium_unavailable_value";
+/// Its forms in a text, in `bytea` as base64, in `hstore` as JSON, and in `uuid[]`.
+const UNAVAILABLE_TEXTS: [&str; 4] = [
+    UNAVAILABLE,
+    "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==",
+    r#"{"__debezium_unavailable_value":"__debezium_unavailable_value"}"#,
+    "b68a35a7-17ad-35b3-af2a-ae46edb4545a",
+];
+/// PostgreSQL would silently cut longer names.
+const MAX_NAME_BYTES: usize = 63;
+const KAFKA_KEY_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Operation {
+    Insert,
+    Upsert,
+    /// An upsert that lacks unchanged columns, which may be `NOT NULL`.
+    PartialUpsert,
+    Delete,
+    Truncate,
+}
+
+/// What determines the statement for a change.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Shape {
+    /// Quoted.
+    pub table: String,
+    pub operation: Operation,
+    /// The columns of the primary key come first.
+    pub columns: Vec<String>,
+    pub key_columns: usize,
+}
+
+/// A change with its values, before they are checked against the table.
+pub struct Row<'a> {
+    pub origin: &'a ConsumerRecord,
+    pub table: String,
+    pub operation: Operation,
+    /// Those of the primary key come first.
+    pub fields: Vec<(String, Data)>,
+    pub key_columns: usize,
+}
+
+pub struct Change<'a> {
+    pub origin: &'a ConsumerRecord,
+    pub shape: Rc<Shape>,
+    /// The row as a JSON object.
+    pub json: Vec<u8>,
+    /// The length of the part of `json` that holds the primary key.
+    pub key_bytes: usize,
+}
+
+impl Change<'_> {
+    pub fn has_same_statement(&self, other: &Change<'_>) -> bool {
+        Rc::ptr_eq(&self.shape, &other.shape)
+    }
+}
+
+#[derive(Clone, Copy, PartialEq)]
+enum KeySource {
+    None,
+    RecordKey,
+    RecordValue,
+    Kafka,
+}
+
+pub struct Mapping {
+    table_format: String,
+    write: Operation,
+    key_source: KeySource,
+    key_fields: Vec<String>,
+    included_fields: Vec<String>,
+    deletes: bool,
+    truncates: bool,
+}
+
+impl Mapping {
+    pub fn new(config: &Config) -> Result<Mapping, SettingError> {
+        let mapping = Mapping {
+            table_format: config.text("table.name.format").to_owned(),
+            write: if config.text("insert.mode") == "upsert" {
+                Operation::Upsert
+            } else {
+                Operation::Insert
+            },
+            key_source: match config.text("pk.mode") {
+                "record_key" => KeySource::RecordKey,
+                "record_value" => KeySource::RecordValue,
+                "kafka" => KeySource::Kafka,
+                _ => KeySource::None,
+            },
+            key_fields: config.list("pk.fields"),
+            included_fields: config.list("fields.whitelist"),
+            deletes: config.boolean("delete.enabled"),
+            truncates: config.boolean("truncate.enabled"),
+        };
+        let (name, problem) = match mapping.key_source {
+            KeySource::None if mapping.write == Operation::Upsert => (
+                "pk.mode",
+                "insert.mode=upsert needs a primary key; use record_key or record_value",
+            ),
+            source if mapping.deletes && source != KeySource::RecordKey => (
+                "pk.mode",
+                "must be record_key, because a tombstone has only a key",
+            ),
+            KeySource::RecordValue if mapping.key_fields.is_empty() => {
+                ("pk.fields", "pk.mode=record_value requires this setting")
+            }
+            KeySource::Kafka if ![0, 3].contains(&mapping.key_fields.len()) => (
+                "pk.fields",
+                "must name the columns for the topic, the partition and the offset",
+            ),
+            _ => return Ok(mapping),
+        };
+        Err(SettingError::new(name, problem))
+    }
+
+    /// Returns `None` for a record that changes nothing.
+    pub fn to_row<'a>(
+        &self,
+        record: Record,
+        origin: &'a ConsumerRecord,
+    ) -> Result<Option<Row<'a>>, String> {
+        let Record {
+            topic,
+            key,
+            mut value,
+            ..
+        } = record;
+        let mut operation = match debezium_operation(&value.value) {
+            Some("c" | "r" | "u") => {
+                value = value.take_field("after").unwrap_or_default();
+                self.write
+            }
+            Some("d") if self.deletes => Operation::Delete,
+            Some("t") if self.truncates => Operation::Truncate,
+            None if !value.is_null() => self.write,
+            None if self.deletes => Operation::Delete,
+            _ => return Ok(None),
+        };
+        let mut values = match operation {
+            Operation::Delete | Operation::Truncate => Vec::new(),
+            _ => value.into_fields().map_err(|it| {
+                format!(
+                    "the value is {}, but must be an object",
+                    it.value.type_name()
+                )
+            })?,
+        };
+        let mut fields = if operation == Operation::Truncate {
+            Vec::new()
+        } else {
+            self.key_fields(key, &mut values, origin)?
+        };
+        let key_columns = fields.len();
+        for (name, data) in values {
+            let is_included =
+                self.included_fields.is_empty() || self.included_fields.contains(&name);
+            if is_unavailable(&data.value) {
+                if operation == Operation::Upsert {
+                    operation = Operation::PartialUpsert;
+                }
+            } else if is_included && fields.iter().all(|(other, _)| *other != name) {
+                fields.push((name, data));
+            }
+        }
+        fields.iter().try_for_each(|(name, _)| check_column(name))?;
+        Ok(Some(Row {
+            origin,
+            table: self.table(&topic)?,
+            operation,
+            fields,
+            key_columns,
+        }))
+    }
+
+    fn key_fields(
+        &self,
+        key: Data,
+        values: &mut Vec<(String, Data)>,
+        origin: &ConsumerRecord,
+    ) -> Result<Vec<(String, Data)>, String> {
+        let select = |fields: &mut Vec<(String, Data)>| {
+            let selected = self.key_fields.iter().map(|name| {
+                match fields.iter().position(|(field, _)| field == name) {
+                    Some(index) => Ok(fields.remove(index)),
+                    None => Err(format!("the record lacks the primary key's field {name}")),
+                }
+            });
+            selected.collect::<Result<Vec<_>, _>>()
+        };
+        let fields = match self.key_source {
+            KeySource::None => return Ok(Vec::new()),
+            KeySource::RecordValue => select(values)?,
+            KeySource::RecordKey => match (key.into_fields(), &self.key_fields[..]) {
+                (Ok(fields), []) => fields,
+                (Ok(mut fields), _) => select(&mut fields)?,
+                (Err(key), _) if key.is_null() => Vec::new(),
+                (Err(key), [name]) => vec![(name.clone(), key)],
+                (Err(_), _) => {
+                    return Err(
+                        "the key is not an object, so pk.fields must name its one column"
+                            .to_owned(),
+                    );
+                }
+            },
+            KeySource::Kafka => {
+                let name = |index: usize| {
+                    self.key_fields
+                        .get(index)
+                        .map_or(KAFKA_KEY_COLUMNS[index], |it| it)
+                        .to_owned()
+                };
+                let values = [
+                    Value::Text(origin.topic.to_string()),
+                    Value::Integer(origin.partition.into()),
+                    Value::Integer(origin.offset),
+                ];
+                values
+                    .into_iter()
+                    .enumerate()
+                    .map(|(index, value)| (name(index), Data::schemaless(value)))
+                    .collect()
+            }
+        };
+        match fields.is_empty() || fields.iter().any(|(_, data)| data.is_null()) {
+            true => Err("the primary key is missing or null".to_owned()),
+            false => Ok(fields),
+        }
+    }
+
+    fn table(&self, topic: &str) -> Result<String, String> {
+        let name = self
+            .table_format
+            .replace("${topic}", &topic.replace('.', "_"));
+        let parts = name
+            .splitn(2, '.')
+            .map(|part| check_name(part).map(|()| super::sql::quote(part)));
+        Ok(parts.collect::<Result<Vec<_>, _>>()?.join("."))
+    }
+}
+
+fn debezium_operation(value: &Value) -> Option<&str> {
+    match (value.get("op")?, value.get("source")?) {
+        (Value::Text(operation), Value::Object(_))
+            if ["before", "after", "message", "ts_ms"]
+                .iter()
+                .any(|it| value.get(it).is_some()) =>
+        {
+            Some(operation.as_str()).filter(|it| matches!(*it, "c" | "r" | "u" | "d" | "t" | "m"))
+        }
+        _ => None,
+    }
+}
+
+fn is_unavailable(value: &Value) -> bool {
+    match value {
+        Value::Text(text) => UNAVAILABLE_TEXTS.contains(&text.as_str()),
+        Value::Array(items) if items.len() == 1 => is_unavailable(&items[0]),
+        // An array of integers holds the placeholder's bytes.
+        Value::Array(items) => items
+            .iter()
+            .cloned()
+            .eq(UNAVAILABLE.bytes().map(|byte| Value::Integer(byte.into()))),
+        Value::Object(_) => value.get(UNAVAILABLE).is_some(),
+        _ => false,
+    }
+}
+
+fn check_column(name: &str) -> Result<(), String> {
+    match ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"].contains(&name) {
+        true => Err(format!(
+            "PostgreSQL reserves the column name {name}; rename it with ReplaceField"
+        )),
+        false => check_name(name),
+    }
+}
+
+fn check_name(name: &str) -> Result<(), String> {
+    match name.is_empty() || name.len() > MAX_NAME_BYTES || name.contains('\0') {
+        true => Err(format!(
+            "\"{name}\" is not a valid name in PostgreSQL, which allows 1 to {MAX_NAME_BYTES} bytes"
+        )),
+        false => Ok(()),
+    }
+}
+
+/// Returns the type for a new column, or `None` for a null without a schema.
+pub fn column_type(data: &Data) -> Option<String> {
+    if let Some(schema) = &data.schema {
+        return Some(schema_type(schema));
+    }
+    let name = match data.value {
+        Value::Null => return None,
+        Value::Boolean(_) => "boolean",
+        Value::Integer(_) => "bigint",
+        Value::Float(_) => "double precision",
+        Value::Text(_) => "text",
+        Value::Bytes(_) => "bytea",
+        Value::Array(_) | Value::Object(_) => "jsonb",
+    };
+    Some(name.to_owned())
+}
+
+fn schema_type(schema: &Schema) -> String {
+    let name = match (Logical::of(schema), schema.kind) {
+        (Some(Logical::Decimal), _) => "numeric",
+        (Some(Logical::Date), _) => "date",
+        (Some(Logical::Time(_)), _) => "time",
+        (Some(Logical::Timestamp(_)), _) => "timestamp",
+        (Some(Logical::Duration(_) | Logical::Interval), _) => "interval",
+        (Some(Logical::ZonedTime), _) => "timetz",
+        (Some(Logical::ZonedTimestamp), _) => "timestamptz",
+        (Some(Logical::Uuid), _) => "uuid",
+        (None, Type::Int8 | Type::Int16) => "smallint",
+        (None, Type::Int32) => "integer",
+        (None, Type::Int64) => "bigint",
+        (None, Type::Float) => "real",
+        (None, Type::Double) => "double precision",
+        (None, Type::Boolean) => "boolean",
+        (None, Type::String) => "text",
+        (None, Type::Bytes) => "bytea",
+        (None, Type::Array) => match schema.items.as_deref().map(schema_type) {
+            Some(item) if item != "jsonb" => return format!("{item}[]"),
+            _ => "jsonb",
+        },
+        (Some(Logical::Json), _) | (None, Type::Map | Type::Struct) => "jsonb",
+    };
+    name.to_owned()
+}
+
+/// Appends a value in the JSON form from which PostgreSQL converts it to its column's type.
+pub fn write_value(mut data: Data, output: &mut Vec<u8>) -> Result<(), String> {
+    if let Some(schema) = &data.schema {
+        logical::decode(schema, &mut data.value)?;
+        if let (Some(Logical::Json), Value::Text(text)) = (Logical::of(schema), &data.value) {
+            let json: &serde_json::value::RawValue =
+                serde_json::from_str(text).map_err(|error| format!("invalid JSON: {error}"))?;
+            output.extend_from_slice(json.get().as_bytes());
+            return Ok(());
+        }
+    }
+    bytes_to_hex(&mut data.value);
+    data.value.write_json(output);
+    Ok(())
+}
+
+fn bytes_to_hex(value: &mut Value) {
+    match value {
+        Value::Bytes(bytes) => {
+            let digits = bytes
+                .iter()
+                .flat_map(|byte| [byte >> 4, byte & 15])
+                .filter_map(|it| char::from_digit(it.into(), 16));
+            *value = Value::Text("\\x".chars().chain(digits).collect());
+        }
+        Value::Array(items) => items.iter_mut().for_each(bytes_to_hex),
+        _ => {}
+    }
+}

@@ -1,0 +1,221 @@
+//! The connection to PostgreSQL, and the meaning of its errors.
+
+use crate::error::{self, Error, Result};
+use crate::settings::{Config, SettingError};
+use reqwest::Url;
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::crypto::{self, WebPkiSupportedAlgorithms};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::{DigitallySignedStruct, SignatureScheme};
+use std::cell::RefCell;
+use std::collections::HashMap;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio_postgres::config::{SslMode, TargetSessionAttrs};
+use tokio_postgres::{Client, Statement};
+use tokio_postgres_rustls::MakeRustlsConnect;
+
+/// The cache of prepared statements is emptied at this size.
+const MAX_PREPARED_STATEMENTS: usize = 100;
+/// A task that dies without closing its connection holds its row locks for this long.
+const SESSION_SETUP: &str = "SET idle_in_transaction_session_timeout = '60s'; SET timezone = 'UTC'";
+
+pub struct Target {
+    config: tokio_postgres::Config,
+    /// As in libpq.
+    ssl_mode: String,
+    root_certificates: Option<String>,
+    schema: Option<String>,
+}
+
+pub struct Database {
+    pub client: Client,
+    statements: RefCell<HashMap<String, Statement>>,
+}
+
+impl Target {
+    pub fn new(settings: &Config) -> Result<Target, SettingError> {
+        let invalid = |problem: String| SettingError::new("connection.url", problem);
+        let url = Url::parse(settings.text("connection.url").trim_start_matches("jdbc:")).ok();
+        let url =
+            url.filter(|it| matches!(it.scheme(), "postgres" | "postgresql") && it.has_host());
+        let mut url = url.ok_or_else(|| {
+            invalid("expected a URL such as jdbc:postgresql://localhost:5432/shop".to_owned())
+        })?;
+        let mut options: HashMap<String, String> = url.query_pairs().into_owned().collect();
+        url.set_query(None);
+        let mut config: tokio_postgres::Config = url
+            .as_str()
+            .parse()
+            .map_err(|it| invalid(error::describe(&it)))?;
+        let setting = |name| settings.optional(name).map(str::to_owned);
+        if let Some(user) = setting("connection.user").or(options.remove("user")) {
+            config.user(user);
+        }
+        if let Some(password) = setting("connection.password").or(options.remove("password")) {
+            config.password(password);
+        }
+        let root_certificates =
+            setting("ssl.truststore.location").or(options.remove("sslrootcert"));
+        let verifies =
+            root_certificates.is_some() || options.get("ssl").is_some_and(|it| it != "false");
+        let ssl_mode = options
+            .remove("sslmode")
+            .unwrap_or_else(|| if verifies { "verify-full" } else { "prefer" }.to_owned());
+        config.ssl_mode(match ssl_mode.as_str() {
+            "disable" => SslMode::Disable,
+            "allow" | "prefer" => SslMode::Prefer,
+            "require" | "verify-ca" | "verify-full" => SslMode::Require,
+            other => {
+                return Err(invalid(format!(
+                    "sslmode={other} is invalid; expected disable, \
+                prefer, require, verify-ca or verify-full"
+                )));
+            }
+        });
+        config
+            .application_name("millrace-connect")
+            .connect_timeout(Duration::from_secs(10));
+        config.target_session_attrs(TargetSessionAttrs::ReadWrite);
+        Ok(Target {
+            config,
+            ssl_mode,
+            root_certificates,
+            schema: options.remove("currentSchema"),
+        })
+    }
+
+    pub async fn connect(&self) -> Result<Database> {
+        let tls = match (self.ssl_mode.as_str(), self.root_certificates.as_deref()) {
+            (mode @ ("verify-ca" | "verify-full"), roots) | (mode @ "require", roots @ Some(_)) => {
+                (*crate::connectors::tls_config(roots, None, mode == "verify-full")?).clone()
+            }
+            _ => {
+                let mut config = (*crate::connectors::tls_config(None, None, false)?).clone();
+                let verifier =
+                    AnyCertificate(config.crypto_provider().signature_verification_algorithms);
+                config
+                    .dangerous()
+                    .set_certificate_verifier(Arc::new(verifier));
+                config
+            }
+        };
+        let (client, connection) = self.config.connect(MakeRustlsConnect::new(tls)).await?;
+        // The client reports the connection's errors.
+        tokio::spawn(connection);
+        client.batch_execute(SESSION_SETUP).await?;
+        if let Some(schema) = &self.schema {
+            client
+                .execute("SELECT set_config('search_path', $1, false)", &[schema])
+                .await?;
+        }
+        Ok(Database {
+            client,
+            statements: RefCell::default(),
+        })
+    }
+}
+
+impl Database {
+    /// Executes a prepared statement with at most one parameter, and returns the number of rows.
+    pub async fn execute(
+        &self,
+        sql: &str,
+        parameter: Option<&str>,
+    ) -> Result<u64, tokio_postgres::Error> {
+        let cached = self.statements.borrow().get(sql).cloned();
+        let statement = match cached {
+            Some(statement) => statement,
+            None => {
+                let statement = self.client.prepare(sql).await?;
+                let mut statements = self.statements.borrow_mut();
+                if statements.len() >= MAX_PREPARED_STATEMENTS {
+                    statements.clear();
+                }
+                statements
+                    .entry(sql.to_owned())
+                    .or_insert(statement)
+                    .clone()
+            }
+        };
+        self.client.execute_raw(&statement, parameter).await
+    }
+}
+
+/// Returns whether the values of a row caused the error: invalid data, a violated constraint, a key
+/// that appears twice, or a value that is too large for its index.
+pub fn is_data_error(error: &tokio_postgres::Error) -> bool {
+    error
+        .code()
+        .is_some_and(|it| matches!(&it.code()[..2], "21" | "22" | "23" | "54"))
+}
+
+pub fn describe(error: &tokio_postgres::Error) -> String {
+    match error.as_db_error() {
+        Some(error) => format!(
+            "PostgreSQL: {} (SQLSTATE {})",
+            error.message(),
+            error.code().code()
+        ),
+        None => format!("PostgreSQL: {}", error::describe(error)),
+    }
+}
+
+impl From<tokio_postgres::Error> for Error {
+    fn from(error: tokio_postgres::Error) -> Error {
+        let is_retriable = error.code().is_none_or(|state| {
+            // Connections, rollbacks, resources, locks and shutdowns, or a concurrent change of a
+            // table.
+            matches!(
+                &state.code()[..2],
+                "08" | "25" | "40" | "53" | "55" | "57" | "58"
+            ) || matches!(
+                state.code(),
+                "23505" | "42P01" | "42P07" | "42703" | "42710"
+            )
+        });
+        match is_retriable {
+            true => Error::Retriable(describe(&error)),
+            false => Error::Fatal(describe(&error)),
+        }
+    }
+}
+
+/// Encrypts without authenticating the server, which is what `prefer` and `require` mean.
+#[derive(Debug)]
+struct AnyCertificate(WebPkiSupportedAlgorithms);
+
+impl ServerCertVerifier for AnyCertificate {
+    fn verify_server_cert(
+        &self,
+        _: &CertificateDer<'_>,
+        _: &[CertificateDer<'_>],
+        _: &ServerName<'_>,
+        _: &[u8],
+        _: UnixTime,
+    ) -> Result<ServerCertVerified, rustls::Error> {
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        crypto::verify_tls12_signature(message, certificate, signed, &self.0)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        certificate: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, rustls::Error> {
+        crypto::verify_tls13_signature(message, certificate, signed, &self.0)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.0.supported_schemes()
+    }
+}

@@ -1,0 +1,483 @@
+//! Writes records to objects in S3, exactly once.
+//!
+//! An object's key depends only on the records and on the start of their range, and a range that is
+//! repeated has the same bounds. Repeating it therefore overwrites objects with the same content.
+//! An object's metadata names its topic's ID, so that a recreated topic overwrites nothing.
+
+use super::Description;
+use crate::data::time_format::TimeFormat;
+use crate::data::{Record, Value};
+use crate::error::{Error, Result, describe};
+use crate::settings::{Config, Kind, Setting, SettingError, simple_name};
+use crate::sink::{Batch, Batching, Offsets, Partitions, Range, Sink, SinkRecord};
+use async_trait::async_trait;
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use jiff::tz::TimeZone;
+use object_store::aws::{AmazonS3, AmazonS3Builder};
+use object_store::path::{Path, PathPart};
+use object_store::{
+    Attribute, Attributes, GetOptions, ObjectStore as _, PutMode, PutOptions, PutPayload,
+    PutResult, RetryConfig,
+};
+use std::collections::BTreeMap;
+use std::io::Write as _;
+use std::time::Duration;
+
+const SETTINGS: &[Setting] = &[
+    Setting::required(
+        "s3.bucket.name",
+        Kind::Text,
+        "The bucket, which must exist.",
+    ),
+    Setting::optional(
+        "s3.region",
+        Kind::Text,
+        "",
+        "The bucket's region. Defaults to `AWS_REGION`, or else to us-east-1.",
+    ),
+    Setting::optional(
+        "store.url",
+        Kind::Text,
+        "",
+        "The URL of the server, unless it is Amazon's.",
+    ),
+    Setting::optional(
+        "aws.access.key.id",
+        Kind::Text,
+        "",
+        "Without a key, the environment or the pod's role provides one.",
+    ),
+    Setting::optional(
+        "aws.secret.access.key",
+        Kind::Password,
+        "",
+        "The secret of that key.",
+    ),
+    Setting::optional(
+        "topics.dir",
+        Kind::Text,
+        "topics",
+        "The prefix of all objects.",
+    ),
+    Setting::optional(
+        "format.class",
+        Kind::Text,
+        "JsonFormat",
+        "`JsonFormat` for JSON lines, or `ByteArrayFormat` for the values as they are.",
+    ),
+    Setting::optional(
+        "format.bytearray.separator",
+        Kind::Password,
+        "\n",
+        "Follows each value in `ByteArrayFormat`.",
+    ),
+    Setting::optional(
+        "format.bytearray.extension",
+        Kind::Text,
+        ".bin",
+        "Ends the keys in `ByteArrayFormat`.",
+    ),
+    Setting::optional(
+        "s3.compression.type",
+        Kind::Choice(&["none", "gzip", "zstd"]),
+        "none",
+        "The compression of each object.",
+    ),
+    Setting::optional(
+        "partitioner.class",
+        Kind::Text,
+        "DefaultPartitioner",
+        "`DefaultPartitioner` (by Kafka partition), `FieldPartitioner`, `TimeBasedPartitioner`, \
+         `HourlyPartitioner` or `DailyPartitioner`.",
+    ),
+    Setting::optional(
+        "partition.field.name",
+        Kind::List,
+        "",
+        "The fields of the value for `FieldPartitioner`.",
+    ),
+    Setting::optional(
+        "path.format",
+        Kind::Text,
+        "'year'=yyyy/'month'=MM/'day'=dd/'hour'=HH",
+        "The directory for `TimeBasedPartitioner`.",
+    ),
+    Setting::optional(
+        "partition.duration.ms",
+        Kind::Number(-1, i64::MAX),
+        "-1",
+        "If positive, times are rounded down to a multiple of this.",
+    ),
+    Setting::optional(
+        "timezone",
+        Kind::Text,
+        "UTC",
+        "The time zone of the directories.",
+    ),
+    Setting::optional(
+        "timestamp.extractor",
+        Kind::Choice(&["Record", "RecordField"]),
+        "Record",
+        "Whether the time is the record's timestamp or a field.",
+    ),
+    Setting::optional(
+        "timestamp.field",
+        Kind::Text,
+        "timestamp",
+        "A field with milliseconds since 1970, or with an ISO 8601 time.",
+    ),
+    Setting::optional(
+        "flush.size",
+        Kind::Number(1, 100_000_000),
+        "100000",
+        "The most records of a partition in one upload.",
+    ),
+    Setting::optional(
+        "rotate.schedule.interval.ms",
+        Kind::Number(-1, 86_400_000),
+        "60000",
+        "The longest that a record waits for its upload. -1 means a day.",
+    ),
+    Setting::optional(
+        "s3.buffer.bytes",
+        Kind::Number(1 << 10, 1 << 32),
+        "33554432",
+        "A task uploads early when it holds this much.",
+    ),
+    Setting::optional(
+        "behavior.on.null.values",
+        Kind::Choice(&["ignore", "fail"]),
+        "ignore",
+        "Whether a tombstone is skipped, or is a bad record.",
+    ),
+];
+
+const MAX_CONCURRENT_UPLOADS: usize = 8;
+/// S3 allows 1,024 bytes, and the file's name takes the rest.
+const MAX_DIRECTORY_BYTES: usize = 700;
+
+enum Partitioner {
+    KafkaPartition,
+    Fields(Vec<String>),
+    Time(TimeFormat),
+}
+
+struct Object {
+    /// The key without its extension.
+    stem: String,
+    topic_id: String,
+    content: Vec<u8>,
+}
+
+pub struct S3Sink {
+    config: Config,
+    partitioner: Partitioner,
+    is_json: bool,
+    store: Option<AmazonS3>,
+    partitions: Partitions,
+}
+
+#[async_trait(?Send)]
+impl Sink for S3Sink {
+    fn describe() -> Description {
+        Description::new("dev.millrace.connect.S3SinkConnector", SETTINGS)
+    }
+
+    fn new(config: &Config) -> Result<S3Sink, SettingError> {
+        let is_json = match simple_name(config.text("format.class")) {
+            "JsonFormat" => true,
+            "ByteArrayFormat" => false,
+            _ => {
+                return Err(SettingError::new(
+                    "format.class",
+                    "expected JsonFormat or ByteArrayFormat",
+                ));
+            }
+        };
+        if config.optional("store.url").is_some_and(|url| {
+            !reqwest::Url::parse(url).is_ok_and(|it| it.scheme().starts_with("http"))
+        }) {
+            return Err(SettingError::new(
+                "store.url",
+                "expected a URL such as https://s3.example.com",
+            ));
+        }
+        Ok(S3Sink {
+            config: config.clone(),
+            partitioner: Partitioner::new(config)?,
+            is_json,
+            store: None,
+            partitions: Partitions::new(),
+        })
+    }
+
+    fn batching(&self) -> Batching {
+        let linger_ms =
+            Some(self.config.number("rotate.schedule.interval.ms")).filter(|it| *it > 0);
+        Batching {
+            max_records: self.config.number("flush.size"),
+            linger: Duration::from_millis(linger_ms.unwrap_or(86_400_000) as u64),
+            max_bytes: self.config.number("s3.buffer.bytes"),
+            repeats_ranges: true,
+        }
+    }
+
+    async fn open(&mut self, partitions: &Partitions) -> Result<Offsets> {
+        self.partitions = partitions.clone();
+        if self.store.is_none() {
+            self.store = Some(self.connect().map_err(Error::fatal)?);
+        }
+        Ok(Offsets::new())
+    }
+
+    async fn write(&mut self, batch: &Batch<'_>) -> Result<()> {
+        let this = &*self;
+        // A range is encoded only when an upload slot is free.
+        let encoded = stream::iter(batch.ranges).map(|range| this.encode(batch, range));
+        let objects = encoded
+            .map_ok(|objects| stream::iter(objects).map(Ok))
+            .try_flatten();
+        objects
+            .try_for_each_concurrent(MAX_CONCURRENT_UPLOADS, |object| this.upload(object))
+            .await
+    }
+}
+
+impl S3Sink {
+    fn connect(&self) -> object_store::Result<AmazonS3> {
+        let config = &self.config;
+        let retry = RetryConfig {
+            max_retries: 2,
+            retry_timeout: Duration::from_secs(30),
+            ..RetryConfig::default()
+        };
+        let mut builder = AmazonS3Builder::from_env()
+            .with_bucket_name(config.text("s3.bucket.name"))
+            .with_retry(retry);
+        if let Some(region) = config.optional("s3.region") {
+            builder = builder.with_region(region);
+        }
+        if let Some(url) = config.optional("store.url") {
+            builder = builder
+                .with_endpoint(url.trim_end_matches('/'))
+                .with_allow_http(true);
+        }
+        if let Some(key) = config.optional("aws.access.key.id") {
+            builder = builder
+                .with_access_key_id(key)
+                .with_secret_access_key(config.text("aws.secret.access.key"));
+        }
+        builder.build()
+    }
+
+    /// Returns the uncompressed objects of a range.
+    fn encode<'a>(&self, batch: &Batch<'a>, range: &'a Range) -> Result<Vec<Object>> {
+        let mut directories = BTreeMap::<String, Vec<u8>>::new();
+        for item in batch.records_of(range) {
+            let SinkRecord { record, origin } = item?;
+            if record.value.is_null() {
+                if self.config.text("behavior.on.null.values") == "fail" {
+                    batch.reject(origin, "the record has no value")?;
+                }
+                continue;
+            }
+            let content = match self.directory(&record, origin.partition) {
+                Ok(directory) => directories.entry(directory).or_default(),
+                Err(reason) => {
+                    batch.reject(origin, &reason)?;
+                    continue;
+                }
+            };
+            if self.is_json {
+                record.value.value.write_json(content);
+                content.push(b'\n');
+            } else {
+                content.extend_from_slice(&record.value.value.to_bytes());
+                content
+                    .extend_from_slice(self.config.text("format.bytearray.separator").as_bytes());
+            }
+        }
+        let partition = &range.partition;
+        let name = format!(
+            "{}+{}+{:010}",
+            partition.topic, partition.partition, range.start
+        );
+        let topic_id = self
+            .partitions
+            .get(partition)
+            .map(|id| id.simple().to_string())
+            .unwrap_or_default();
+        let objects = directories.into_iter().map(|(directory, content)| Object {
+            stem: format!("{}/{directory}/{name}", self.config.text("topics.dir")),
+            topic_id: topic_id.clone(),
+            content,
+        });
+        Ok(objects.collect())
+    }
+
+    fn directory(&self, record: &Record, partition: i32) -> Result<String, String> {
+        let field = |name: &str| {
+            let found = name
+                .split('.')
+                .try_fold(&record.value.value, |value, part| value.get(part));
+            record
+                .value
+                .value
+                .get(name)
+                .or(found)
+                .ok_or_else(|| format!("the value has no field {name}"))
+        };
+        let directory = match &self.partitioner {
+            Partitioner::KafkaPartition => format!("partition={partition}"),
+            Partitioner::Fields(names) => {
+                // A value must not add a level to the path.
+                let parts = names.iter().map(|name| {
+                    Ok(format!(
+                        "{name}={}",
+                        field(name)?.to_text().replace('/', "_")
+                    ))
+                });
+                parts.collect::<Result<Vec<_>, String>>()?.join("/")
+            }
+            Partitioner::Time(format) => {
+                let time_ms = match self.config.text("timestamp.extractor") {
+                    "Record" => record.timestamp_ms.ok_or("the record has no timestamp")?,
+                    _ => to_milliseconds(field(self.config.text("timestamp.field"))?)?,
+                };
+                format.format(format.floor(
+                    time_ms,
+                    self.config.number("partition.duration.ms").max(1) as i64,
+                ))?
+            }
+        };
+        match record.topic.len() + directory.len() <= MAX_DIRECTORY_BYTES {
+            true => Ok(format!("{}/{directory}", record.topic)),
+            false => Err(format!(
+                "the record's directory is longer than {MAX_DIRECTORY_BYTES} bytes"
+            )),
+        }
+    }
+
+    async fn upload(&self, mut object: Object) -> Result<()> {
+        let content = std::mem::take(&mut object.content);
+        let content = match self.config.text("s3.compression.type") {
+            "gzip" => {
+                let mut encoder =
+                    flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
+                encoder.write_all(&content).and_then(|()| encoder.finish())
+            }
+            "zstd" => zstd::encode_all(&content[..], 0),
+            _ => Ok(content),
+        };
+        match self
+            .put(&object, content.map_err(Error::fatal)?.into())
+            .await
+        {
+            Ok(_) => Ok(()),
+            Err(error @ object_store::Error::Generic { .. }) => {
+                Err(Error::retriable(describe(&error)))
+            }
+            Err(error) => Err(Error::fatal(describe(&error))),
+        }
+    }
+
+    /// If the usual key holds records of an earlier topic of the same name, the key gets the
+    /// topic's ID.
+    async fn put(&self, object: &Object, payload: PutPayload) -> object_store::Result<PutResult> {
+        let store = self.store.as_ref().expect("the sink is open");
+        let attribute = Attribute::Metadata("topic-id".into());
+        let attributes = Attributes::from_iter([(attribute.clone(), object.topic_id.clone())]);
+        let options = |mode| PutOptions {
+            mode,
+            attributes: attributes.clone(),
+            ..PutOptions::default()
+        };
+        let mut key = self.key(&object.stem);
+        match store
+            .put_opts(&key, payload.clone(), options(PutMode::Create))
+            .await
+        {
+            Err(object_store::Error::AlreadyExists { .. }) => {}
+            result => return result,
+        }
+        let existing = store
+            .get_opts(
+                &key,
+                GetOptions {
+                    head: true,
+                    ..GetOptions::default()
+                },
+            )
+            .await?;
+        if existing.attributes.get(&attribute) != attributes.get(&attribute) {
+            key = self.key(&format!("{}+{}", object.stem, object.topic_id));
+        }
+        store
+            .put_opts(&key, payload, options(PutMode::Overwrite))
+            .await
+    }
+
+    fn key(&self, stem: &str) -> Path {
+        let format = if self.is_json {
+            ".json"
+        } else {
+            self.config.text("format.bytearray.extension")
+        };
+        let compression = match self.config.text("s3.compression.type") {
+            "gzip" => ".gz",
+            "zstd" => ".zst",
+            _ => "",
+        };
+        Path::from_iter(
+            format!("{stem}{format}{compression}")
+                .split('/')
+                .map(PathPart::from),
+        )
+    }
+}
+
+impl Partitioner {
+    fn new(config: &Config) -> Result<Partitioner, SettingError> {
+        let time = |pattern| {
+            let zone = match config.text("timezone") {
+                "UTC" => TimeZone::UTC,
+                name => {
+                    TimeZone::get(name).map_err(|error| SettingError::new("timezone", error))?
+                }
+            };
+            TimeFormat::new("path.format", pattern, zone).map(Partitioner::Time)
+        };
+        match simple_name(config.text("partitioner.class")) {
+            "DefaultPartitioner" => Ok(Partitioner::KafkaPartition),
+            "FieldPartitioner" if config.list("partition.field.name").is_empty() => {
+                Err(SettingError::new(
+                    "partition.field.name",
+                    "FieldPartitioner requires this setting",
+                ))
+            }
+            "FieldPartitioner" => Ok(Partitioner::Fields(config.list("partition.field.name"))),
+            "TimeBasedPartitioner" => time(config.text("path.format")),
+            "HourlyPartitioner" => time("'year'=yyyy/'month'=MM/'day'=dd/'hour'=HH"),
+            "DailyPartitioner" => time("'year'=yyyy/'month'=MM/'day'=dd"),
+            _ => Err(SettingError::new(
+                "partitioner.class",
+                "expected DefaultPartitioner, FieldPartitioner, TimeBasedPartitioner, \
+                 HourlyPartitioner or DailyPartitioner",
+            )),
+        }
+    }
+}
+
+fn to_milliseconds(value: &Value) -> Result<i64, String> {
+    match value {
+        Value::Integer(milliseconds) => Ok(*milliseconds),
+        Value::Text(text) => text
+            .parse()
+            .map(jiff::Timestamp::as_millisecond)
+            .map_err(|error: jiff::Error| error.to_string()),
+        other => Err(format!(
+            "the time is {}; expected milliseconds or ISO 8601",
+            other.type_name()
+        )),
+    }
+}

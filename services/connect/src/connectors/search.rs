@@ -1,0 +1,320 @@
+//! Indexes records in Elasticsearch or OpenSearch through the bulk API.
+//!
+//! A document's version is its record's offset, so a repeated or delayed write changes nothing.
+
+use super::{Description, tls_config};
+use crate::data::{Record, Value, logical};
+use crate::error::{Error, Result, describe};
+use crate::settings::{Config, Kind, Setting, SettingError};
+use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
+use async_trait::async_trait;
+use millrace_client::consumer::ConsumerRecord;
+use reqwest::{Client, Url, header};
+use serde::Deserialize;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+const SETTINGS: &[Setting] = &[
+    Setting::required(
+        "connection.url",
+        Kind::List,
+        "The URLs of the nodes. Each reconnection uses the next one.",
+    ),
+    Setting::optional(
+        "connection.username",
+        Kind::Text,
+        "",
+        "The user for basic authentication.",
+    ),
+    Setting::optional(
+        "connection.password",
+        Kind::Password,
+        "",
+        "That user's password.",
+    ),
+    Setting::optional(
+        "elastic.https.ssl.truststore.location",
+        Kind::Text,
+        "",
+        "The CAs to trust, as a file or as PEM text. Defaults to the system's.",
+    )
+    .alias("ssl.truststore.location"),
+    Setting::optional(
+        "elastic.https.ssl.truststore.password",
+        Kind::Password,
+        "",
+        "The password of that file.",
+    )
+    .alias("ssl.truststore.password"),
+    Setting::optional(
+        "key.ignore",
+        Kind::Boolean,
+        "false",
+        "Whether the ID is `topic+partition+offset` even if the record has a key.",
+    ),
+    Setting::optional(
+        "write.method",
+        Kind::Choice(&["insert", "upsert"]),
+        "insert",
+        "Whether a record replaces its document, or is merged into it.",
+    )
+    .alias("index.write.method"),
+    Setting::optional(
+        "behavior.on.null.values",
+        Kind::Choice(&["delete", "ignore", "fail"]),
+        "delete",
+        "What a tombstone does.",
+    ),
+    Setting::optional(
+        "batch.size",
+        Kind::Number(1, 10_000),
+        "2000",
+        "The most records in a request.",
+    ),
+];
+
+/// A request is sent when it exceeds this size.
+const MAX_REQUEST_BYTES: usize = 5 << 20;
+const MAX_ID_BYTES: usize = 512;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
+
+static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
+
+pub struct SearchSink {
+    config: Config,
+    urls: Vec<Url>,
+    connection: Option<(Client, Url)>,
+}
+
+#[derive(Deserialize)]
+struct BulkResponse {
+    /// Each has one entry, named after its action.
+    items: Vec<BTreeMap<String, Item>>,
+}
+
+#[derive(Deserialize)]
+struct Item {
+    status: u16,
+    error: Option<serde_json::Value>,
+}
+
+#[async_trait(?Send)]
+impl Sink for SearchSink {
+    fn describe() -> Description {
+        Description {
+            alias: Some("OpenSearchSink"),
+            ..Description::new("dev.millrace.connect.ElasticsearchSinkConnector", SETTINGS)
+        }
+    }
+
+    fn new(config: &Config) -> Result<SearchSink, SettingError> {
+        let urls = config.list("connection.url").into_iter().map(|url| {
+            let url = Url::parse(&format!(
+                "{}/_bulk?filter_path=items.*.status,items.*.error",
+                url.trim_end_matches('/')
+            ));
+            url.ok().filter(|it| it.scheme().starts_with("http"))
+        });
+        let urls = urls
+            .collect::<Option<Vec<_>>>()
+            .filter(|urls| !urls.is_empty());
+        let urls = urls.ok_or_else(|| {
+            SettingError::new(
+                "connection.url",
+                "expected URLs such as http://localhost:9200",
+            )
+        })?;
+        Ok(SearchSink {
+            config: config.clone(),
+            urls,
+            connection: None,
+        })
+    }
+
+    fn batching(&self) -> Batching {
+        Batching::immediate(self.config.number("batch.size"))
+    }
+
+    async fn open(&mut self, _: &Partitions) -> Result<Offsets> {
+        if self.connection.is_none() {
+            let truststore = |name: &str| {
+                self.config
+                    .optional(&format!("elastic.https.ssl.truststore.{name}"))
+            };
+            let tls = tls_config(truststore("location"), truststore("password"), true)?;
+            let client = Client::builder()
+                .tls_backend_preconfigured((*tls).clone())
+                .timeout(REQUEST_TIMEOUT)
+                .build();
+            let url =
+                self.urls[CONNECTIONS.fetch_add(1, Ordering::Relaxed) % self.urls.len()].clone();
+            self.connection = Some((client.map_err(Error::fatal)?, url));
+        }
+        Ok(Offsets::new())
+    }
+
+    async fn write(&mut self, batch: &Batch<'_>) -> Result<()> {
+        let (mut body, mut origins) = (Vec::new(), Vec::new());
+        for item in batch.records() {
+            let SinkRecord { record, origin } = item?;
+            match self.append(&mut body, record, origin) {
+                Ok(true) => origins.push(origin),
+                Ok(false) => {}
+                Err(reason) => batch.reject(origin, &reason)?,
+            }
+            if body.len() > MAX_REQUEST_BYTES {
+                self.send(
+                    batch,
+                    std::mem::take(&mut body),
+                    std::mem::take(&mut origins),
+                )
+                .await?;
+            }
+        }
+        self.send(batch, body, origins).await
+    }
+}
+
+impl SearchSink {
+    /// Appends the action for a record, and returns whether it has one.
+    fn append(
+        &self,
+        body: &mut Vec<u8>,
+        record: Record,
+        origin: &ConsumerRecord,
+    ) -> Result<bool, String> {
+        let has_key = !record.key.is_null() && !self.config.boolean("key.ignore");
+        let id = match has_key {
+            true => record.key.value.to_text(),
+            false => format!("{}+{}+{}", origin.topic, origin.partition, origin.offset),
+        };
+        if id.is_empty() || id.len() > MAX_ID_BYTES {
+            return Err(format!(
+                "the key must have 1 to {MAX_ID_BYTES} bytes to be a document's ID"
+            ));
+        }
+        let document = match (
+            record.value.is_null(),
+            self.config.text("behavior.on.null.values"),
+        ) {
+            (false, _) => Some(to_document(record.value)?),
+            (true, "delete") if has_key => None,
+            (true, "fail") => return Err("the record has no value".to_owned()),
+            (true, _) => return Ok(false),
+        };
+        let mut target = json!({ "_index": record.topic.to_lowercase(), "_id": id });
+        // The update API has no external versions.
+        let is_upsert = self.config.text("write.method") == "upsert";
+        if !is_upsert {
+            (target["version"], target["version_type"]) = (origin.offset.into(), "external".into());
+        }
+        let (action, document) = match document {
+            None => ("delete", None),
+            Some(fields) if is_upsert => (
+                "update",
+                Some(Value::Object(vec![
+                    ("doc".to_owned(), fields),
+                    ("doc_as_upsert".to_owned(), Value::Boolean(true)),
+                ])),
+            ),
+            document => ("index", document),
+        };
+        body.extend(format!("{}\n", json!({ action: target })).bytes());
+        if let Some(document) = document {
+            document.write_json(body);
+            body.push(b'\n');
+        }
+        Ok(true)
+    }
+
+    async fn send(
+        &self,
+        batch: &Batch<'_>,
+        body: Vec<u8>,
+        origins: Vec<&ConsumerRecord>,
+    ) -> Result<()> {
+        if origins.is_empty() {
+            return Ok(());
+        }
+        let (client, url) = self.connection.as_ref().expect("the sink is open");
+        let mut request = client
+            .post(url.clone())
+            .header(header::CONTENT_TYPE, "application/x-ndjson")
+            .body(body);
+        if let Some(user) = self.config.optional("connection.username") {
+            request = request.basic_auth(user, self.config.optional("connection.password"));
+        }
+        let unreachable = |error: reqwest::Error| Error::retriable(describe(&error));
+        let response = request.send().await.map_err(unreachable)?;
+        let status = response.status();
+        let body = response.bytes().await.map_err(unreachable)?;
+        if !status.is_success() {
+            return Err(failure(
+                status.as_u16(),
+                &String::from_utf8_lossy(&body[..body.len().min(1000)]),
+            ));
+        }
+        let response = serde_json::from_slice::<BulkResponse>(&body)
+            .ok()
+            .filter(|it| it.items.len() == origins.len());
+        let items = response
+            .ok_or_else(|| Error::fatal("the server's response is not that of the bulk API"))?
+            .items;
+        for (item, origin) in items.into_iter().zip(origins) {
+            // Deleting a missing document is no error.
+            let Some((
+                action,
+                Item {
+                    status,
+                    error: Some(error),
+                },
+            )) = item.into_iter().next()
+            else {
+                continue;
+            };
+            match (status, error["type"].as_str()) {
+                // The same record or a later one has been written.
+                (409, _) if action != "update" => {}
+                (404, Some("index_not_found_exception")) if action == "delete" => {}
+                (400, Some(kind))
+                    if kind.contains("pars")
+                        || kind.contains("mapper")
+                        || kind.contains("mapping")
+                        || kind == "illegal_argument_exception" =>
+                {
+                    batch.reject(origin, &error.to_string())?;
+                }
+                _ => return Err(failure(status, &error.to_string())),
+            }
+        }
+        Ok(())
+    }
+}
+
+fn failure(status: u16, details: &str) -> Error {
+    let message = format!("the server responded with status {status}: {details}");
+    match status {
+        408 | 409 | 429 | 500.. => Error::Retriable(message),
+        _ => Error::Fatal(message),
+    }
+}
+
+/// Text counts as a document if it is a JSON object.
+fn to_document(mut data: crate::data::Data) -> Result<Value, String> {
+    if let Some(schema) = &data.schema {
+        logical::decode(schema, &mut data.value)?;
+    }
+    let parsed = match &data.value {
+        Value::Text(_) | Value::Bytes(_) => serde_json::from_slice(&data.value.to_bytes()).ok(),
+        _ => None,
+    };
+    match parsed.unwrap_or(data.value) {
+        document @ Value::Object(_) => Ok(document),
+        other => Err(format!(
+            "a document must be an object, but the value is {}; wrap it with HoistField",
+            other.type_name()
+        )),
+    }
+}

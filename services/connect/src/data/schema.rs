@@ -1,0 +1,83 @@
+//! Kafka Connect's schemas, in the form in which its JSON converter writes them.
+
+use super::Value;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "lowercase")]
+pub enum Type {
+    Int8,
+    Int16,
+    Int32,
+    Int64,
+    Float,
+    Double,
+    Boolean,
+    #[default]
+    String,
+    Bytes,
+    Array,
+    Map,
+    Struct,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
+pub struct Schema {
+    #[serde(rename = "type")]
+    pub kind: Type,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fields: Option<Vec<Arc<Schema>>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub items: Option<Arc<Schema>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub keys: Option<Arc<Schema>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub values: Option<Arc<Schema>>,
+    #[serde(default)]
+    pub optional: bool,
+    /// Names a logical type, such as a date, or a struct.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub version: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub parameters: Option<BTreeMap<String, String>>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub default: Option<Value>,
+    /// The name of the field that has this schema.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub field: Option<String>,
+}
+
+impl Schema {
+    pub fn new(kind: Type) -> Schema {
+        Schema {
+            kind,
+            ..Schema::default()
+        }
+    }
+
+    /// Returns the schema of a struct's field or a map's entry. `index` is its likely position.
+    pub fn field(&self, name: &str, index: usize) -> Option<&Arc<Schema>> {
+        let Some(fields) = &self.fields else {
+            return self.values.as_ref();
+        };
+        fields
+            .get(index)
+            .into_iter()
+            .chain(fields)
+            .find(|it| it.field.as_deref() == Some(name))
+    }
+
+    pub(super) fn named(schema: &Arc<Schema>, field: &str) -> Arc<Schema> {
+        match schema.field.as_deref() == Some(field) {
+            true => schema.clone(),
+            false => Arc::new(Schema {
+                field: Some(field.to_owned()),
+                ..Schema::clone(schema)
+            }),
+        }
+    }
+}

@@ -1,0 +1,55 @@
+//! The errors that interrupt a task.
+
+use millrace_client::wire::ErrorCode;
+use std::fmt::Display;
+
+pub type Result<T, E = Error> = std::result::Result<T, E>;
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// The task reconnects after a backoff, and continues from its stored offsets.
+    #[error("{0}")]
+    Retriable(String),
+    /// The task fails until it is restarted.
+    #[error("{0}")]
+    Fatal(String),
+}
+
+impl Error {
+    pub fn retriable(message: impl Display) -> Error {
+        Error::Retriable(message.to_string())
+    }
+
+    pub fn fatal(message: impl Display) -> Error {
+        Error::Fatal(message.to_string())
+    }
+}
+
+impl From<millrace_client::Error> for Error {
+    fn from(error: millrace_client::Error) -> Error {
+        use ErrorCode::{IllegalGeneration, RebalanceInProgress, UnknownMemberId};
+        let has_left_group = matches!(
+            error.code(),
+            Some(IllegalGeneration | RebalanceInProgress | UnknownMemberId)
+        );
+        let message = format!("Kafka: {error}");
+        match error.is_retriable() || has_left_group {
+            true => Error::Retriable(message),
+            false => Error::Fatal(message),
+        }
+    }
+}
+
+/// Joins the messages of an error and its causes, without repeating any.
+pub fn describe(error: &dyn std::error::Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        let message = error.to_string();
+        if !text.contains(&message) {
+            text = format!("{text}: {message}");
+        }
+        cause = error.source();
+    }
+    text
+}

@@ -1,0 +1,210 @@
+//! Settings in files: a worker's, a connector's, and the values that they refer to.
+
+use crate::settings::{RawConfig, SettingError, simple_name};
+use anyhow::Context as _;
+use millrace_client::properties::Properties;
+use regex::Regex;
+use serde::Deserialize;
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::sync::LazyLock;
+
+/// `${provider:key}` or `${provider:path:key}` (KIP-297).
+static REFERENCE: LazyLock<Regex> =
+    LazyLock::new(|| Regex::new(r"\$\{([^}:]+):(?:([^}]*?):)?([^}]*)\}").expect("a valid pattern"));
+
+/// The body of `POST /connectors`, which may also be a connector's file.
+#[derive(Deserialize)]
+pub struct NewConnector {
+    pub name: Option<String>,
+    pub config: BTreeMap<String, Value>,
+    pub initial_state: Option<crate::worker::TargetState>,
+}
+
+pub fn read_properties(path: &Path) -> Result<RawConfig, millrace_client::Error> {
+    let properties = Properties::read(path)?;
+    Ok(properties
+        .iter()
+        .map(|(name, value)| (name.to_owned(), value.to_owned()))
+        .collect())
+}
+
+/// Reads properties, a JSON object with the settings, or the JSON form of `NewConnector`.
+pub fn read_connector(path: &Path) -> anyhow::Result<NewConnector> {
+    let bytes = std::fs::read(path).with_context(|| format!("cannot read {}", path.display()))?;
+    let config = if !bytes.trim_ascii_start().starts_with(b"{") {
+        read_properties(path)?
+            .into_iter()
+            .map(|(name, value)| (name, value.into()))
+            .collect()
+    } else {
+        let invalid = || format!("{} is not a connector in JSON", path.display());
+        let fields: BTreeMap<String, Value> =
+            serde_json::from_slice(&bytes).with_context(invalid)?;
+        if fields.get("config").is_some_and(Value::is_object) {
+            return serde_json::from_slice(&bytes).with_context(invalid);
+        }
+        fields
+    };
+    Ok(NewConnector {
+        name: None,
+        config,
+        initial_state: None,
+    })
+}
+
+/// Converts numbers and booleans to text, and drops null values.
+pub fn from_json(config: BTreeMap<String, Value>) -> RawConfig {
+    let entries = config.into_iter().filter_map(|(name, value)| match value {
+        Value::Null => None,
+        Value::String(text) => Some((name, text)),
+        other => Some((name, other.to_string())),
+    });
+    entries.collect()
+}
+
+#[derive(Clone, Copy)]
+enum ProviderKind {
+    File,
+    Directory,
+    Environment,
+}
+
+#[derive(Clone)]
+struct Provider {
+    kind: ProviderKind,
+    /// Empty if all paths are allowed.
+    allowed_paths: Vec<PathBuf>,
+    allowed_variables: Option<Regex>,
+}
+
+/// The worker's `config.providers`, by name.
+#[derive(Clone, Default)]
+pub struct Providers(BTreeMap<String, Provider>);
+
+impl Providers {
+    pub fn new(worker: &RawConfig) -> Result<Providers, SettingError> {
+        let list = |name: &str| {
+            let items = worker.get(name).into_iter().flat_map(|it| it.split(','));
+            Vec::from_iter(items.map(str::trim).filter(|it| !it.is_empty()))
+        };
+        let mut providers = BTreeMap::new();
+        for name in list("config.providers") {
+            let setting = |suffix: &str| format!("config.providers.{name}.{suffix}");
+            let kind = match list(&setting("class")).first().map(|it| simple_name(it)) {
+                Some("FileConfigProvider") => ProviderKind::File,
+                Some("DirectoryConfigProvider") => ProviderKind::Directory,
+                Some("EnvVarConfigProvider") => ProviderKind::Environment,
+                _ => {
+                    let expected = "expected FileConfigProvider, DirectoryConfigProvider or \
+                        EnvVarConfigProvider";
+                    return Err(SettingError::new(&setting("class"), expected));
+                }
+            };
+            let pattern = setting("param.allowlist.pattern");
+            let allowed_variables = worker
+                .get(&pattern)
+                .map(|it| Regex::new(&format!("^(?:{it})$")));
+            let provider = Provider {
+                kind,
+                allowed_paths: list(&setting("param.allowed.paths"))
+                    .into_iter()
+                    .map(PathBuf::from)
+                    .collect(),
+                allowed_variables: allowed_variables
+                    .transpose()
+                    .map_err(|it| SettingError::new(&pattern, it))?,
+            };
+            providers.insert(name.to_owned(), provider);
+        }
+        Ok(Providers(providers))
+    }
+
+    /// Replaces the references to these providers. Other text, such as `${topic}`, stays.
+    pub fn resolve(&self, raw: &RawConfig) -> Result<RawConfig, SettingError> {
+        let resolved = raw.iter().map(|(name, text)| {
+            let mut problem = None;
+            let text = REFERENCE.replace_all(text, |found: &regex::Captures<'_>| {
+                let Some(provider) = self.0.get(&found[1]) else {
+                    return found[0].to_owned();
+                };
+                let path = found.get(2).map_or("", |it| it.as_str());
+                provider
+                    .read(Path::new(path), &found[3])
+                    .unwrap_or_else(|error| {
+                        problem = Some(format!("cannot resolve {}: {error}", &found[0]));
+                        String::new()
+                    })
+            });
+            match problem {
+                None => Ok((name.clone(), text.into_owned())),
+                Some(problem) => Err(SettingError::new(name, problem)),
+            }
+        });
+        resolved.collect()
+    }
+}
+
+impl Provider {
+    fn read(&self, path: &Path, key: &str) -> anyhow::Result<String> {
+        match self.kind {
+            ProviderKind::File => read_properties(&self.check(path)?)?
+                .remove(key)
+                .context("the file has no such key"),
+            ProviderKind::Directory => Ok(std::fs::read_to_string(self.check(&path.join(key))?)?),
+            ProviderKind::Environment => {
+                let is_allowed = self
+                    .allowed_variables
+                    .as_ref()
+                    .is_none_or(|it| it.is_match(key));
+                anyhow::ensure!(is_allowed, "the variable is not in allowlist.pattern");
+                Ok(std::env::var(key)?)
+            }
+        }
+    }
+
+    fn check(&self, path: &Path) -> anyhow::Result<PathBuf> {
+        let path = path.canonicalize()?;
+        let mut roots = self
+            .allowed_paths
+            .iter()
+            .filter_map(|root| root.canonicalize().ok());
+        let is_allowed = self.allowed_paths.is_empty() || roots.any(|root| path.starts_with(root));
+        anyhow::ensure!(is_allowed, "the path is not in allowed.paths");
+        Ok(path)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn references_are_resolved_only_within_the_allowed_paths() {
+        let root = tempfile::tempdir().expect("a directory");
+        let allowed = root.path().join("allowed");
+        std::fs::create_dir(&allowed).expect("a directory");
+        std::fs::write(allowed.join("password"), "s3cret").expect("a file");
+        std::fs::write(root.path().join("other"), "hidden").expect("a file");
+        let allowed = allowed.display().to_string();
+        let worker = [
+            ("config.providers", "dir"),
+            ("config.providers.dir.class", "a.DirectoryConfigProvider"),
+            ("config.providers.dir.param.allowed.paths", &allowed),
+        ];
+        let worker = worker.map(|(name, value)| (name.to_owned(), value.to_owned()));
+        let providers = Providers::new(&worker.into()).expect("providers");
+        let resolve = |text: String| {
+            providers
+                .resolve(&[("a".to_owned(), text)].into())
+                .map(|it| it["a"].clone())
+        };
+        assert_eq!(
+            resolve(format!("${{topic}}-${{dir:{allowed}:password}}")),
+            Ok("${topic}-s3cret".to_owned())
+        );
+        let error = resolve(format!("${{dir:{allowed}:../other}}")).expect_err("an error");
+        assert!(error.message.ends_with("the path is not in allowed.paths"));
+    }
+}

@@ -1,0 +1,266 @@
+//! The stored offsets of a connector, and their changes through the REST API (KIP-875).
+//!
+//! A source's offsets are in a compacted topic, in the format of Kafka Connect's distributed mode.
+//! A sink's offsets are those of its consumer group.
+
+use crate::connectors::PluginKind;
+use crate::definition::Definition;
+use crate::error::{Error, Result};
+use crate::sink::{self, Sink};
+use crate::{task, worker_config};
+use millrace_client::admin::{CommittedOffset, NewTopic, OffsetSpec};
+use millrace_client::consumer::{Consumer, ConsumerConfig, Isolation, OffsetReset, StartPosition};
+use millrace_client::producer::{Producer, ProducerConfig, ProducerRecord};
+use millrace_client::wire::ErrorCode;
+use millrace_client::{Client, TopicPartition, TopicSelection};
+use serde::{Deserialize, Serialize};
+use serde_json::{Value, json};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct SourceOffset {
+    pub partition: Value,
+    /// Null deletes the offset.
+    pub offset: Value,
+}
+
+pub struct SourceOffsetStore<'a> {
+    client: &'a Client,
+    producer: Producer,
+    definition: &'a Definition,
+}
+
+impl<'a> SourceOffsetStore<'a> {
+    pub fn new(client: &'a Client, definition: &'a Definition) -> Result<SourceOffsetStore<'a>> {
+        let config = ProducerConfig {
+            linger: Duration::ZERO,
+            ..ProducerConfig::default()
+        };
+        Ok(SourceOffsetStore {
+            client,
+            producer: Producer::new(client.clone(), config)?,
+            definition,
+        })
+    }
+
+    /// Reads the whole topic, which is created if necessary.
+    pub async fn read(&self) -> Result<Vec<SourceOffset>> {
+        let name = &self.definition.offsets_topic;
+        let configs = vec![("cleanup.policy".to_owned(), Some("compact".to_owned()))];
+        task::ensure_topic(
+            self.client,
+            NewTopic {
+                configs,
+                partitions: Some(1),
+                ..task::default_topic(name)
+            },
+        )
+        .await?;
+        let metadata = self
+            .client
+            .refresh(TopicSelection::Named(&[name]), false)
+            .await?;
+        let topic = metadata
+            .topics
+            .get(name)
+            .filter(|it| !it.partitions.is_empty());
+        let topic =
+            topic.ok_or_else(|| Error::retriable(format!("topic {name} is not available yet")))?;
+        let latest = topic.partitions.iter().map(|it| {
+            (
+                TopicPartition::new(name.as_str(), it.id),
+                OffsetSpec::Latest,
+            )
+        });
+        let mut ends = BTreeMap::new();
+        for (partition, found) in self
+            .client
+            .list_offsets(&Vec::from_iter(latest), Isolation::ReadUncommitted)
+            .await?
+        {
+            ends.insert(partition, found?.offset);
+        }
+        let config = ConsumerConfig {
+            isolation: Isolation::ReadCommitted,
+            reset: OffsetReset::Earliest,
+            ..ConsumerConfig::default()
+        };
+        let mut consumer = Consumer::new(self.client.clone(), config);
+        consumer.assign(
+            ends.keys()
+                .map(|partition| (partition.clone(), StartPosition::Earliest)),
+        );
+        let mut offsets = BTreeMap::new();
+        let read_all = async {
+            while ends.iter().any(|(partition, end)| {
+                consumer.consumed_offsets().get(partition).unwrap_or(&0) < end
+            }) {
+                for record in consumer.poll(Duration::from_millis(100)).await? {
+                    let key =
+                        serde_json::from_slice::<(String, Value)>(&record.key.unwrap_or_default());
+                    if let Some((_, partition)) =
+                        key.ok().filter(|(owner, _)| *owner == self.definition.name)
+                    {
+                        let offset = serde_json::from_slice(&record.value.unwrap_or_default())
+                            .unwrap_or_default();
+                        offsets.insert(partition.to_string(), SourceOffset { partition, offset });
+                    }
+                }
+            }
+            Ok(())
+        };
+        task::bounded(read_all).await?;
+        Ok(offsets
+            .into_values()
+            .filter(|it| !it.offset.is_null())
+            .collect())
+    }
+
+    pub async fn write(&self, offsets: &[SourceOffset]) -> Result<()> {
+        for SourceOffset { partition, offset } in offsets {
+            let record = ProducerRecord {
+                topic: self.definition.offsets_topic.as_str().into(),
+                key: Some(json!([self.definition.name, partition]).to_string().into()),
+                value: (!offset.is_null()).then(|| offset.to_string().into()),
+                ..ProducerRecord::default()
+            };
+            self.producer.send(record).await?.wait().await?;
+        }
+        Ok(())
+    }
+}
+
+/// Returns a connector's offsets. The REST API shows those of a sink in the same shape.
+pub async fn list(definition: &Definition) -> Result<Vec<SourceOffset>> {
+    let client = worker_config::client(&definition.admin, "connect-offsets")?;
+    if let PluginKind::Source(_) = definition.plugin.kind {
+        return SourceOffsetStore::new(&client, definition)?.read().await;
+    }
+    let committed = client.list_group_offsets(&definition.group(), None).await?;
+    let offsets = committed
+        .into_iter()
+        .map(|(partition, committed)| SourceOffset {
+            partition: json!({
+                "kafka_topic": &*partition.topic,
+                "kafka_partition": partition.partition,
+            }),
+            offset: json!({ "kafka_offset": committed.offset }),
+        });
+    Ok(offsets.collect())
+}
+
+/// Changes the given offsets of a stopped connector, or deletes all. The inner error is the user's.
+pub async fn alter(
+    definition: &Definition,
+    changes: Option<Vec<SourceOffset>>,
+) -> Result<Result<(), String>> {
+    let client = worker_config::client(&definition.admin, "connect-offsets")?;
+    match definition.plugin.kind {
+        PluginKind::Source(new) => {
+            let source = new(&definition.config).map_err(Error::fatal)?;
+            if let Err(problem) = changes
+                .iter()
+                .flatten()
+                .try_for_each(|it| source.check_offset(it))
+            {
+                return Ok(Err(problem));
+            }
+            let store = SourceOffsetStore::new(&client, definition)?;
+            let deletions = store.read().await?.into_iter().map(|it| SourceOffset {
+                offset: Value::Null,
+                ..it
+            });
+            store
+                .write(&changes.unwrap_or_else(|| deletions.collect()))
+                .await
+                .map(Ok)
+        }
+        PluginKind::Sink(new) => {
+            let parsed = changes.map(|all| {
+                all.iter()
+                    .map(parse_sink_offset)
+                    .collect::<Option<BTreeMap<_, _>>>()
+            });
+            if let Some(None) = parsed {
+                return Ok(Err(
+                    "each entry needs kafka_topic and kafka_partition, and a \
+                    kafka_offset or a null offset"
+                        .to_owned(),
+                ));
+            }
+            let sink = new(&definition.config).map_err(Error::fatal)?;
+            alter_sink(&client, &definition.group(), sink, parsed.flatten())
+                .await
+                .map(Ok)
+        }
+    }
+}
+
+fn parse_sink_offset(entry: &SourceOffset) -> Option<(TopicPartition, Option<i64>)> {
+    let number = |value: &Value| {
+        value
+            .as_i64()
+            .or_else(|| value.as_str()?.parse().ok())
+            .filter(|it| *it >= 0)
+    };
+    let index = number(&entry.partition["kafka_partition"])?
+        .try_into()
+        .ok()?;
+    let offset = if entry.offset.is_null() {
+        None
+    } else {
+        Some(number(&entry.offset["kafka_offset"])?)
+    };
+    Some((
+        TopicPartition::new(entry.partition["kafka_topic"].as_str()?, index),
+        offset,
+    ))
+}
+
+/// The group comes first, because it rejects the change while any task still runs.
+async fn alter_sink(
+    client: &Client,
+    group: &str,
+    mut sink: Box<dyn Sink>,
+    changes: Option<BTreeMap<TopicPartition, Option<i64>>>,
+) -> Result<()> {
+    task::bounded(sink.open(&Default::default())).await?;
+    let Some(changes) = changes else {
+        match client.delete_group(group).await {
+            Err(error) if error.code() != Some(ErrorCode::GroupIdNotFound) => {
+                return Err(error.into());
+            }
+            _ => return task::bounded(sink.forget_offsets(None)).await,
+        }
+    };
+    let partitions =
+        sink::assigned_partitions(client, &Vec::from_iter(changes.keys().cloned())).await?;
+    let deleted = BTreeSet::from_iter(
+        changes
+            .iter()
+            .filter(|(_, offset)| offset.is_none())
+            .map(|(it, _)| it.clone()),
+    );
+    let offsets = sink::Offsets::from_iter(
+        changes
+            .into_iter()
+            .filter_map(|(partition, offset)| Some((partition, offset?))),
+    );
+    let mut results = Vec::new();
+    if !offsets.is_empty() {
+        let committed = offsets
+            .iter()
+            .map(|(partition, offset)| (partition.clone(), CommittedOffset::at(*offset)));
+        results.extend(
+            client
+                .alter_group_offsets(group, &committed.collect())
+                .await?,
+        );
+    }
+    if !deleted.is_empty() {
+        results.extend(client.delete_group_offsets(group, &deleted).await?);
+    }
+    results.into_iter().try_for_each(|(_, result)| result)?;
+    task::bounded(sink.forget_offsets(Some(&partitions))).await
+}

@@ -1,0 +1,296 @@
+//! `/connectors`.
+
+use super::{Api, ApiError, Body, Reply, Shared, VERSION};
+use crate::files::{self, NewConnector};
+use crate::settings::RawConfig;
+use crate::task::lock;
+use crate::worker::{Connector, Editor, MAX_CONNECTORS, TargetState, Task};
+use axum::Json;
+use axum::extract::{Path, Query, State};
+use axum::http::StatusCode;
+use axum::response::{IntoResponse, Response};
+use serde::Deserialize;
+use serde_json::{Map, Value, json};
+use std::collections::BTreeMap;
+
+type Settings = BTreeMap<String, Value>;
+
+pub async fn list(State(api): Shared, Query(query): Query<Vec<(String, String)>>) -> Json<Value> {
+    let connectors = api.worker.connectors();
+    let expansions = || {
+        query
+            .iter()
+            .filter(|(name, _)| name == "expand")
+            .map(|(_, value)| value.as_str())
+    };
+    if expansions().next().is_none() {
+        return Json(json!(Vec::from_iter(connectors.keys())));
+    }
+    let expand = |connector: &Connector| {
+        Map::from_iter(expansions().filter_map(|part| match part {
+            "info" => Some((part.to_owned(), info_of(connector))),
+            "status" => Some((part.to_owned(), status_of(&api, connector))),
+            _ => None,
+        }))
+    };
+    Json(
+        connectors
+            .iter()
+            .map(|(name, connector)| (name.clone(), expand(connector)))
+            .collect(),
+    )
+}
+
+pub async fn create(State(api): Shared, body: Body<NewConnector>) -> Reply<Response> {
+    let Json(NewConnector {
+        name,
+        config,
+        initial_state,
+    }) = body?;
+    let settings = files::from_json(config);
+    let name = name
+        .or_else(|| settings.get("name").cloned())
+        .unwrap_or_default();
+    let editor = api.worker.edit().await;
+    if api.worker.get(name.trim()).is_some() {
+        return Err(ApiError(
+            StatusCode::CONFLICT,
+            format!("connector {name} already exists"),
+        ));
+    }
+    store(
+        &api,
+        &editor,
+        name.trim(),
+        settings,
+        initial_state.unwrap_or_default(),
+    )
+    .await
+}
+
+pub async fn put_config(
+    State(api): Shared,
+    Path(name): Path<String>,
+    body: Body<Settings>,
+) -> Reply<Response> {
+    let editor = api.worker.edit().await;
+    let state = api
+        .worker
+        .get(name.trim())
+        .map(|it| it.state)
+        .unwrap_or_default();
+    store(&api, &editor, name.trim(), files::from_json(body?.0), state).await
+}
+
+/// A null value removes a setting.
+pub async fn patch_config(
+    State(api): Shared,
+    Path(name): Path<String>,
+    body: Body<Settings>,
+) -> Reply<Response> {
+    let editor = api.worker.edit().await;
+    let connector = api.find(&name)?;
+    let mut settings: Settings = connector
+        .settings
+        .into_iter()
+        .map(|(name, value)| (name, value.into()))
+        .collect();
+    settings.extend(body?.0);
+    store(
+        &api,
+        &editor,
+        &name,
+        files::from_json(settings),
+        connector.state,
+    )
+    .await
+}
+
+async fn store(
+    api: &Api,
+    editor: &Editor<'_>,
+    name: &str,
+    mut settings: RawConfig,
+    state: TargetState,
+) -> Reply<Response> {
+    if settings
+        .entry("name".to_owned())
+        .or_insert_with(|| name.to_owned())
+        .trim()
+        != name
+        || name.contains("${")
+    {
+        return Err(ApiError::bad_request(format!(
+            "name: must be the connector's name, {name}, without references"
+        )));
+    }
+    let before = api.worker.get(name);
+    if before.is_none() && api.worker.connectors().len() >= MAX_CONNECTORS {
+        return Err(ApiError::bad_request(format!(
+            "a worker can have at most {MAX_CONNECTORS} connectors"
+        )));
+    }
+    let status = if before.is_some() {
+        StatusCode::OK
+    } else {
+        StatusCode::CREATED
+    };
+    let is_changed = before.is_none_or(|it| it.settings != settings);
+    let connector = editor.put(settings, state, |_, _| is_changed).await?;
+    Ok((status, Json(info_of(&connector))).into_response())
+}
+
+pub async fn describe(State(api): Shared, Path(name): Path<String>) -> Reply {
+    Ok(Json(info_of(&api.find(&name)?)))
+}
+
+pub async fn delete(State(api): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
+    let editor = api.worker.edit().await;
+    editor.delete(api.find(&name)?).await;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub async fn config(State(api): Shared, Path(name): Path<String>) -> Reply {
+    Ok(Json(json!(api.find(&name)?.settings)))
+}
+
+pub async fn status(State(api): Shared, Path(name): Path<String>) -> Reply {
+    Ok(Json(status_of(&api, &api.find(&name)?)))
+}
+
+pub async fn set_state(
+    State(api): Shared,
+    Path((name, action)): Path<(String, String)>,
+) -> Reply<StatusCode> {
+    let (state, status) = match action.as_str() {
+        "pause" => (TargetState::Paused, StatusCode::ACCEPTED),
+        "resume" => (TargetState::Running, StatusCode::ACCEPTED),
+        "stop" => (TargetState::Stopped, StatusCode::NO_CONTENT),
+        _ => return Err(ApiError(StatusCode::NOT_FOUND, "no such path".to_owned())),
+    };
+    let editor = api.worker.edit().await;
+    editor.set_state(api.find(&name)?, state).await;
+    Ok(status)
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub struct RestartOptions {
+    include_tasks: Option<String>,
+    only_failed: Option<String>,
+}
+
+pub async fn restart(
+    State(api): Shared,
+    Path(name): Path<String>,
+    Query(options): Query<RestartOptions>,
+) -> Reply<Response> {
+    let is_set = |option: Option<String>| option.is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    let (includes_tasks, is_only_failed) =
+        (is_set(options.include_tasks), is_set(options.only_failed));
+    let editor = api.worker.edit().await;
+    let connector = api.find(&name)?;
+    let restarts =
+        |_, task: &Task| includes_tasks && (!is_only_failed || task.metrics.failed.get() == 1);
+    let connector = editor
+        .put(connector.settings, connector.state, restarts)
+        .await?;
+    Ok(match includes_tasks || is_only_failed {
+        true => (StatusCode::ACCEPTED, Json(status_of(&api, &connector))).into_response(),
+        false => StatusCode::NO_CONTENT.into_response(),
+    })
+}
+
+pub async fn tasks(State(api): Shared, Path(name): Path<String>) -> Reply {
+    let connector = api.find(&name)?;
+    let task =
+        |id| json!({ "id": { "connector": name, "task": id }, "config": connector.settings });
+    Ok(Json((0..connector.tasks.len()).map(task).collect()))
+}
+
+pub async fn task_status(State(api): Shared, Path((name, id)): Path<(String, usize)>) -> Reply {
+    Ok(Json(task_status_of(
+        &api,
+        id,
+        find_task(&api.find(&name)?, id)?,
+    )))
+}
+
+pub async fn restart_task(
+    State(api): Shared,
+    Path((name, id)): Path<(String, usize)>,
+) -> Reply<StatusCode> {
+    let editor = api.worker.edit().await;
+    let connector = api.find(&name)?;
+    find_task(&connector, id)?;
+    editor
+        .put(connector.settings, connector.state, |other, _| other == id)
+        .await?;
+    Ok(StatusCode::NO_CONTENT)
+}
+
+pub async fn topics(State(api): Shared, Path(name): Path<String>) -> Reply {
+    let topics = lock(&api.find(&name)?.topics).clone();
+    Ok(Json(json!({ name: { "topics": topics } })))
+}
+
+pub async fn reset_topics(State(api): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
+    lock(&api.find(&name)?.topics).clear();
+    Ok(StatusCode::ACCEPTED)
+}
+
+fn find_task(connector: &Connector, id: usize) -> Reply<&Task> {
+    let missing = || {
+        ApiError(
+            StatusCode::NOT_FOUND,
+            format!(
+                "task {id} of connector {} not found",
+                connector.definition.name
+            ),
+        )
+    };
+    connector.tasks.get(id).ok_or_else(missing)
+}
+
+fn info_of(connector: &Connector) -> Value {
+    let name = &connector.definition.name;
+    let tasks = Vec::from_iter(
+        (0..connector.tasks.len()).map(|id| json!({ "connector": name, "task": id })),
+    );
+    json!({
+        "name": name,
+        "config": connector.settings,
+        "tasks": tasks,
+        "type": connector.definition.plugin.kind.name(),
+    })
+}
+
+fn status_of(api: &Api, connector: &Connector) -> Value {
+    let tasks = connector
+        .tasks
+        .iter()
+        .enumerate()
+        .map(|(id, task)| task_status_of(api, id, task));
+    json!({
+        "name": connector.definition.name,
+        "connector": { "state": connector.state, "worker_id": api.worker_id, "version": VERSION },
+        "tasks": Vec::from_iter(tasks),
+        "type": connector.definition.plugin.kind.name(),
+    })
+}
+
+/// A task that is waiting for an outage to end is `RUNNING`, and has the cause as its `trace`.
+fn task_status_of(api: &Api, id: usize, task: &Task) -> Value {
+    let context = task.handle.as_ref().map(|it| &it.context);
+    let state = match context {
+        None => "PAUSED",
+        Some(context) if context.has_failed() => "FAILED",
+        Some(_) => "RUNNING",
+    };
+    let mut status =
+        json!({ "id": id, "state": state, "worker_id": api.worker_id, "version": VERSION });
+    if let Some(problem) = context.and_then(|it| it.problem()) {
+        status["trace"] = problem.into();
+    }
+    status
+}

@@ -1,0 +1,59 @@
+//! `/connectors/{name}/offsets`.
+
+use super::{Api, ApiError, Body, Reply, Shared};
+use crate::offsets::{self, SourceOffset};
+use crate::worker::TargetState;
+use axum::Json;
+use axum::extract::{Path, State};
+use serde::Deserialize;
+use serde_json::json;
+
+#[derive(Deserialize)]
+pub struct Changes {
+    offsets: Vec<SourceOffset>,
+}
+
+pub async fn list(State(api): Shared, Path(name): Path<String>) -> Reply {
+    let definition = api.find(&name)?.definition;
+    let listed = api
+        .thread
+        .spawn_pinned(async move || offsets::list(&definition).await)
+        .await;
+    Ok(Json(
+        json!({ "offsets": listed.map_err(ApiError::internal)?.map_err(ApiError::internal)? }),
+    ))
+}
+
+pub async fn alter(State(api): Shared, Path(name): Path<String>, body: Body<Changes>) -> Reply {
+    let Json(Changes { offsets }) = body?;
+    if offsets.is_empty() {
+        return Err(ApiError::bad_request(
+            "offsets: must have at least one entry",
+        ));
+    }
+    change(&api, &name, Some(offsets)).await?;
+    Ok(Json(json!({ "message": "The offsets have been altered." })))
+}
+
+pub async fn reset(State(api): Shared, Path(name): Path<String>) -> Reply {
+    change(&api, &name, None).await?;
+    Ok(Json(json!({ "message": "The offsets have been reset." })))
+}
+
+async fn change(api: &Api, name: &str, changes: Option<Vec<SourceOffset>>) -> Reply<()> {
+    let _editor = api.worker.edit().await;
+    let connector = api.find(name)?;
+    if connector.state != TargetState::Stopped {
+        return Err(ApiError::bad_request(format!(
+            "the connector must be STOPPED first; use PUT /connectors/{name}/stop"
+        )));
+    }
+    let altered = api
+        .thread
+        .spawn_pinned(async move || offsets::alter(&connector.definition, changes).await)
+        .await;
+    altered
+        .map_err(ApiError::internal)?
+        .map_err(ApiError::internal)?
+        .map_err(ApiError::bad_request)
+}

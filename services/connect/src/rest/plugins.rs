@@ -1,0 +1,119 @@
+//! `/connector-plugins`.
+
+use super::{ApiError, Body, Reply, Shared, VERSION};
+use crate::definition::Definition;
+use crate::settings::{Kind, Setting};
+use crate::{connectors, files};
+use axum::Json;
+use axum::extract::{Path, State};
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+
+const GROUP: &str = "Common";
+
+pub async fn list() -> Json<Value> {
+    let describe = |plugin: &connectors::Plugin| {
+        let (class, kind) = (plugin.description.class, plugin.kind.name());
+        json!({ "class": class, "type": kind, "version": VERSION })
+    };
+    Json(connectors::PLUGINS.iter().map(describe).collect())
+}
+
+pub async fn settings(Path(class): Path<String>) -> Reply {
+    let plugin =
+        connectors::find(&class).map_err(|error| ApiError(StatusCode::NOT_FOUND, error.message))?;
+    Ok(Json(
+        plugin
+            .description
+            .settings
+            .iter()
+            .map(definition_of)
+            .collect(),
+    ))
+}
+
+pub async fn validate(
+    State(api): Shared,
+    Path(class): Path<String>,
+    body: Body<BTreeMap<String, Value>>,
+) -> Reply {
+    let plugin = connectors::find(&class).map_err(|error| ApiError::bad_request(error.message))?;
+    let mut raw = files::from_json(body?.0);
+    let named = raw.entry("connector.class".to_owned()).or_insert(class);
+    if !connectors::find(named).is_ok_and(|it| std::ptr::eq(it, plugin)) {
+        return Err(ApiError::bad_request(format!(
+            "connector.class: {named} is not the class in the path"
+        )));
+    }
+    let errors = Definition::new(&raw, &api.worker.config)
+        .err()
+        .unwrap_or_default();
+    let value_of = |name: &str, shown: Option<&str>| {
+        let own = errors
+            .iter()
+            .filter(|it| it.name == name)
+            .map(|it| &it.message);
+        json!({
+            "name": name,
+            "value": shown,
+            "recommended_values": [],
+            "errors": Vec::from_iter(own),
+            "visible": true,
+        })
+    };
+    let table = plugin.all_settings();
+    let mut configs = Vec::from_iter(table.iter().map(|setting| {
+        let given = raw.get(setting.name).map(|it| {
+            if matches!(setting.kind, Kind::Password) {
+                "[hidden]"
+            } else {
+                it
+            }
+        });
+        json!({
+            "definition": definition_of(setting),
+            "value": value_of(setting.name, given.or(default_of(setting))),
+        })
+    }));
+    let undeclared = errors
+        .iter()
+        .filter(|error| table.iter().all(|it| it.name != error.name));
+    configs.extend(
+        undeclared.map(|error| json!({ "definition": null, "value": value_of(&error.name, None) })),
+    );
+    Ok(Json(json!({
+        "name": plugin.description.class,
+        "error_count": errors.len(),
+        "groups": [GROUP],
+        "configs": configs,
+    })))
+}
+
+fn default_of(setting: &Setting) -> Option<&'static str> {
+    setting.default.filter(|it| !it.is_empty())
+}
+
+fn definition_of(setting: &Setting) -> Value {
+    let kind = match setting.kind {
+        Kind::Text | Kind::Choice(_) => "STRING",
+        Kind::Password => "PASSWORD",
+        Kind::List => "LIST",
+        Kind::Boolean => "BOOLEAN",
+        Kind::Number(_, max) if max <= i32::MAX.into() => "INT",
+        Kind::Number(..) => "LONG",
+    };
+    json!({
+        "name": setting.name,
+        "type": kind,
+        "required": setting.default.is_none(),
+        "default_value": default_of(setting),
+        "importance": if setting.default.is_none() { "HIGH" } else { "MEDIUM" },
+        "documentation": setting.documentation,
+        "group": GROUP,
+        "width": "NONE",
+        "display_name": setting.name,
+        "dependents": [],
+        "order": -1,
+    })
+}

@@ -1,0 +1,177 @@
+//! The records that a sink writes at once, and the handling of bad ones.
+
+use super::Range;
+use crate::converter::Converter;
+use crate::data::Record;
+use crate::error::Result;
+use crate::task::{self, TaskContext};
+use bytes::Bytes;
+use millrace_client::consumer::ConsumerRecord;
+use millrace_client::producer::{Producer, ProducerRecord};
+use std::cell::{Cell, RefCell};
+
+pub struct SinkRecord<'a> {
+    /// After the converters and transforms.
+    pub record: Record,
+    pub origin: &'a ConsumerRecord,
+}
+
+/// The part of a task that outlives its batches.
+pub(super) struct Pipeline<'a> {
+    context: &'a TaskContext,
+    converters: RefCell<(Converter, Converter)>,
+    dead_letters: Option<(Producer, &'a str)>,
+}
+
+impl<'a> Pipeline<'a> {
+    pub async fn new(context: &'a TaskContext) -> Result<Pipeline<'a>> {
+        let definition = &*context.definition;
+        let mut dead_letters = None;
+        if let Some(topic) = definition
+            .config
+            .optional("errors.deadletterqueue.topic.name")
+        {
+            task::ensure_topic(
+                &context.client("admin", &definition.admin)?,
+                task::default_topic(topic),
+            )
+            .await?;
+            dead_letters = Some((context.producer()?, topic));
+        }
+        let converters = (
+            definition.key_converter.clone(),
+            definition.value_converter.clone(),
+        );
+        Ok(Pipeline {
+            context,
+            converters: converters.into(),
+            dead_letters,
+        })
+    }
+
+    fn convert(&self, origin: &ConsumerRecord) -> Result<Option<Record>, String> {
+        let (keys, values) = &mut *self.converters.borrow_mut();
+        self.context.definition.transforms.apply(Record {
+            topic: origin.topic.clone(),
+            position: Some((origin.partition, origin.offset)),
+            timestamp_ms: Some(origin.timestamp_ms).filter(|it| *it >= 0),
+            key: keys
+                .decode(origin.key.as_ref())
+                .map_err(|error| format!("key.converter: {error}"))?,
+            value: values
+                .decode(origin.value.as_ref())
+                .map_err(|error| format!("value.converter: {error}"))?,
+            headers: origin.headers.clone(),
+        })
+    }
+}
+
+pub struct Batch<'a> {
+    pub ranges: &'a [Range],
+    pipeline: &'a Pipeline<'a>,
+    dead_letters: RefCell<Vec<ProducerRecord>>,
+    /// The records that were neither filtered nor rejected.
+    accepted: Cell<u64>,
+}
+
+impl<'a> Batch<'a> {
+    pub(super) fn new(pipeline: &'a Pipeline<'a>, ranges: &'a [Range]) -> Batch<'a> {
+        let count = ranges.iter().map(|it| it.records.len() as u64).sum();
+        Batch {
+            ranges,
+            pipeline,
+            dead_letters: RefCell::default(),
+            accepted: Cell::new(count),
+        }
+    }
+
+    /// Converts and transforms all records. Call either this or `records_of` once.
+    pub fn records(&self) -> impl Iterator<Item = Result<SinkRecord<'a>>> {
+        self.ranges.iter().flat_map(|range| self.records_of(range))
+    }
+
+    pub fn records_of(&self, range: &'a Range) -> impl Iterator<Item = Result<SinkRecord<'a>>> {
+        range
+            .records
+            .iter()
+            .filter_map(|origin| match self.pipeline.convert(origin) {
+                Ok(Some(record)) => Some(Ok(SinkRecord { record, origin })),
+                Ok(None) => {
+                    self.accepted.update(|it| it.saturating_sub(1));
+                    None
+                }
+                Err(reason) => self.reject(origin, &reason).err().map(Err),
+            })
+    }
+
+    /// Skips a record that can never be written. Fails unless the connector tolerates that.
+    pub fn reject(&self, origin: &ConsumerRecord, reason: &str) -> Result<()> {
+        let context = self.pipeline.context;
+        let ConsumerRecord {
+            topic,
+            partition,
+            offset,
+            ..
+        } = origin;
+        context.reject(
+            &format!("in topic {topic}, partition {partition}, offset {offset}"),
+            reason,
+        )?;
+        self.accepted.update(|it| it.saturating_sub(1));
+        let Some((_, target)) = self.pipeline.dead_letters else {
+            return Ok(());
+        };
+        let details = [
+            ("topic", topic.to_string()),
+            ("partition", partition.to_string()),
+            ("offset", offset.to_string()),
+            ("connector.name", context.definition.name.clone()),
+            ("task.id", context.id.to_string()),
+            (
+                "exception.message",
+                reason.chars().take(task::MAX_REASON_CHARS).collect(),
+            ),
+        ];
+        let details = details.map(|(name, value)| {
+            (
+                format!("__connect.errors.{name}").into(),
+                Some(Bytes::from(value)),
+            )
+        });
+        let has_details = context
+            .definition
+            .config
+            .boolean("errors.deadletterqueue.context.headers.enable");
+        self.dead_letters.borrow_mut().push(ProducerRecord {
+            topic: target.into(),
+            key: origin.key.clone(),
+            value: origin.value.clone(),
+            headers: origin
+                .headers
+                .iter()
+                .chain(details.into_iter().filter(|_| has_details))
+                .collect(),
+            ..ProducerRecord::default()
+        });
+        Ok(())
+    }
+
+    /// Makes the rejections so far durable. A sink that stores offsets must call this first.
+    pub async fn send_dead_letters(&self) -> Result<()> {
+        let Some((producer, _)) = &self.pipeline.dead_letters else {
+            return Ok(());
+        };
+        let mut deliveries = Vec::new();
+        producer
+            .send_all(self.dead_letters.take(), &mut deliveries)
+            .await?;
+        for delivery in deliveries {
+            delivery.wait().await?;
+        }
+        Ok(())
+    }
+
+    pub(super) fn accepted(&self) -> u64 {
+        self.accepted.get()
+    }
+}

@@ -1,0 +1,200 @@
+//! Cuts the records of each partition into ranges. This module does no I/O.
+
+use super::{Batching, Offsets};
+use millrace_client::TopicPartition;
+use millrace_client::consumer::ConsumerRecord;
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+/// All records of a partition with offsets from `start` to just before `end`.
+#[derive(Debug)]
+pub struct Range {
+    pub partition: TopicPartition,
+    pub start: i64,
+    pub end: i64,
+    pub records: Vec<ConsumerRecord>,
+}
+
+#[derive(Default)]
+struct Queue {
+    records: Vec<ConsumerRecord>,
+    bytes: usize,
+    /// When the first of the records arrived.
+    since: Option<Instant>,
+    /// The bounds of a range that an earlier task may have written.
+    repeated: Option<(i64, i64)>,
+    /// The offset after the last record that was pushed.
+    next_offset: i64,
+}
+
+pub struct Buffer {
+    batching: Batching,
+    queues: BTreeMap<TopicPartition, Queue>,
+}
+
+impl Buffer {
+    /// `repeated` holds the bounds that the first range of a partition must have.
+    pub fn new(batching: Batching, repeated: BTreeMap<TopicPartition, (i64, i64)>) -> Buffer {
+        let queues = repeated.into_iter().map(|(partition, bounds)| {
+            (
+                partition,
+                Queue {
+                    repeated: Some(bounds),
+                    ..Queue::default()
+                },
+            )
+        });
+        Buffer {
+            batching,
+            queues: queues.collect(),
+        }
+    }
+
+    /// Returns false if the partition's offsets went backwards, as when its topic is recreated.
+    #[must_use]
+    pub fn push(&mut self, record: ConsumerRecord, now: Instant) -> bool {
+        let queue = self
+            .queues
+            .entry(TopicPartition::new(record.topic.clone(), record.partition))
+            .or_default();
+        if record.offset < queue.next_offset {
+            return false;
+        }
+        queue.next_offset = record.offset + 1;
+        queue.bytes += size_bytes(&record);
+        queue.since.get_or_insert(now);
+        queue.records.push(record);
+        true
+    }
+
+    /// Returns whether everything before the consumer's position in a partition has been written.
+    pub fn is_drained(&self, partition: &TopicPartition) -> bool {
+        self.queues
+            .get(partition)
+            .is_none_or(|it| it.records.is_empty() && it.repeated.is_none())
+    }
+
+    /// Removes at most one range for each partition. `positions` are those of the consumer.
+    pub fn take_ready(&mut self, positions: &Offsets, now: Instant) -> Vec<Range> {
+        let Batching {
+            max_records,
+            linger,
+            max_bytes,
+            ..
+        } = self.batching;
+        let is_full = self.queues.values().map(|it| it.bytes).sum::<usize>() > max_bytes;
+        let ready = self.queues.iter_mut().filter_map(|(partition, queue)| {
+            let (start, end) = match queue.repeated {
+                Some((_, end)) if positions.get(partition).is_none_or(|it| *it < end) => {
+                    return None;
+                }
+                Some(bounds) => bounds,
+                None if is_full
+                    || queue.records.len() >= max_records
+                    || now >= queue.since? + linger =>
+                {
+                    let last = queue.records[..queue.records.len().min(max_records)].last()?;
+                    (queue.records[0].offset, last.offset + 1)
+                }
+                None => return None,
+            };
+            let rest = queue
+                .records
+                .split_off(queue.records.partition_point(|it| it.offset < end));
+            let records = std::mem::replace(&mut queue.records, rest);
+            queue.bytes -= records.iter().map(size_bytes).sum::<usize>();
+            queue.since = (!queue.records.is_empty()).then_some(now);
+            queue.repeated = None;
+            Some(Range {
+                partition: partition.clone(),
+                start,
+                end,
+                records,
+            })
+        });
+        ready.collect()
+    }
+}
+
+fn size_bytes(record: &ConsumerRecord) -> usize {
+    let headers = record
+        .headers
+        .iter()
+        .map(|(name, value)| name.len() + value.map_or(0, |it| it.len()));
+    size_of::<ConsumerRecord>() + record.payload_bytes() + headers.sum::<usize>()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_client::wire::batch::TimestampType;
+    use std::time::Duration;
+
+    const LINGER: Duration = Duration::from_secs(60);
+    const BATCHING: Batching = Batching {
+        max_records: 3,
+        linger: LINGER,
+        max_bytes: usize::MAX,
+        repeats_ranges: true,
+    };
+
+    fn partition() -> TopicPartition {
+        TopicPartition::new("orders", 0)
+    }
+
+    fn push(buffer: &mut Buffer, offset: i64, now: Instant) -> bool {
+        let record = ConsumerRecord {
+            topic: partition().topic,
+            partition: 0,
+            offset,
+            leader_epoch: 0,
+            timestamp_ms: 0,
+            timestamp_type: TimestampType::Create,
+            key: None,
+            value: None,
+            headers: Default::default(),
+        };
+        buffer.push(record, now)
+    }
+
+    /// Returns the bounds and the number of records of each range.
+    fn take(buffer: &mut Buffer, position: i64, now: Instant) -> Vec<(i64, i64, usize)> {
+        let ranges = buffer.take_ready(&[(partition(), position)].into(), now);
+        ranges
+            .iter()
+            .map(|it| (it.start, it.end, it.records.len()))
+            .collect()
+    }
+
+    #[test]
+    fn range_ends_at_its_size_its_age_or_the_memory_limit() {
+        let (mut buffer, now) = (Buffer::new(BATCHING, BTreeMap::new()), Instant::now());
+        assert!((0..4).all(|offset| push(&mut buffer, offset, now)));
+        assert_eq!(take(&mut buffer, 4, now), [(0, 3, 3)]);
+        assert_eq!(take(&mut buffer, 4, now), []);
+        assert!(!buffer.is_drained(&partition()));
+        assert_eq!(take(&mut buffer, 4, now + LINGER), [(3, 4, 1)]);
+        assert!(!push(&mut buffer, 0, now));
+        let mut small = Buffer::new(
+            Batching {
+                max_bytes: 1,
+                ..BATCHING
+            },
+            BTreeMap::new(),
+        );
+        assert!(push(&mut small, 0, now));
+        assert_eq!(take(&mut small, 1, now), [(0, 1, 1)]);
+    }
+
+    #[test]
+    fn repeated_range_keeps_its_bounds_even_after_compaction() {
+        let (mut buffer, now) = (
+            Buffer::new(BATCHING, [(partition(), (0, 6))].into()),
+            Instant::now(),
+        );
+        assert!((1..5).all(|offset| push(&mut buffer, offset, now)));
+        assert_eq!(take(&mut buffer, 5, now + LINGER), []);
+        assert!(push(&mut buffer, 7, now));
+        assert_eq!(take(&mut buffer, 8, now), [(0, 6, 4)]);
+    }
+}

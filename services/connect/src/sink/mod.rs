@@ -1,0 +1,81 @@
+//! Sinks, which copy records from topics to another system.
+//!
+//! A task is a member of the connector's consumer group. It collects records into ranges of offsets
+//! (`buffer.rs`), passes them to the sink as a [`Batch`], and commits the offsets afterwards. That
+//! is at least once. A sink gets exactly once in one of two ways:
+//!
+//! - It stores the offsets with the records, and returns them from [`Sink::open`].
+//! - It sets [`Batching::repeats_ranges`], and writes a range so that repeating it changes nothing.
+
+mod batch;
+mod buffer;
+mod session;
+
+pub use batch::{Batch, SinkRecord};
+pub use buffer::Range;
+pub use session::{assigned_partitions, run};
+
+use crate::connectors::Description;
+use crate::error::Result;
+use crate::settings::{Config, SettingError};
+use async_trait::async_trait;
+use millrace_client::TopicPartition;
+use millrace_client::uuid::Uuid;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// Partitions with the ID of their topic, which tells a recreated topic from the old one.
+pub type Partitions = BTreeMap<TopicPartition, Uuid>;
+/// The next offset to read in each partition.
+pub type Offsets = BTreeMap<TopicPartition, i64>;
+
+#[async_trait(?Send)]
+pub trait Sink {
+    fn describe() -> Description
+    where
+        Self: Sized;
+
+    /// Checks the settings. Must not do network I/O.
+    fn new(config: &Config) -> Result<Self, SettingError>
+    where
+        Self: Sized;
+
+    fn batching(&self) -> Batching;
+
+    /// Connects if necessary. Called after each rebalance. The offsets that it returns take
+    /// precedence over the group's.
+    async fn open(&mut self, partitions: &Partitions) -> Result<Offsets>;
+
+    /// Makes every record of the batch durable, or rejects it. After an error, the sink is dropped.
+    async fn write(&mut self, batch: &Batch<'_>) -> Result<()>;
+
+    /// Deletes the stored offsets of some partitions, or of all, so that the group's offsets apply.
+    /// Called after `open`, while the connector is stopped.
+    async fn forget_offsets(&mut self, _partitions: Option<&Partitions>) -> Result<()> {
+        Ok(())
+    }
+}
+
+#[derive(Clone, Copy, Debug)]
+pub struct Batching {
+    /// The most records in a range.
+    pub max_records: usize,
+    /// How long a range waits for more records.
+    pub linger: Duration,
+    /// All ranges are written early when their records exceed this size.
+    pub max_bytes: usize,
+    /// Whether a range that may have been written comes again with the same bounds.
+    pub repeats_ranges: bool,
+}
+
+impl Batching {
+    /// Writes the result of each poll at once.
+    pub fn immediate(max_records: usize) -> Batching {
+        Batching {
+            max_records,
+            linger: Duration::ZERO,
+            max_bytes: usize::MAX,
+            repeats_ranges: false,
+        }
+    }
+}

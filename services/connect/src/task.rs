@@ -1,0 +1,276 @@
+//! Runs one task on its own thread, and reconnects it after outages.
+
+use crate::connectors::PluginKind;
+use crate::definition::Definition;
+use crate::error::{Error, Result};
+use crate::metrics::TaskMetrics;
+use crate::{sink, source};
+use millrace_client::admin::NewTopic;
+use millrace_client::producer::{Producer, ProducerConfig};
+use millrace_client::wire::ErrorCode;
+use millrace_client::{Client, TopicSelection};
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+use tokio_util::sync::CancellationToken;
+
+const MIN_BACKOFF: Duration = Duration::from_millis(250);
+const MAX_BACKOFF: Duration = Duration::from_secs(15);
+/// How long a stopping task gets to finish its batch.
+const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time limit for one call to a connector. It is below `max.poll.interval.ms`.
+const CALL_TIMEOUT: Duration = Duration::from_secs(120);
+/// A task logs this many bad records, and then only every thousandth.
+const MAX_LOGGED_REJECTIONS: u64 = 100;
+pub const MAX_REASON_CHARS: usize = 1000;
+const PRODUCER_BUFFER_BYTES: usize = 8 << 20;
+
+/// The topics that a connector has used (KIP-558).
+pub type ActiveTopics = Arc<Mutex<BTreeSet<String>>>;
+
+pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// What a task's loop needs, and where it reports.
+pub struct TaskContext {
+    pub definition: Arc<Definition>,
+    pub id: usize,
+    pub metrics: TaskMetrics,
+    pub stop: CancellationToken,
+    topics: ActiveTopics,
+    /// The cause of the failure or of the current outage.
+    problem: Mutex<Option<String>>,
+}
+
+/// Dropping the handle tells the task to stop.
+pub struct TaskHandle {
+    pub context: Arc<TaskContext>,
+    ended: CancellationToken,
+}
+
+impl TaskHandle {
+    pub fn spawn(
+        definition: Arc<Definition>,
+        id: usize,
+        metrics: TaskMetrics,
+        topics: ActiveTopics,
+    ) -> TaskHandle {
+        let stop = CancellationToken::new();
+        let context = Arc::new(TaskContext {
+            definition,
+            id,
+            metrics,
+            stop,
+            topics,
+            problem: Mutex::default(),
+        });
+        let ended = CancellationToken::new();
+        let (shared, guard) = (context.clone(), ended.clone().drop_guard());
+        let thread = std::thread::Builder::new()
+            .name(format!("task-{id}"))
+            .spawn(move || {
+                let _guard = guard;
+                let run = std::panic::AssertUnwindSafe(|| shared.run_on_this_thread());
+                let result = std::panic::catch_unwind(run)
+                    .unwrap_or_else(|_| Err(Error::fatal("the task panicked; see the log")));
+                result.unwrap_or_else(|error| shared.fail(&error));
+            });
+        if let Err(error) = thread {
+            context.fail(&Error::fatal(error));
+        }
+        TaskHandle { context, ended }
+    }
+
+    /// Waits until the task has stopped.
+    pub async fn stop(&self) {
+        self.context.stop.cancel();
+        self.ended.cancelled().await;
+    }
+}
+
+impl Drop for TaskHandle {
+    fn drop(&mut self) {
+        self.context.stop.cancel();
+    }
+}
+
+impl TaskContext {
+    pub fn has_failed(&self) -> bool {
+        self.metrics.failed.get() == 1
+    }
+
+    pub fn problem(&self) -> Option<String> {
+        lock(&self.problem).clone()
+    }
+
+    /// Ends an outage.
+    pub fn report_success(&self) {
+        if self.metrics.retrying.set(0) == 1 {
+            *lock(&self.problem) = None;
+            tracing::info!(
+                connector = self.definition.name,
+                task = self.id,
+                "the task has recovered"
+            );
+        }
+    }
+
+    pub fn report_topic(&self, topic: &str) {
+        let mut topics = lock(&self.topics);
+        if !topics.contains(topic) {
+            topics.insert(topic.to_owned());
+        }
+    }
+
+    /// Fails, unless the connector tolerates bad records. `record` says which one it is.
+    pub fn reject(&self, record: &str, reason: &str) -> Result<()> {
+        let reason = String::from_iter(reason.chars().take(MAX_REASON_CHARS));
+        if !self.definition.tolerates_errors() {
+            return Err(Error::fatal(format!(
+                "bad record {record}: {reason}. To skip such records, set errors.tolerance=all"
+            )));
+        }
+        let count = self.metrics.rejected.inc() + 1;
+        if count <= MAX_LOGGED_REJECTIONS || count.is_multiple_of(1000) {
+            tracing::warn!(
+                connector = self.definition.name,
+                task = self.id,
+                reason,
+                "skipped a bad record {record}"
+            );
+        }
+        Ok(())
+    }
+
+    pub fn client(
+        &self,
+        role: &str,
+        settings: &millrace_client::properties::Properties,
+    ) -> Result<Client> {
+        let id = format!("connector-{role}-{}-{}", self.definition.name, self.id);
+        Ok(crate::worker_config::client(settings, &id)?)
+    }
+
+    pub fn producer(&self) -> Result<Producer> {
+        let mut config = ProducerConfig {
+            buffer_bytes: PRODUCER_BUFFER_BYTES,
+            batch_bytes: 128 << 10,
+            ..ProducerConfig::default()
+        };
+        config.apply(&self.definition.producer)?;
+        Ok(Producer::new(
+            self.client("producer", &self.definition.producer)?,
+            config,
+        )?)
+    }
+
+    fn run_on_this_thread(&self) -> Result<()> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(Error::fatal)?;
+        let result = runtime.block_on(async {
+            tokio::select! {
+                result = self.run() => result,
+                () = async { self.stop.cancelled().await; tokio::time::sleep(STOP_TIMEOUT).await } => Ok(()),
+            }
+        });
+        // A read from standard input cannot be canceled.
+        runtime.shutdown_background();
+        self.metrics.retrying.set(0);
+        result
+    }
+
+    async fn run(&self) -> Result<()> {
+        let mut backoff = MIN_BACKOFF;
+        loop {
+            let config = &self.definition.config;
+            let result = match self.definition.plugin.kind {
+                PluginKind::Sink(new) => sink::run(self, new(config).map_err(Error::fatal)?).await,
+                PluginKind::Source(new) => {
+                    source::run(self, new(config).map_err(Error::fatal)?).await
+                }
+            };
+            let Err(Error::Retriable(cause)) = result else {
+                return result;
+            };
+            let continues_outage = self.metrics.retrying.set(1) == 1;
+            backoff = if continues_outage {
+                MAX_BACKOFF.min(backoff * 2)
+            } else {
+                MIN_BACKOFF
+            };
+            self.metrics.retries.inc();
+            tracing::warn!(
+                connector = self.definition.name,
+                task = self.id,
+                ?backoff,
+                cause,
+                "the task will reconnect"
+            );
+            *lock(&self.problem) = Some(format!("retrying after: {cause}"));
+            if self
+                .stop
+                .run_until_cancelled(tokio::time::sleep(backoff))
+                .await
+                .is_none()
+            {
+                return Ok(());
+            }
+        }
+    }
+
+    fn fail(&self, error: &Error) {
+        tracing::error!(connector = self.definition.name, task = self.id, %error, "the task failed");
+        *lock(&self.problem) = Some(error.to_string());
+        self.metrics.failed.set(1);
+    }
+}
+
+/// Bounds a call to a connector, whose system may accept a request and never respond.
+pub async fn bounded<T>(call: impl Future<Output = Result<T>>) -> Result<T> {
+    let timed_out = |_| Error::retriable(format!("no response within {CALL_TIMEOUT:?}"));
+    tokio::time::timeout(CALL_TIMEOUT, call)
+        .await
+        .map_err(timed_out)?
+}
+
+/// Creates a topic unless it exists. An existing one needs no permission to create it.
+pub async fn ensure_topic(client: &Client, topic: NewTopic) -> Result<()> {
+    client
+        .refresh(TopicSelection::Named(&[&topic.name]), false)
+        .await?;
+    if client.last_topic_error(&topic.name).is_none() {
+        return Ok(());
+    }
+    match client
+        .create_topics(std::slice::from_ref(&topic), false)
+        .await?
+        .pop()
+    {
+        Some(Err(error)) if error.code() != Some(ErrorCode::TopicAlreadyExists) => {
+            let message = format!("cannot create topic {}: {error}", topic.name);
+            // Too few brokers may be up at the moment.
+            let is_retriable =
+                error.is_retriable() || error.code() == Some(ErrorCode::InvalidReplicationFactor);
+            Err(if is_retriable {
+                Error::Retriable(message)
+            } else {
+                Error::Fatal(message)
+            })
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns a topic with the brokers' default settings.
+pub fn default_topic(name: &str) -> NewTopic {
+    NewTopic {
+        name: name.to_owned(),
+        partitions: None,
+        replication_factor: None,
+        assignment: Vec::new(),
+        configs: Vec::new(),
+    }
+}

@@ -1,0 +1,292 @@
+//! Transforms that change the fields of a key or a value. They leave null as it is.
+
+use super::{Class, Part, Transform};
+use crate::data::logical::TIMESTAMP_NAME;
+use crate::data::{Data, Record, Schema, Type, Value};
+use crate::settings::{Kind, Setting, SettingError};
+use std::mem::take;
+use std::sync::Arc;
+
+type Fields = Vec<(String, Data)>;
+
+impl Part {
+    fn of(self, record: &mut Record) -> &mut Data {
+        match self {
+            Part::Key => &mut record.key,
+            Part::Value => &mut record.value,
+        }
+    }
+
+    /// Returns a transform that edits the list of fields.
+    fn edit(
+        self,
+        edit: impl Fn(&mut Fields, &Record) -> Result<(), String> + Send + Sync + 'static,
+    ) -> Transform {
+        Arc::new(move |record| {
+            if !self.of(record).is_null() {
+                let data = take(self.of(record));
+                let schema = data.schema.clone().filter(|it| it.kind == Type::Struct);
+                let mut fields = data.into_fields().map_err(|data| not_an_object(&data))?;
+                edit(&mut fields, record)?;
+                *self.of(record) = Data::from_fields(schema.as_deref(), fields);
+            }
+            Ok(true)
+        })
+    }
+}
+
+fn not_an_object(data: &Data) -> String {
+    format!("expected an object, but found {}", data.value.type_name())
+}
+
+pub const EXTRACT_FIELD: Class = Class {
+    name: "ExtractField",
+    has_parts: true,
+    settings: &[
+        Setting::required(
+            "field",
+            Kind::Text,
+            "The field that replaces the whole object.",
+        ),
+        Setting::optional(
+            "field.syntax.version",
+            Kind::Choice(&["V1", "V2"]),
+            "V1",
+            "In V2, dots separate nested fields.",
+        ),
+    ],
+    build: |config, part| {
+        let field = config.text("field");
+        let path: Vec<String> = match config.text("field.syntax.version") {
+            "V2" => field.split('.').map(str::to_owned).collect(),
+            _ => vec![field.to_owned()],
+        };
+        Ok(Arc::new(move |record| {
+            let data = part.of(record);
+            for name in &path {
+                let is_declared = data
+                    .schema
+                    .as_ref()
+                    .is_none_or(|it| it.field(name, 0).is_some());
+                *data = match data.value {
+                    Value::Null => Data::default(),
+                    Value::Object(_) if is_declared => data.take_field(name).unwrap_or_default(),
+                    Value::Object(_) => return Err(format!("the schema has no field {name}")),
+                    _ => return Err(not_an_object(data)),
+                };
+            }
+            Ok(true)
+        }))
+    },
+};
+
+pub const HOIST_FIELD: Class = Class {
+    name: "HoistField",
+    has_parts: true,
+    settings: &[Setting::required(
+        "field",
+        Kind::Text,
+        "The only field of the new object.",
+    )],
+    build: |config, part| {
+        let name = config.text("field").to_owned();
+        Ok(Arc::new(move |record| {
+            let data = part.of(record);
+            if !data.is_null() {
+                *data = Data::from_fields(
+                    Some(&Schema::new(Type::Struct)),
+                    vec![(name.clone(), take(data))],
+                );
+            }
+            Ok(true)
+        }))
+    },
+};
+
+pub const INSERT_FIELD: Class = Class {
+    name: "InsertField",
+    has_parts: true,
+    settings: &[
+        Setting::optional("topic.field", Kind::Text, "", "The field for the topic."),
+        Setting::optional(
+            "partition.field",
+            Kind::Text,
+            "",
+            "The field for the partition.",
+        ),
+        Setting::optional("offset.field", Kind::Text, "", "The field for the offset."),
+        Setting::optional(
+            "timestamp.field",
+            Kind::Text,
+            "",
+            "The field for the timestamp.",
+        ),
+        Setting::optional(
+            "static.field",
+            Kind::Text,
+            "",
+            "The field for static.value.",
+        ),
+        Setting::optional("static.value", Kind::Text, "", "A constant."),
+    ],
+    build: |config, part| {
+        let constant = config.text("static.value").to_owned();
+        if config.optional("static.field").is_some() && constant.is_empty() {
+            return Err(SettingError::new(
+                "static.value",
+                "static.field requires this setting",
+            ));
+        }
+        let sources = [
+            ("topic", Type::String),
+            ("partition", Type::Int32),
+            ("offset", Type::Int64),
+            ("timestamp", Type::Int64),
+            ("static", Type::String),
+        ];
+        let inserted = Vec::from_iter(sources.into_iter().filter_map(|(source, kind)| {
+            let spec = config.optional(&format!("{source}.field"))?;
+            let name = (source == "timestamp").then(|| TIMESTAMP_NAME.to_owned());
+            // The suffix `!` marks a required field, and `?` an optional one.
+            let schema = Schema {
+                optional: !spec.ends_with('!'),
+                name,
+                ..Schema::new(kind)
+            };
+            Some((
+                source,
+                spec.trim_end_matches(['!', '?']).to_owned(),
+                Arc::new(schema),
+            ))
+        }));
+        Ok(part.edit(move |fields, record| {
+            for (source, name, schema) in &inserted {
+                let number = |number: Option<i64>| number.map_or(Value::Null, Value::Integer);
+                let value = match *source {
+                    "topic" => Value::Text(record.topic.to_string()),
+                    "partition" => number(record.position.map(|(partition, _)| partition.into())),
+                    "offset" => number(record.position.map(|(_, offset)| offset)),
+                    "timestamp" => number(record.timestamp_ms),
+                    _ => Value::Text(constant.clone()),
+                };
+                fields.retain(|(field, _)| field != name);
+                fields.push((
+                    name.clone(),
+                    Data {
+                        schema: Some(schema.clone()),
+                        value,
+                    },
+                ));
+            }
+            Ok(())
+        }))
+    },
+};
+
+pub const MASK_FIELD: Class = Class {
+    name: "MaskField",
+    has_parts: true,
+    settings: &[
+        Setting::required("fields", Kind::List, "The fields to mask."),
+        Setting::optional(
+            "replacement",
+            Kind::Text,
+            "",
+            "Replaces strings and numbers, instead of the empty value.",
+        ),
+    ],
+    build: |config, part| {
+        let (names, replacement) = (config.list("fields"), config.text("replacement").to_owned());
+        Ok(part.edit(move |fields, _| {
+            for (name, data) in fields.iter_mut().filter(|(name, _)| names.contains(name)) {
+                data.value = mask(&data.value, &replacement).ok_or_else(|| {
+                    format!(
+                        "field {name} is {}, which \"{replacement}\" cannot replace",
+                        data.value.type_name()
+                    )
+                })?;
+            }
+            Ok(())
+        }))
+    },
+};
+
+fn mask(value: &Value, replacement: &str) -> Option<Value> {
+    let number = if replacement.is_empty() {
+        "0"
+    } else {
+        replacement
+    };
+    Some(match value {
+        Value::Null => Value::Null,
+        Value::Text(_) => Value::Text(replacement.to_owned()),
+        Value::Integer(_) => Value::Integer(number.parse().ok()?),
+        Value::Float(_) => Value::Float(number.parse().ok()?),
+        _ if !replacement.is_empty() => return None,
+        Value::Boolean(_) => Value::Boolean(false),
+        Value::Bytes(_) => Value::Bytes(Default::default()),
+        Value::Array(_) => Value::Array(Vec::new()),
+        Value::Object(_) => Value::Object(Vec::new()),
+    })
+}
+
+pub const REPLACE_FIELD: Class = Class {
+    name: "ReplaceField",
+    has_parts: true,
+    settings: &[
+        Setting::optional("exclude", Kind::List, "", "The fields to drop.").alias("blacklist"),
+        Setting::optional("include", Kind::List, "", "The only fields to keep.").alias("whitelist"),
+        Setting::optional("renames", Kind::List, "", "Pairs such as `old:new`."),
+    ],
+    build: |config, part| {
+        let (excluded, included) = (config.list("exclude"), config.list("include"));
+        let renames = config
+            .list("renames")
+            .into_iter()
+            .map(|pair| match pair.split_once(':') {
+                Some((old, new)) => Ok((old.to_owned(), new.to_owned())),
+                None => Err(SettingError::new(
+                    "renames",
+                    format!("\"{pair}\" is invalid; expected old:new"),
+                )),
+            });
+        let renames = renames.collect::<Result<Vec<_>, _>>()?;
+        Ok(part.edit(move |fields, _| {
+            fields.retain(|(name, _)| {
+                !excluded.contains(name) && (included.is_empty() || included.contains(name))
+            });
+            for (name, _) in fields {
+                if let Some((_, new)) = renames.iter().find(|(old, _)| old == name) {
+                    name.clone_from(new);
+                }
+            }
+            Ok(())
+        }))
+    },
+};
+
+pub const VALUE_TO_KEY: Class = Class {
+    name: "ValueToKey",
+    has_parts: false,
+    settings: &[Setting::required(
+        "fields",
+        Kind::List,
+        "The fields of the value that form the new key.",
+    )],
+    build: |config, _| {
+        let names = config.list("fields");
+        Ok(Arc::new(move |record| {
+            let mut value = record.value.clone();
+            match value.value {
+                Value::Null => return Ok(true),
+                Value::Object(_) => {}
+                _ => return Err(not_an_object(&value)),
+            }
+            let fields = names
+                .iter()
+                .map(|name| (name.clone(), value.take_field(name).unwrap_or_default()));
+            record.key = Data::from_fields(Some(&Schema::new(Type::Struct)), fields.collect());
+            Ok(true)
+        }))
+    },
+};

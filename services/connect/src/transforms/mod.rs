@@ -1,0 +1,155 @@
+//! Kafka Connect's common single-message transforms, with the same class names and settings.
+
+mod fields;
+mod predicates;
+mod routing;
+#[cfg(test)]
+mod tests;
+
+use crate::data::Record;
+use crate::settings::{Config, Kind, RawConfig, Setting, SettingError};
+use predicates::Predicate;
+use std::sync::Arc;
+
+const PACKAGE: &str = "org.apache.kafka.connect.transforms.";
+
+/// Changes a record, and returns whether to keep it.
+type Transform = Arc<dyn Fn(&mut Record) -> Result<bool, String> + Send + Sync>;
+
+/// Whether a transform applies to the key or to the value.
+#[derive(Clone, Copy, PartialEq)]
+enum Part {
+    Key,
+    Value,
+}
+
+struct Class {
+    name: &'static str,
+    /// Whether the class is used as `NAME$Key` or `NAME$Value`.
+    has_parts: bool,
+    settings: &'static [Setting],
+    build: fn(&Config, Part) -> Result<Transform, SettingError>,
+}
+
+const CLASSES: [Class; 9] = [
+    fields::EXTRACT_FIELD,
+    fields::HOIST_FIELD,
+    fields::INSERT_FIELD,
+    fields::MASK_FIELD,
+    fields::REPLACE_FIELD,
+    fields::VALUE_TO_KEY,
+    routing::FILTER,
+    routing::REGEX_ROUTER,
+    routing::TIMESTAMP_ROUTER,
+];
+
+const COMMON_SETTINGS: &[Setting] = &[
+    Setting::required("type", Kind::Text, "The class of the transform."),
+    Setting::optional(
+        "predicate",
+        Kind::Text,
+        "",
+        "Applies the transform only to matching records.",
+    ),
+    Setting::optional("negate", Kind::Boolean, "false", "Inverts the predicate."),
+];
+
+#[derive(Clone)]
+struct Step {
+    alias: String,
+    transform: Transform,
+    /// The predicate, and the result for which the transform applies.
+    condition: Option<(Predicate, bool)>,
+}
+
+#[derive(Clone, Default)]
+pub struct Chain(Vec<Step>);
+
+impl Chain {
+    pub fn new(aliases: &[String], raw: &RawConfig) -> Result<Chain, Vec<SettingError>> {
+        aliases
+            .iter()
+            .map(|alias| Step::new(alias, raw))
+            .collect::<Result<_, _>>()
+            .map(Chain)
+    }
+
+    /// Returns `None` if a transform drops the record.
+    pub fn apply(&self, mut record: Record) -> Result<Option<Record>, String> {
+        for step in &self.0 {
+            let applies = step
+                .condition
+                .as_ref()
+                .is_none_or(|(predicate, expected)| predicate.test(&record) == *expected);
+            if applies
+                && !(step.transform)(&mut record)
+                    .map_err(|error| format!("transform {}: {error}", step.alias))?
+            {
+                return Ok(None);
+            }
+        }
+        Ok(Some(record))
+    }
+}
+
+impl Step {
+    fn new(alias: &str, raw: &RawConfig) -> Result<Step, Vec<SettingError>> {
+        let prefix = format!("transforms.{alias}.");
+        let common = Config::parse(COMMON_SETTINGS, raw, &prefix)?;
+        let prefixed = |error: SettingError| {
+            vec![SettingError::new(
+                &format!("{prefix}{}", error.name),
+                error.message,
+            )]
+        };
+        let (class, part) = find(common.text("type")).ok_or_else(|| {
+            let known = CLASSES.map(|it| {
+                format!(
+                    "{}{}",
+                    it.name,
+                    if it.has_parts { "$Key|$Value" } else { "" }
+                )
+            });
+            let message = format!(
+                "{} is not a native transform; use one of {}",
+                common.text("type"),
+                known.join(", ")
+            );
+            prefixed(SettingError::new("type", message))
+        })?;
+        let predicate = common
+            .optional("predicate")
+            .map(|name| Predicate::new(name, raw))
+            .transpose()?;
+        Ok(Step {
+            alias: alias.to_owned(),
+            transform: (class.build)(&Config::parse(class.settings, raw, &prefix)?, part)
+                .map_err(prefixed)?,
+            condition: predicate.map(|it| (it, !common.boolean("negate"))),
+        })
+    }
+}
+
+fn find(class: &str) -> Option<(Class, Part)> {
+    let name = class.trim().trim_start_matches(PACKAGE);
+    let (name, part) = match name.split_once('$') {
+        Some((name, "Key")) => (name, Some(Part::Key)),
+        Some((name, "Value")) => (name, Some(Part::Value)),
+        _ => (name, None),
+    };
+    let class = CLASSES
+        .into_iter()
+        .find(|it| it.name == name && it.has_parts == part.is_some())?;
+    Some((class, part.unwrap_or(Part::Value)))
+}
+
+/// Returns whether the class of a transform or a predicate is implemented here.
+pub fn is_native(class: &str) -> bool {
+    find(class).is_some() || predicates::is_native(class)
+}
+
+/// Compiles a pattern that, as in Java, must match a whole name.
+pub fn whole_match(setting: &str, pattern: &str) -> Result<regex::Regex, SettingError> {
+    regex::Regex::new(&format!("^(?:{pattern})$"))
+        .map_err(|error| SettingError::new(setting, error))
+}

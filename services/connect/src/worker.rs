@@ -1,0 +1,183 @@
+//! The connectors of this process. They are kept only in memory, as in Kafka's standalone mode.
+
+use crate::definition::Definition;
+use crate::metrics::TaskMetrics;
+use crate::settings::{RawConfig, SettingError};
+use crate::task::{ActiveTopics, TaskHandle, lock};
+use crate::worker_config::WorkerConfig;
+use futures_util::future::join_all;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard};
+
+/// Bounds the threads and the memory that the REST API can claim.
+pub const MAX_CONNECTORS: usize = 256;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum TargetState {
+    #[default]
+    #[serde(alias = "running")]
+    Running,
+    /// The tasks are listed, but have no threads or connections.
+    #[serde(alias = "paused")]
+    Paused,
+    #[serde(alias = "stopped")]
+    Stopped,
+}
+
+#[derive(Clone)]
+pub struct Connector {
+    /// As the user wrote them, with references to secrets unresolved.
+    pub settings: RawConfig,
+    pub definition: Arc<Definition>,
+    pub state: TargetState,
+    pub topics: ActiveTopics,
+    pub tasks: Vec<Task>,
+}
+
+#[derive(Clone, Default)]
+pub struct Task {
+    pub metrics: TaskMetrics,
+    /// `None` while the connector is paused.
+    pub handle: Option<Arc<TaskHandle>>,
+}
+
+pub struct Worker {
+    pub config: WorkerConfig,
+    connectors: Mutex<BTreeMap<String, Connector>>,
+    changing: tokio::sync::Mutex<()>,
+}
+
+/// The exclusive right to change connectors. Reading them does not wait for it.
+pub struct Editor<'a> {
+    worker: &'a Worker,
+    _guard: tokio::sync::MutexGuard<'a, ()>,
+}
+
+impl Worker {
+    pub fn new(config: WorkerConfig) -> Worker {
+        Worker {
+            config,
+            connectors: Mutex::default(),
+            changing: Default::default(),
+        }
+    }
+
+    pub fn connectors(&self) -> MutexGuard<'_, BTreeMap<String, Connector>> {
+        lock(&self.connectors)
+    }
+
+    pub fn get(&self, name: &str) -> Option<Connector> {
+        self.connectors().get(name).cloned()
+    }
+
+    pub async fn edit(&self) -> Editor<'_> {
+        Editor {
+            worker: self,
+            _guard: self.changing.lock().await,
+        }
+    }
+}
+
+impl Editor<'_> {
+    /// Creates or replaces a connector. Of its tasks, `restarts` selects those to restart.
+    /// References to secrets are resolved again.
+    pub async fn put(
+        &self,
+        settings: RawConfig,
+        state: TargetState,
+        restarts: impl Fn(usize, &Task) -> bool,
+    ) -> Result<Connector, Vec<SettingError>> {
+        let definition = Arc::new(Definition::new(&settings, &self.worker.config)?);
+        if !definition.ignored.is_empty() {
+            tracing::warn!(connector = definition.name, settings = ?definition.ignored, "these settings have no effect");
+        }
+        let before = self.worker.get(&definition.name);
+        let (topics, tasks) = before.map(|it| (it.topics, it.tasks)).unwrap_or_default();
+        let connector = Connector {
+            settings,
+            definition,
+            state,
+            topics,
+            tasks,
+        };
+        Ok(self.apply(connector, restarts).await)
+    }
+
+    pub async fn set_state(&self, connector: Connector, state: TargetState) {
+        if connector.state != state {
+            self.apply(Connector { state, ..connector }, |_, _| true)
+                .await;
+        }
+    }
+
+    pub async fn delete(&self, connector: Connector) {
+        let name = connector.definition.name.clone();
+        self.set_state(connector, TargetState::Stopped).await;
+        self.worker.connectors().remove(&name);
+    }
+
+    pub async fn stop_all(&self) {
+        let all = Vec::from_iter(self.worker.connectors().values().cloned());
+        join_all(
+            all.into_iter()
+                .map(|it| self.set_state(it, TargetState::Stopped)),
+        )
+        .await;
+    }
+
+    async fn apply(
+        &self,
+        mut connector: Connector,
+        restarts: impl Fn(usize, &Task) -> bool,
+    ) -> Connector {
+        let selected = connector
+            .tasks
+            .iter_mut()
+            .enumerate()
+            .filter(|(id, task)| restarts(*id, task));
+        let stopping = Vec::from_iter(selected.filter_map(|(_, task)| task.handle.take()));
+        join_all(stopping.iter().map(|handle| handle.stop())).await;
+        let Connector {
+            definition,
+            state,
+            topics,
+            tasks,
+            ..
+        } = &mut connector;
+        tasks.resize_with(
+            if *state == TargetState::Stopped {
+                0
+            } else {
+                definition.tasks()
+            },
+            Task::default,
+        );
+        for (id, task) in tasks
+            .iter_mut()
+            .enumerate()
+            .filter(|(_, task)| task.handle.is_none())
+        {
+            task.metrics.failed.set(0);
+            if *state == TargetState::Running {
+                task.handle = Some(Arc::new(TaskHandle::spawn(
+                    definition.clone(),
+                    id,
+                    task.metrics.clone(),
+                    topics.clone(),
+                )));
+            }
+        }
+        tracing::info!(
+            connector = definition.name,
+            ?state,
+            tasks = tasks.len(),
+            "applied the connector"
+        );
+        self.worker
+            .connectors()
+            .insert(definition.name.clone(), connector.clone());
+        connector
+    }
+}

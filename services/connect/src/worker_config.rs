@@ -1,0 +1,85 @@
+//! The settings of the worker, which apply to all its connectors.
+
+use crate::files::Providers;
+use crate::settings::{RawConfig, with_prefix};
+use anyhow::{Context as _, ensure};
+use millrace_client::properties::Properties;
+use millrace_client::{Client, ClientConfig};
+use std::time::Duration;
+
+/// Kafka Connect listens on all interfaces by default. The API can read and write any file that
+/// the process can, so this worker listens on loopback.
+const DEFAULT_LISTENER: &str = "http://localhost:8083";
+/// A topic that appears or grows is noticed within this time.
+const METADATA_MAX_AGE: Duration = Duration::from_secs(30);
+
+pub struct WorkerConfig {
+    /// With all references resolved.
+    pub raw: RawConfig,
+    pub providers: Providers,
+}
+
+impl WorkerConfig {
+    pub fn new(raw: &RawConfig) -> anyhow::Result<WorkerConfig> {
+        let providers = Providers::new(raw)?;
+        let config = WorkerConfig {
+            raw: providers.resolve(raw)?,
+            providers,
+        };
+        ensure!(
+            config.raw.contains_key("bootstrap.servers"),
+            "bootstrap.servers: this setting is required"
+        );
+        ClientConfig::new(Vec::new()).apply(&config.client_settings("admin", &RawConfig::new()))?;
+        Ok(config)
+    }
+
+    pub fn get<'a>(&'a self, name: &str, default: &'a str) -> &'a str {
+        self.raw.get(name).map_or(default, |it| it.trim())
+    }
+
+    /// Returns the host and port of the REST API.
+    pub fn listener(&self) -> anyhow::Result<String> {
+        let url = self.get("listeners", DEFAULT_LISTENER).to_lowercase();
+        let address = url.strip_prefix("http://").filter(|it| !it.contains(','));
+        let address = address.with_context(|| {
+            format!("listeners: \"{url}\" is invalid; expected one URL such as {DEFAULT_LISTENER}")
+        })?;
+        Ok(if address.starts_with(':') {
+            format!("0.0.0.0{address}")
+        } else {
+            address.to_owned()
+        })
+    }
+
+    pub fn offsets_topic(&self) -> &str {
+        self.get("offset.storage.topic", "connect-offsets")
+    }
+
+    /// Returns the settings of a `consumer`, `producer` or `admin` client. Unlike in Kafka Connect,
+    /// each of them inherits the worker's own connection settings.
+    pub fn client_settings(&self, role: &str, connector: &RawConfig) -> Properties {
+        let is_shared = |name: &str| {
+            ["bootstrap.", "security.", "sasl.", "ssl."]
+                .iter()
+                .any(|it| name.starts_with(it))
+        };
+        let (own, overrides) = (format!("{role}."), format!("{role}.override."));
+        let shared = with_prefix(&self.raw, "").filter(|(name, _)| is_shared(name));
+        let mut properties = Properties::default();
+        for (name, value) in shared
+            .chain(with_prefix(&self.raw, &own))
+            .chain(with_prefix(connector, &overrides))
+        {
+            properties.set(name, value);
+        }
+        properties
+    }
+}
+
+pub fn client(settings: &Properties, id: &str) -> Result<Client, millrace_client::Error> {
+    let mut config = ClientConfig::new(Vec::new()).with_client_id(id);
+    config.metadata_max_age = METADATA_MAX_AGE;
+    config.apply(settings)?;
+    Ok(Client::new(config))
+}
