@@ -202,7 +202,7 @@ def _():
     assert progress["recordsRead"] > 0 and progress["lastCheckpoint"]["sizeBytes"] > 0, progress
     pod = pods("taskmanager")[0]["metadata"]["name"]
     metrics = data.kubectl("get", "--raw", f"/api/v1/namespaces/streams/pods/{pod}:9249/proxy/")
-    assert "flink_taskmanager_job_task_operator_numRecordsRead" in metrics
+    assert "flink_taskmanager_job_task_operator_pendingRecords" in metrics, metrics[-2000:]
     return json.dumps(progress)
 
 

@@ -29,6 +29,7 @@ fn check(spec: Value, expected: ExpectFile) {
             Kind::PodDisruptionBudget => round_trip::<PodDisruptionBudget>(&body),
             Kind::StatefulSet => round_trip::<StatefulSet>(&body),
             Kind::PodMonitor => body.clone(),
+            other => panic!("a cluster has no {other:?}"),
         };
         assert_eq!(read, body);
         documents.push_str("---\n");

@@ -62,7 +62,10 @@ public final class KubernetesMain {
   private static void validate(JobState state, Options options) throws Exception {
     Path probe = new Path(state.directory, "write-probe");
     try {
-      probe.getFileSystem().create(probe, FileSystem.WriteMode.OVERWRITE).close();
+      try (var out = probe.getFileSystem().create(probe, FileSystem.WriteMode.OVERWRITE)) {
+        // Flink takes an empty object in S3 for a directory, and would not delete it.
+        out.write(0);
+      }
       probe.getFileSystem().delete(probe, false);
     } catch (IOException | RuntimeException error) {
       throw new UserError("cannot write to %s: %s", state.directory, UserError.describe(error));
