@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: conda.sh PACKAGE VERSION
 #
-# Installs a package from conda-forge in the cache unless it is there, and prints its prefix.
+# Installs a package from conda-forge in the cache on first use, and prints its prefix.
 set -euo pipefail
 
 prefix=$("$(dirname "$0")/../../tools/cache-dir.sh")/conda/$1-$2

@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: maven-archive.sh GROUP:ARTIFACT:VERSION:TYPE[:CLASSIFIER]
 #
-# Unpacks a zip or tar.gz distribution from Maven into the cache unless it is there, and prints its
+# Unpacks a zip or tar.gz distribution from Maven into the cache on first use, and prints its
 # directory.
 set -euo pipefail
 # shellcheck source=peers.sh

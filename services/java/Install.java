@@ -19,8 +19,9 @@ import javax.tools.ToolProvider;
 /**
  * Downloads the jars in a service's lock files and compiles its sources.
  *
- * <p>Usage: {@code java Install.java TITLE SOURCE_DIR JAR_DIR BUILD_DIR LOCK_FILE...}. The last step
- * writes the class path to {@code BUILD_DIR/arguments}, so that file marks a complete installation.
+ * <p>Usage: {@code java Install.java TITLE SOURCE_DIR JAR_DIR BUILD_DIR LOCK_FILE...}. The last
+ * step writes the class path to {@code BUILD_DIR/arguments}, so that file marks a complete
+ * installation.
  */
 public class Install {
   static final String REPOSITORY =

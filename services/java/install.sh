@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # Usage: install.sh TITLE SERVICE_DIRECTORY [LOCK_FILE...]
 #
-# Installs the Java part of a service in the cache unless it is there, and prints the path of a file
+# Installs the Java part of a service in the cache on first use, and prints the path of a file
 # with its class path, for `java @FILE`. The lock files are in addition to libraries.lock.
 set -euo pipefail
 here=$(dirname -- "$0")

@@ -179,8 +179,7 @@ final class InsertJob {
     isStopRequested = true;
     try {
       flink
-          .stopWithSavepoint(
-              JOB_ID, state.directory.toString(), false, SavepointFormatType.NATIVE)
+          .stopWithSavepoint(JOB_ID, state.directory.toString(), false, SavepointFormatType.NATIVE)
           .get(STOP_TIMEOUT.toSeconds(), TimeUnit.SECONDS);
     } catch (ExecutionException | TimeoutException error) {
       if (!isDone()) {
