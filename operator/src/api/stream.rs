@@ -249,7 +249,7 @@ pub struct Checkpoint {
     pub size_bytes: i64,
 }
 
-/// One deployment of a job, from its start until its pods are gone.
+/// One deployment of the job with fixed settings. Every change to the job starts a new run.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct Run {

@@ -30,15 +30,15 @@ impl fmt::Display for ValidationError {
 }
 
 pub fn cluster(cluster: &KafkaCluster) -> Vec<ValidationError> {
-    CLUSTERS.check(&to_json(cluster), None)
+    CLUSTERS.check_resource(cluster)
 }
 
 pub fn topic(topic: &KafkaTopic) -> Vec<ValidationError> {
-    TOPICS.check(&to_json(topic), None)
+    TOPICS.check_resource(topic)
 }
 
 pub fn user(user: &KafkaUser) -> Vec<ValidationError> {
-    USERS.check(&to_json(user), None)
+    USERS.check_resource(user)
 }
 
 pub static CLUSTERS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::clusters().schema()));
@@ -48,11 +48,6 @@ pub static STREAMS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::stream
 pub static CONNECTS: LazyLock<Schema> = LazyLock::new(|| Schema::new(crds::connects().schema()));
 pub static CONNECTORS: LazyLock<Schema> =
     LazyLock::new(|| Schema::new(crds::connectors().schema()));
-
-fn to_json(object: &impl Serialize) -> Value {
-    // Our resources always serialize. If one did not, `null` would fail validation.
-    serde_json::to_value(object).unwrap_or_default()
-}
 
 pub struct Schema {
     schema: Value,
@@ -69,8 +64,10 @@ impl Schema {
         }
     }
 
+    /// Validates a typed resource as a new object.
     pub fn check_resource(&self, object: &impl Serialize) -> Vec<ValidationError> {
-        self.check(&to_json(object), None)
+        // Our resources always serialize. If one did not, `null` would fail validation.
+        self.check(&serde_json::to_value(object).unwrap_or_default(), None)
     }
 
     /// Validates an object. For an update, `before` is the previous version.

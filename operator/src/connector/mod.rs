@@ -14,7 +14,7 @@ use crate::api::validation::CONNECTORS;
 use crate::api::{KafkaConnector, KafkaConnectorStatus};
 use crate::connect::rest::ConnectApi;
 use crate::controller::Reconciler;
-use crate::dependent::{Outcome, finalizer};
+use crate::dependent::{self, Outcome, finalizer};
 use crate::object_key::ObjectKey;
 use crate::report::HasConditions;
 use crate::validation_cache::ValidationCache;
@@ -44,19 +44,9 @@ struct Deployment {
     outcome: Outcome,
 }
 
-/// Ends a reconcile early, with an outcome for the status or with an error to retry.
-enum Interruption {
-    Report(Outcome),
-    Retry(cluster::Error),
-}
+type Interruption = dependent::Interruption<cluster::Error>;
 
 type Step<T> = Result<T, Interruption>;
-
-impl From<Outcome> for Interruption {
-    fn from(outcome: Outcome) -> Interruption {
-        Interruption::Report(outcome)
-    }
-}
 
 impl From<cluster::Error> for Interruption {
     fn from(error: cluster::Error) -> Interruption {

@@ -4,7 +4,7 @@ pub mod finalizer;
 mod outcome;
 pub mod release;
 
-pub use outcome::Outcome;
+pub use outcome::{Interruption, Outcome};
 
 use crate::api::cluster_ref::ClusterRef;
 use crate::api::{KafkaCluster, KafkaConnector, KafkaStream, KafkaTopic, KafkaUser};

@@ -27,6 +27,18 @@ pub enum Outcome {
     },
 }
 
+/// An early exit from a reconcile: either an outcome to write to the status, or an error to retry.
+pub enum Interruption<E> {
+    Report(Outcome),
+    Retry(E),
+}
+
+impl<E> From<Outcome> for Interruption<E> {
+    fn from(outcome: Outcome) -> Interruption<E> {
+        Interruption::Report(outcome)
+    }
+}
+
 impl Outcome {
     pub fn waiting(reason: &'static str, message: impl Into<String>) -> Outcome {
         let message = message.into();

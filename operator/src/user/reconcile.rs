@@ -41,17 +41,7 @@ pub enum Error {
     Kafka(millrace_client::Error),
 }
 
-/// Ends a reconcile early, with an outcome for the status or with an error to retry.
-enum Interruption {
-    Report(Outcome),
-    Retry(Error),
-}
-
-impl From<Outcome> for Interruption {
-    fn from(outcome: Outcome) -> Interruption {
-        Interruption::Report(outcome)
-    }
-}
+type Interruption = dependent::Interruption<Error>;
 
 impl From<millrace_client::Error> for Interruption {
     fn from(error: millrace_client::Error) -> Interruption {

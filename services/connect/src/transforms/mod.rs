@@ -143,7 +143,7 @@ fn find(class: &str) -> Option<(Class, Part)> {
     Some((class, part.unwrap_or(Part::Value)))
 }
 
-/// Returns whether the class of a transform or a predicate is implemented here.
+/// Returns whether the class of a transform or a predicate has a native implementation.
 pub fn is_native(class: &str) -> bool {
     find(class).is_some() || predicates::is_native(class)
 }

@@ -20,7 +20,7 @@ import org.slf4j.LoggerFactory;
  * Resolves {@code ${secret:VERSION:KEY}} to the content of the file KEY in a mounted Secret.
  *
  * <p>The kubelet updates a mounted Secret with a delay, so the provider first waits until the file
- * KEY.version contains VERSION. After the timeout it uses the content that is there.
+ * KEY.version contains VERSION. After the timeout it uses the file's current content.
  */
 public final class SecretConfigProvider implements ConfigProvider {
   private static final Logger LOG = LoggerFactory.getLogger(SecretConfigProvider.class);
