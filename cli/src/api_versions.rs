@@ -31,7 +31,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let client = connect::client(args.value("bootstrap-server")?, &properties, "admin")?;
     let cluster = client.describe_cluster(false).await?;
     let metadata = client
-        .retry("metadata", async || {
+        .retry("metadata", || async {
             client
                 .refresh(millrace_client::TopicSelection::None, false)
                 .await

@@ -254,7 +254,7 @@ impl ConsumeTarget {
             ConsumeTarget::Partition(topic, partition, start) => {
                 // Like the Java consumer, auto-create a missing topic and wait for a missing
                 // partition.
-                let known = client.retry("metadata", async || {
+                let known = client.retry("metadata", || async {
                     client.refresh(TopicSelection::Named(&[&topic]), true).await
                 });
                 let metadata = known.await?;

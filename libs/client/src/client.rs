@@ -115,7 +115,7 @@ impl Client {
 
     /// Fetches current topic metadata, bypassing the cache. Each topic has its own error code.
     pub async fn topics(&self, topics: TopicSelection<'_>) -> Result<Vec<Topic>, Error> {
-        self.retry("listing topics", async || {
+        self.retry("listing topics", || async {
             let connection = self.any_broker().await?;
             let version = connection.negotiated_version::<MetadataRequest>(i16::MAX)?;
             let request = metadata_request(topics, false, version);
@@ -164,7 +164,7 @@ impl Client {
         operation_name: &str,
         request: &R,
     ) -> Result<R::Response, Error> {
-        self.retry(operation_name, async || {
+        self.retry(operation_name, || async {
             self.any_broker().await?.send(request).await
         })
         .await
@@ -178,7 +178,7 @@ impl Client {
         id: i32,
         request: &R,
     ) -> Result<R::Response, Error> {
-        self.retry(operation_name, async || {
+        self.retry(operation_name, || async {
             self.broker(id).await?.send(request).await
         })
         .await
@@ -186,10 +186,12 @@ impl Client {
 
     /// Retries `operation` until it succeeds, fails with a non-retriable error, or `api_timeout`
     /// expires. Refreshes metadata between attempts if the error suggests that it is stale.
-    pub async fn retry<T>(
+    ///
+    /// `operation` is not an async closure, because the compiler cannot prove those futures `Send`.
+    pub async fn retry<T, F: Future<Output = Result<T, Error>>>(
         &self,
         operation_name: &str,
-        mut operation: impl AsyncFnMut() -> Result<T, Error>,
+        mut operation: impl FnMut() -> F,
     ) -> Result<T, Error> {
         let config = &self.shared.config;
         let deadline = Instant::now() + config.api_timeout;
@@ -226,7 +228,7 @@ impl Client {
     }
 }
 
-fn metadata_request(
+pub(crate) fn metadata_request(
     topics: TopicSelection<'_>,
     allow_auto_create: bool,
     version: i16,

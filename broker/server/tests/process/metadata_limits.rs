@@ -39,7 +39,7 @@ async fn alter(
     });
     let request = AlterClientQuotasRequest::default().with_entries(entries.collect());
     let connection = client
-        .retry("connect", async || client.broker(broker).await)
+        .retry("connect", || client.broker(broker))
         .await;
     let response = connection.expect("connect").send(&request).await;
     let entry = &response.expect("AlterClientQuotas response").entries[0];

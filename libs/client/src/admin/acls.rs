@@ -20,7 +20,7 @@ impl Client {
         request.host_filter = filter.host.clone().map(StrBytes::from_string);
         request.operation = filter.operation.code();
         request.permission_type = filter.permission.code();
-        self.retry("describeAcls", async || {
+        self.retry("describeAcls", || async {
             let response = self.any_broker().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let acls = response.resources.iter().flat_map(|found| {
@@ -58,7 +58,7 @@ impl Client {
         });
         let mut request = CreateAclsRequest::default();
         request.creations = creations.collect();
-        self.retry("createAcls", async || {
+        self.retry("createAcls", || async {
             let response = self.controller().await?.send(&request).await?;
             for result in &response.results {
                 Error::check(result.error_code, result.error_message.as_deref())?;
@@ -84,7 +84,7 @@ impl Client {
         });
         let mut request = DeleteAclsRequest::default();
         request.filters = encoded.collect();
-        self.retry("deleteAcls", async || {
+        self.retry("deleteAcls", || async {
             let response = self.controller().await?.send(&request).await?;
             let mut deleted = Vec::new();
             for result in &response.filter_results {

@@ -173,7 +173,7 @@ impl Client {
                 Some(&reason),
             ));
         }
-        self.retry(operation, async || {
+        self.retry(operation, || async {
             let response = self.any_broker().await?.send_version(0, request).await?;
             check(&response).map(|()| response)
         })

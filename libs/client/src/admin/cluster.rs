@@ -45,7 +45,7 @@ impl Client {
         &self,
         include_fenced: bool,
     ) -> Result<ClusterDescription, Error> {
-        self.retry("describeCluster", async || {
+        self.retry("describeCluster", || async {
             let connection = self.any_broker().await?;
             let version = connection.negotiated_version::<DescribeClusterRequest>(i16::MAX)?;
             let mut request = DescribeClusterRequest::default();
@@ -77,7 +77,7 @@ impl Client {
 
     /// Returns the API versions that a broker supports.
     pub async fn broker_versions(&self, id: i32) -> Result<Versions, Error> {
-        self.retry("apiVersions", async || {
+        self.retry("apiVersions", || async {
             Ok(self.broker(id).await?.versions().clone())
         })
         .await
@@ -85,7 +85,7 @@ impl Client {
 
     pub async fn describe_log_dirs(&self, broker: i32) -> Result<Vec<LogDir>, Error> {
         if self.metadata().brokers.is_empty() {
-            self.retry("metadata", async || {
+            self.retry("metadata", || async {
                 self.refresh(TopicSelection::None, false).await
             })
             .await?;
@@ -126,7 +126,7 @@ impl Client {
     pub async fn unregister_broker(&self, id: i32) -> Result<(), Error> {
         let mut request = UnregisterBrokerRequest::default();
         request.broker_id = crate::wire::messages::BrokerId(id);
-        self.retry("unregisterBroker", async || {
+        self.retry("unregisterBroker", || async {
             let response = self.any_broker().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())
         })

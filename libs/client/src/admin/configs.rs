@@ -159,9 +159,9 @@ impl Client {
         &self,
         kinds: &[ResourceType],
     ) -> Result<Vec<ConfigResource>, Error> {
-        let mut request = ListConfigResourcesRequest::default();
         let listed = self
-            .retry("listConfigResources", async || {
+            .retry("listConfigResources", || async {
+                let mut request = ListConfigResourcesRequest::default();
                 let connection = self.any_broker().await?;
                 let version =
                     connection.negotiated_version::<ListConfigResourcesRequest>(i16::MAX)?;
@@ -199,14 +199,14 @@ impl Client {
         request.include_synonyms = true;
         let operation_name = "describeConfigs";
         if resource.broker().is_some() && self.metadata().brokers.is_empty() {
-            self.retry(operation_name, async || {
+            self.retry(operation_name, || async {
                 self.refresh(crate::client::TopicSelection::None, false)
                     .await
             })
             .await?;
         }
         let entries = self
-            .retry(operation_name, async || {
+            .retry(operation_name, || async {
                 let connection = match resource.broker() {
                     Some(id) => self.broker(id).await?,
                     None => self.any_broker().await?,
@@ -264,13 +264,13 @@ impl Client {
         request.validate_only = validate_only;
         let operation_name = "incrementalAlterConfigs";
         if resource.broker().is_some() && self.metadata().brokers.is_empty() {
-            self.retry(operation_name, async || {
+            self.retry(operation_name, || async {
                 self.refresh(crate::client::TopicSelection::None, false)
                     .await
             })
             .await?;
         }
-        self.retry(operation_name, async || {
+        self.retry(operation_name, || async {
             let connection = match resource.broker() {
                 Some(id) => self.broker(id).await?,
                 None => self.any_broker().await?,

@@ -74,7 +74,7 @@ impl Client {
         group: &str,
         partitions: Option<&[TopicPartition]>,
     ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
-        self.with_coordinator("listConsumerGroupOffsets", group, async |connection, _| {
+        self.with_coordinator("listConsumerGroupOffsets", group, |connection, _| async move {
             fetch_offsets(&connection, group, partitions, false).await
         })
         .await
@@ -101,9 +101,13 @@ impl Client {
         if offsets.is_empty() {
             return Ok(PartitionResults::new());
         }
-        self.with_coordinator("alterConsumerGroupOffsets", group, async |connection, _| {
-            commit_offsets(&connection, group, &Committer::default(), offsets).await
-        })
+        self.with_coordinator(
+            "alterConsumerGroupOffsets",
+            group,
+            |connection, _| async move {
+                commit_offsets(&connection, group, &Committer::default(), offsets).await
+            },
+        )
         .await
     }
 
@@ -125,11 +129,12 @@ impl Client {
             }
             request.topics.push(topic);
         }
+        let request = &request;
         self.with_coordinator(
             "deleteConsumerGroupOffsets",
             group,
-            async |connection, _| {
-                let response = connection.send(&request).await?;
+            |connection, _| async move {
+                let response = connection.send(request).await?;
                 Error::check(response.error_code, None)?;
                 let mut results = PartitionResults::new();
                 for topic in &response.topics {

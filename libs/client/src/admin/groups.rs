@@ -9,8 +9,8 @@ use crate::coordinator::CoordinatorType;
 use crate::wire::consumer_protocol::{Assignment, PROTOCOL_TYPE, Subscription};
 use crate::wire::messages::leave_group_request::MemberIdentity;
 use crate::wire::messages::{
-    DeleteGroupsRequest, DescribeGroupsRequest, FindCoordinatorRequest, GroupId, LeaveGroupRequest,
-    ListGroupsRequest, StrBytes,
+    ConsumerGroupDescribeRequest, DeleteGroupsRequest, DescribeGroupsRequest,
+    FindCoordinatorRequest, GroupId, LeaveGroupRequest, ListGroupsRequest, StrBytes,
 };
 use crate::{Error, TopicPartition};
 use millrace_wire::ErrorCode;
@@ -165,7 +165,7 @@ impl Client {
     }
 
     pub async fn find_coordinator(&self, group: &str) -> Result<Coordinator, Error> {
-        self.retry("findCoordinator", async || {
+        self.retry("findCoordinator", || async {
             self.lookup_coordinator(CoordinatorType::Group, group).await
         })
         .await
@@ -173,13 +173,13 @@ impl Client {
 
     /// Runs `operation` against the group's coordinator. Retriable errors are retried, each time
     /// with a fresh coordinator lookup.
-    pub(super) async fn with_coordinator<T>(
+    pub(super) async fn with_coordinator<T, F: Future<Output = Result<T, Error>>>(
         &self,
         operation_name: &str,
         group: &str,
-        mut operation: impl AsyncFnMut(Connection, Coordinator) -> Result<T, Error>,
+        operation: impl Fn(Connection, Coordinator) -> F,
     ) -> Result<T, Error> {
-        self.retry(operation_name, async || {
+        self.retry(operation_name, || async {
             let (connection, coordinator) = self
                 .connect_to_coordinator(CoordinatorType::Group, group)
                 .await?;
@@ -203,7 +203,7 @@ impl Client {
 
     /// Lists the groups of all brokers, sorted by name.
     pub async fn list_groups(&self, filter: &GroupFilter) -> Result<Vec<ListedGroup>, Error> {
-        self.retry("listGroups", async || {
+        self.retry("listGroups", || async {
             let metadata = self.refresh(TopicSelection::None, false).await?;
             let mut groups = BTreeMap::new();
             for &broker in metadata.brokers.keys() {
@@ -222,13 +222,20 @@ impl Client {
     pub async fn describe_group(&self, group: &str) -> Result<DescribedGroup, Error> {
         let mut request = DescribeGroupsRequest::default();
         request.groups = vec![group_id(group)];
+        let request = &request;
         self.with_coordinator(
             "describeConsumerGroups",
             group,
-            async |connection, coordinator| {
-                let response = connection.send(&request).await?;
+            |connection, coordinator| async move {
+                let response = connection.send(request).await?;
                 let described = response.groups.into_iter().next();
                 let described = described.ok_or_else(|| missing_group_result(group))?;
+                if described.error_code == ErrorCode::GroupIdNotFound.code()
+                    && let Some(found) =
+                        describe_new_group(&connection, group, &coordinator).await?
+                {
+                    return Ok(found);
+                }
                 Error::check(described.error_code, described.error_message.as_deref())?;
                 let protocol_type = described.protocol_type.to_string();
                 let are_consumers = protocol_type == PROTOCOL_TYPE;
@@ -280,8 +287,9 @@ impl Client {
     pub async fn delete_group(&self, group: &str) -> Result<(), Error> {
         let mut request = DeleteGroupsRequest::default();
         request.groups_names = vec![group_id(group)];
-        self.with_coordinator("deleteConsumerGroups", group, async |connection, _| {
-            let response = connection.send(&request).await?;
+        let request = &request;
+        self.with_coordinator("deleteConsumerGroups", group, |connection, _| async move {
+            let response = connection.send(request).await?;
             let result = response.results.into_iter().next();
             let result = result.ok_or_else(|| missing_group_result(group))?;
             Error::check(result.error_code, None)
@@ -306,7 +314,7 @@ impl Client {
         members: &[MemberRef],
         reason: &str,
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        self.with_coordinator("removeMembers", group, async |connection, _| {
+        self.with_coordinator("removeMembers", group, |connection, _| async move {
             let version = connection.negotiated_version::<LeaveGroupRequest>(i16::MAX)?;
             if version < 3 {
                 return Err(Error::from_code(ErrorCode::UnsupportedVersion, None));
@@ -385,6 +393,50 @@ fn member_identity(member: &MemberRef, reason: &str, version: i16) -> MemberIden
 
 pub(crate) fn group_id(group: &str) -> GroupId {
     GroupId(StrBytes::from_string(group.to_owned()))
+}
+
+/// Describes a group that uses the consumer protocol of KIP-848, if there is one of this name.
+async fn describe_new_group(
+    connection: &Connection,
+    group: &str,
+    coordinator: &Coordinator,
+) -> Result<Option<DescribedGroup>, Error> {
+    let mut request = ConsumerGroupDescribeRequest::default();
+    request.group_ids = vec![group_id(group)];
+    let response = match connection.send(&request).await {
+        Err(Error::Unsupported { .. }) => return Ok(None),
+        response => response?,
+    };
+    let described = response.groups.into_iter().next();
+    let described = described.ok_or_else(|| missing_group_result(group))?;
+    if let ErrorCode::GroupIdNotFound | ErrorCode::UnsupportedVersion = described.error_code.into()
+    {
+        return Ok(None);
+    }
+    Error::check(described.error_code, described.error_message.as_deref())?;
+    let members = described.members.into_iter().map(|member| {
+        let assignment = member.assignment.topic_partitions.iter().flat_map(|topic| {
+            let partitions = topic.partitions.iter();
+            partitions.map(|id| TopicPartition::new(topic.topic_name.as_str(), *id))
+        });
+        let topics = member.subscribed_topic_names.iter();
+        GroupMember {
+            id: member.member_id.to_string(),
+            instance_id: member.instance_id.as_ref().map(ToString::to_string),
+            client_id: member.client_id.to_string(),
+            host: member.client_host.to_string(),
+            topics: topics.map(|name| name.to_string()).collect(),
+            assignment: assignment.collect(),
+        }
+    });
+    Ok(Some(DescribedGroup {
+        name: group.to_owned(),
+        state: GroupState::parse(&described.group_state),
+        protocol_type: PROTOCOL_TYPE.to_owned(),
+        protocol: described.assignor_name.to_string(),
+        coordinator: coordinator.clone(),
+        members: members.collect(),
+    }))
 }
 
 pub(super) fn missing_group_result(group: &str) -> Error {

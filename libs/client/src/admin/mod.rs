@@ -5,6 +5,7 @@
 
 mod acl_types;
 mod acls;
+mod authorized;
 mod balancer;
 mod cluster;
 mod configs;
@@ -23,6 +24,7 @@ pub use acl_types::{
     AclBinding, AclEntry, AclFilter, AclOperation, AclPermission, AclResourceType, PatternType,
     ResourcePattern,
 };
+pub use authorized::AuthorizedOperations;
 pub use balancer::{BalancerDescription, BalancerNode, BrokerState, PlannedMove};
 pub use cluster::{ClusterDescription, DescribedBroker, LogDir, LogDirReplica};
 pub use configs::{

@@ -66,23 +66,12 @@ impl Client {
         partitions: &[(TopicPartition, OffsetSpec)],
         isolation: Isolation,
     ) -> Result<ResultsByPartition<FoundOffset>, Error> {
-        let mut found = ResultsByPartition::new();
-        let mut remaining = partitions.to_vec();
-        self.refresh_topics_of(&remaining, |(partition, _)| partition)
+        self.refresh_topics_of(partitions, |(partition, _)| partition)
             .await?;
-        self.retry("listOffsets", async || {
-            let results = self.list_offsets_once(&remaining, isolation).await?;
-            collect_final_results(
-                &mut found,
-                results,
-                &mut remaining,
-                |(partition, _)| partition,
-                self,
-            )
+        let attempt =
+            |remaining: Vec<_>| async move { self.list_offsets_once(&remaining, isolation).await };
+        self.retry_partitions("listOffsets", partitions, |(tp, _)| tp, attempt)
             .await
-        })
-        .await?;
-        Ok(found)
     }
 
     /// Looks up offsets on the cached leaders, without retrying.
@@ -178,11 +167,9 @@ impl Client {
         &self,
         partitions: &[(TopicPartition, i64)],
     ) -> Result<ResultsByPartition<i64>, Error> {
-        let mut found = ResultsByPartition::new();
-        let mut remaining = partitions.to_vec();
-        self.refresh_topics_of(&remaining, |(partition, _)| partition)
+        self.refresh_topics_of(partitions, |(partition, _)| partition)
             .await?;
-        self.retry("deleteRecords", async || {
+        let attempt = |remaining: Vec<(TopicPartition, i64)>| async move {
             let mut results = ResultsByPartition::new();
             for (leader, requested) in
                 self.group_by_leader(&remaining, |(partition, _)| partition, &mut results)
@@ -200,17 +187,10 @@ impl Client {
                     results.insert(partition.clone(), result);
                 }
             }
-            collect_final_results(
-                &mut found,
-                results,
-                &mut remaining,
-                |(partition, _)| partition,
-                self,
-            )
+            Ok(results)
+        };
+        self.retry_partitions("deleteRecords", partitions, |(tp, _)| tp, attempt)
             .await
-        })
-        .await?;
-        Ok(found)
     }
 
     async fn send_delete_records(
@@ -257,7 +237,7 @@ impl Client {
     ) -> Result<(), Error> {
         let topics: BTreeSet<&str> = items.iter().map(|item| &*partition(item).topic).collect();
         let topics: Vec<&str> = topics.into_iter().collect();
-        self.retry("metadata", async || {
+        self.retry("metadata", || async {
             self.refresh(TopicSelection::Named(&topics), false).await
         })
         .await?;
@@ -292,43 +272,47 @@ impl Client {
         }
         by_leader
     }
-}
 
-/// Moves final results into `found` and removes their items from `remaining`. If any item needs a
-/// retry, returns one of the retriable errors.
-pub(super) async fn collect_final_results<T, V>(
-    found: &mut ResultsByPartition<V>,
-    results: ResultsByPartition<V>,
-    remaining: &mut Vec<T>,
-    partition: impl Fn(&T) -> &TopicPartition,
-    client: &Client,
-) -> Result<(), Error> {
-    let mut retriable_error = None;
-    for (tp, response) in results {
-        match response {
-            Err(error)
-                if error.is_retriable()
-                    && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
-            {
-                retriable_error = Some((Arc::clone(&tp.topic), error));
+    /// Repeats `attempt` for the items whose partition had a retriable error, until each has a final
+    /// result. An unknown partition is a final result.
+    pub(super) async fn retry_partitions<T: Clone, V, F>(
+        &self,
+        operation_name: &str,
+        items: &[T],
+        partition: fn(&T) -> &TopicPartition,
+        attempt: impl Fn(Vec<T>) -> F,
+    ) -> Result<ResultsByPartition<V>, Error>
+    where
+        F: Future<Output = Result<ResultsByPartition<V>, Error>>,
+    {
+        let found = tokio::sync::Mutex::new(ResultsByPartition::new());
+        self.retry(operation_name, || async {
+            let mut found = found.lock().await;
+            let mut remaining = items.to_vec();
+            remaining.retain(|item| !found.contains_key(partition(item)));
+            let mut retriable_error = None;
+            for (tp, result) in attempt(remaining).await? {
+                match result {
+                    Err(error)
+                        if error.is_retriable()
+                            && error.code() != Some(ErrorCode::UnknownTopicOrPartition) =>
+                    {
+                        retriable_error = Some((tp.topic, error));
+                    }
+                    result => drop(found.insert(tp, result)),
+                }
             }
-            final_result => {
-                remaining.retain(|item| *partition(item) != tp);
-                found.insert(tp, final_result);
-            }
-        }
-    }
-    match retriable_error {
-        None => Ok(()),
-        Some((topic, error)) => {
+            let Some((topic, error)) = retriable_error else {
+                return Ok(());
+            };
             if error.needs_metadata_refresh() {
                 // If the refresh fails, the next attempt will report the same failure.
-                let _ = client
-                    .refresh(TopicSelection::Named(&[&topic]), false)
-                    .await;
+                let _ = self.refresh(TopicSelection::Named(&[&topic]), false).await;
             }
             classify_result(error.code().map_or(0, i16::from), None)?.ok();
             Err(error)
-        }
+        })
+        .await?;
+        Ok(found.into_inner())
     }
 }

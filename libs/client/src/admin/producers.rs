@@ -1,7 +1,7 @@
 //! Describing the producers of partitions, and aborting a hanging transaction (KIP-664).
 
 use super::group_offsets::by_topic;
-use super::offsets::{ResultsByPartition, collect_final_results};
+use super::offsets::ResultsByPartition;
 use super::topics::missing_result;
 use crate::client::{Client, TopicSelection, topic_name};
 use crate::wire::messages::describe_producers_request::TopicRequest;
@@ -46,12 +46,10 @@ impl Client {
             if !self.metadata().brokers.contains_key(&broker) {
                 return Err(Error::UnknownBroker(broker));
             }
-            let attempt = async || self.send_describe_producers(broker, partitions).await;
+            let attempt = || self.send_describe_producers(broker, partitions);
             return self.retry("describeProducers", attempt).await;
         }
-        let mut found = ResultsByPartition::new();
-        let mut remaining = partitions.to_vec();
-        self.retry("describeProducers", async || {
+        let attempt = |remaining: Vec<TopicPartition>| async move {
             let mut results = ResultsByPartition::new();
             for (leader, requested) in self.group_by_leader(&remaining, |tp| tp, &mut results) {
                 match self.send_describe_producers(leader, &requested).await {
@@ -61,10 +59,10 @@ impl Client {
                     }
                 }
             }
-            collect_final_results(&mut found, results, &mut remaining, |tp| tp, self).await
-        })
-        .await?;
-        Ok(found)
+            Ok(results)
+        };
+        self.retry_partitions("describeProducers", partitions, |tp| tp, attempt)
+            .await
     }
 
     async fn send_describe_producers(
@@ -119,7 +117,7 @@ impl Client {
         let mut request = WriteTxnMarkersRequest::default();
         request.markers = vec![marker];
         // The inner result holds the error for an unknown partition, which is not worth retrying.
-        self.retry("abortTransaction", async || {
+        self.retry("abortTransaction", || async {
             let metadata = self
                 .refresh(TopicSelection::Named(&[&tp.topic]), false)
                 .await?;

@@ -109,7 +109,7 @@ impl Client {
         topic.partitions = vec![partition];
         let mut request = DescribeQuorumRequest::default();
         request.topics = vec![topic];
-        self.retry("describeMetadataQuorum", async || {
+        self.retry("describeMetadataQuorum", || async {
             let response = self.any_broker().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let partition = response
@@ -157,7 +157,7 @@ impl Client {
         };
         request.listeners = endpoints.iter().map(listener).collect();
         let response = self
-            .retry("addRaftVoter", async || {
+            .retry("addRaftVoter", || async {
                 self.any_broker().await?.send(&request).await
             })
             .await?;
@@ -170,7 +170,7 @@ impl Client {
         request.voter_id = voter.id;
         request.voter_directory_id = voter.directory;
         let response = self
-            .retry("removeRaftVoter", async || {
+            .retry("removeRaftVoter", || async {
                 self.any_broker().await?.send(&request).await
             })
             .await?;
@@ -182,7 +182,7 @@ impl Client {
         let mut request = ApiVersionsRequest::default();
         request.client_software_name = StrBytes::from_static_str("millrace-tools");
         request.client_software_version = StrBytes::from_static_str(env!("CARGO_PKG_VERSION"));
-        self.retry("describeFeatures", async || {
+        self.retry("describeFeatures", || async {
             let connection = self.any_broker().await?;
             let version = connection.negotiated_version::<ApiVersionsRequest>(i16::MAX)?;
             // ApiVersions responses include features only from version 3.
@@ -229,7 +229,7 @@ impl Client {
                 update
             })
             .collect();
-        self.retry("updateFeatures", async || {
+        self.retry("updateFeatures", || async {
             let connection = self.controller().await?;
             let response = connection.send(&request).await?;
             let overall = Error::check(response.error_code, response.error_message.as_deref());

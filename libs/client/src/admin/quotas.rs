@@ -47,7 +47,7 @@ impl Client {
         let mut request = DescribeClientQuotasRequest::default();
         request.components = components.collect();
         request.strict = is_strict;
-        self.retry("describeClientQuotas", async || {
+        self.retry("describeClientQuotas", || async {
             let response = self.any_broker().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let entries = response.entries.unwrap_or_default().into_iter();
@@ -99,7 +99,7 @@ impl Client {
         let mut request = AlterClientQuotasRequest::default();
         request.entries = vec![entry];
         request.validate_only = validate_only;
-        self.retry("alterClientQuotas", async || {
+        self.retry("alterClientQuotas", || async {
             let response = self.controller().await?.send(&request).await?;
             for entry in &response.entries {
                 Error::check(entry.error_code, entry.error_message.as_deref())?;

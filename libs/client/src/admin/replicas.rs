@@ -49,7 +49,7 @@ impl Client {
         let mut request = ListPartitionReassignmentsRequest::default();
         request.timeout_ms = millis(self.config().request_timeout);
         request.topics = None;
-        self.retry("listPartitionReassignments", async || {
+        self.retry("listPartitionReassignments", || async {
             let response = self.controller().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let mut reassignments = BTreeMap::new();
@@ -90,7 +90,7 @@ impl Client {
         let mut request = AlterPartitionReassignmentsRequest::default();
         request.timeout_ms = millis(self.config().request_timeout);
         request.topics = topics.into_values().collect();
-        self.retry("alterPartitionReassignments", async || {
+        self.retry("alterPartitionReassignments", || async {
             let connection = self.controller().await?;
             let version =
                 connection.negotiated_version::<AlterPartitionReassignmentsRequest>(i16::MAX)?;
@@ -130,7 +130,7 @@ impl Client {
             }
             topics.into_values().collect()
         });
-        self.retry("electLeaders", async || {
+        self.retry("electLeaders", || async {
             let connection = self.controller().await?;
             let version = connection.negotiated_version::<ElectLeadersRequest>(i16::MAX)?;
             let mut request = request.clone();
@@ -176,7 +176,7 @@ impl Client {
         let mut request = AlterReplicaLogDirsRequest::default();
         request.dirs = dirs.collect();
         if self.metadata().brokers.is_empty() {
-            self.retry("metadata", async || {
+            self.retry("metadata", || async {
                 self.refresh(TopicSelection::None, false).await
             })
             .await?;

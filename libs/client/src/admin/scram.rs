@@ -42,7 +42,7 @@ impl Client {
         });
         let mut request = DescribeUserScramCredentialsRequest::default();
         request.users = (!users.is_empty()).then(|| names.collect());
-        self.retry("describeUserScramCredentials", async || {
+        self.retry("describeUserScramCredentials", || async {
             let response = self.any_broker().await?.send(&request).await?;
             Error::check(response.error_code, response.error_message.as_deref())?;
             let results = response.results.iter().map(|result| {
@@ -66,7 +66,7 @@ impl Client {
     ) -> Result<(), Error> {
         let requests = changes.iter().map(|change| alter_request(user, change));
         for request in requests.collect::<Result<Vec<_>, _>>()? {
-            self.retry("alterUserScramCredentials", async || {
+            self.retry("alterUserScramCredentials", || async {
                 let response = self.controller().await?.send(&request).await?;
                 let result = response.results.first().ok_or_else(|| {
                     Error::Invalid(format!("the broker sent no result for user {user}"))

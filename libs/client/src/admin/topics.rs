@@ -60,7 +60,7 @@ impl Client {
         request.timeout_ms = millis(self.config().request_timeout);
         request.validate_only = validate_only;
         request.topics = topics.iter().map(creatable).collect();
-        self.retry("createTopics", async || {
+        self.retry("createTopics", || async {
             let response = self.controller().await?.send(&request).await?;
             let mut results = Vec::new();
             for topic in topics {
@@ -84,7 +84,7 @@ impl Client {
         &self,
         topics: &[TopicRef],
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        self.retry("deleteTopics", async || {
+        self.retry("deleteTopics", || async {
             let connection = self.controller().await?;
             let version = connection.negotiated_version::<DeleteTopicsRequest>(i16::MAX)?;
             let mut request = DeleteTopicsRequest::default();
@@ -150,7 +150,7 @@ impl Client {
             });
             request.topics.push(topic);
         }
-        self.retry("createPartitions", async || {
+        self.retry("createPartitions", || async {
             let response = self.controller().await?.send(&request).await?;
             let mut results = Vec::new();
             for new in topics {
@@ -183,7 +183,7 @@ impl Client {
         names: &[String],
         partition_limit: i32,
     ) -> Result<Vec<Topic>, Error> {
-        self.retry("describeTopics", async || {
+        self.retry("describeTopics", || async {
             let connection = self.any_broker().await?;
             let has_api = connection
                 .versions()

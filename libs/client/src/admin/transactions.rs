@@ -50,7 +50,7 @@ impl Client {
         filter: &TransactionFilter,
     ) -> Result<Vec<ListedTransaction>, Error> {
         let (request, min_version) = list_request(filter);
-        self.retry("listTransactions", async || {
+        self.retry("listTransactions", || async {
             let metadata = self.refresh(TopicSelection::None, false).await?;
             let mut listed = BTreeMap::new();
             for &coordinator in metadata.brokers.keys() {
@@ -80,7 +80,7 @@ impl Client {
     pub async fn describe_transaction(&self, id: &str) -> Result<DescribedTransaction, Error> {
         let mut request = DescribeTransactionsRequest::default();
         request.transactional_ids = vec![transactional_id(id)];
-        self.retry("describeTransactions", async || {
+        self.retry("describeTransactions", || async {
             let (connection, coordinator) = self
                 .connect_to_coordinator(CoordinatorType::Transaction, id)
                 .await?;
@@ -111,7 +111,7 @@ impl Client {
     /// Fences the producer of a transactional ID and aborts its open transaction. Returns the new
     /// producer ID and epoch. As in Kafka, an unknown transactional ID is created.
     pub async fn fence_producer(&self, id: &str) -> Result<ProducerIdentity, Error> {
-        self.retry("fenceProducers", async || {
+        self.retry("fenceProducers", || async {
             let (connection, _) = self
                 .connect_to_coordinator(CoordinatorType::Transaction, id)
                 .await?;

@@ -124,6 +124,7 @@ async fn first_message(
             user,
             password,
         } => SaslClient::scram(*mechanism, user, &password.0),
+        SaslLogin::Token(token) => SaslClient::oauth(&token.borrow().0, &Default::default()),
         SaslLogin::OAuthBearer { tokens, extensions } => match tokens.token().await {
             Ok(token) => SaslClient::oauth(&token.0, extensions),
             Err(error) if error.is_retriable => {

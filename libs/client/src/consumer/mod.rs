@@ -167,6 +167,25 @@ impl Consumer {
     /// Returns up to `max_poll_records` records, or none if `wait` elapses first. Transient errors
     /// are retried internally. A returned error will recur on the next call.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
+        self.poll_until(wait, |_| false).await
+    }
+
+    /// Like [`Consumer::poll`], but also returns when a position has moved without a record, past
+    /// a transaction marker or to a resolved start offset.
+    pub async fn poll_progress(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
+        let before = Vec::from_iter(self.positions().map(|(_, offset)| offset));
+        let has_moved = |this: &Consumer| {
+            let offsets = this.positions().map(|(_, offset)| offset);
+            offsets.ne(before.iter().copied())
+        };
+        self.poll_until(wait, has_moved).await
+    }
+
+    async fn poll_until(
+        &mut self,
+        wait: Duration,
+        is_done: impl Fn(&Consumer) -> bool,
+    ) -> Result<Vec<ConsumerRecord>, Error> {
         let deadline = Instant::now() + wait;
         loop {
             while let Ok(fetched) = self.fetched.try_recv() {
@@ -177,7 +196,7 @@ impl Consumer {
             if !self.buffer.is_empty() {
                 return Ok(self.drain());
             }
-            if Instant::now() >= deadline {
+            if Instant::now() >= deadline || is_done(self) {
                 return Ok(Vec::new());
             }
             let soon = Instant::now() + self.client.config().retry_backoff;
@@ -467,6 +486,20 @@ impl Consumer {
             }
         }
         failure.map_or(Ok(()), Err)
+    }
+
+    /// Puts back records that the last `poll` returned. They no longer count as consumed.
+    pub fn unread(&mut self, records: Vec<ConsumerRecord>) {
+        for record in records.into_iter().rev() {
+            self.buffered_bytes += record.size_bytes();
+            self.buffer.push_front(record);
+        }
+    }
+
+    /// Stops consuming a manually assigned partition and discards its buffered records.
+    pub fn unassign(&mut self, partition: &TopicPartition) {
+        self.seek(partition, 0);
+        self.positions.remove(partition);
     }
 
     /// Sets a partition's position and discards its buffered records, for example to skip a record

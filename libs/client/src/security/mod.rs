@@ -19,6 +19,7 @@ mod tls_settings;
 
 pub use millrace_sasl::scram::ScramMechanism;
 pub use millrace_tls::{ClientTlsSettings, Password};
+pub use tls_settings::parse as parse_tls_settings;
 
 use crate::Error;
 use crate::properties::Properties;
@@ -119,6 +120,8 @@ pub enum SaslLogin {
         tokens: Arc<TokenSource>,
         extensions: Extensions,
     },
+    /// OAUTHBEARER with a token that the program obtains itself. Each login uses the latest one.
+    Token(tokio::sync::watch::Receiver<Password>),
 }
 
 impl SaslLogin {
@@ -141,7 +144,7 @@ impl SaslLogin {
         match self {
             SaslLogin::Plain { .. } => Mechanism::Plain,
             SaslLogin::Scram { mechanism, .. } => Mechanism::from(*mechanism),
-            SaslLogin::OAuthBearer { .. } => Mechanism::OAuthBearer,
+            SaslLogin::OAuthBearer { .. } | SaslLogin::Token(_) => Mechanism::OAuthBearer,
         }
     }
 }

@@ -8,7 +8,8 @@ use millrace_tls::{
     ClientTlsSettings, KeyStoreSettings, Password, StoreSource, TlsProtocols, TrustStoreSettings,
 };
 
-pub(super) fn parse(properties: &Properties) -> Result<ClientTlsSettings, Error> {
+/// Reads the `ssl.*` settings, without opening the stores.
+pub fn parse(properties: &Properties) -> Result<ClientTlsSettings, Error> {
     check_class(
         properties,
         "ssl.engine.factory.class",

@@ -175,6 +175,11 @@ impl GroupConsumer {
         self.consumer.seek(partition, offset);
     }
 
+    /// See [`Consumer::unread`].
+    pub fn unread(&mut self, records: Vec<ConsumerRecord>) {
+        self.consumer.unread(records);
+    }
+
     /// Returns records from the assigned partitions, joining or rejoining the group as needed.
     ///
     /// Returns no records if `wait` elapses first. The wait for records is also capped at half a
