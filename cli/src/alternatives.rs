@@ -44,6 +44,11 @@ const ALTERNATIVES: [(&str, &str); 12] = [
         "it needs a JVM, which the broker image lacks; run bin/millrace-sql.sh from a checkout of \
          the repository or from a release archive",
     ),
+    (
+        "millrace-gateway",
+        "it is a separate program; use the image millrace/gateway, or run bin/millrace-gateway.sh \
+         from a checkout of the repository or from a release archive",
+    ),
 ];
 
 const CONNECT: &str = "the broker image lacks Kafka Connect; use the image millrace/connect, or run \

@@ -273,8 +273,8 @@ impl Client {
         by_leader
     }
 
-    /// Repeats `attempt` for the items whose partition had a retriable error, until each has a final
-    /// result. An unknown partition is a final result.
+    /// Repeats `attempt` for the items whose partition had a retriable error, until each has a
+    /// final result. An unknown partition is a final result.
     pub(super) async fn retry_partitions<T: Clone, V, F>(
         &self,
         operation_name: &str,

@@ -466,6 +466,7 @@ impl Consumer {
                     failure = failure.or(read.error);
                 }
                 Ok(_) => {}
+                Err(_) if position.next_offset != Some(fetched.offset) => {}
                 Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => {
                     match self.config.reset {
                         OffsetReset::Earliest => position.start = StartPosition::Earliest,

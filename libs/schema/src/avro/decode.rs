@@ -1,0 +1,124 @@
+//! Converts a binary record to JSON text.
+
+use super::binary::{Reader, Token};
+use super::model::{Kind, TypeId, Types};
+use super::text::{into_string, push_json, quote};
+use super::{AvroSchema, FieldError};
+use crate::Error;
+
+#[derive(Clone, Copy, PartialEq)]
+pub enum Style {
+    /// The specification's JSON encoding.
+    Specification,
+    /// Unions have no wrapper, and logical types are formatted.
+    Readable,
+}
+
+pub fn to_json(schema: &AvroSchema, payload: &[u8], style: Style) -> Result<String, Error> {
+    let mut decoder = Decoder {
+        types: &schema.types,
+        reader: Reader::new(&schema.types, payload),
+        style,
+        output: Vec::with_capacity(2 * payload.len() + 64),
+    };
+    let result = decoder.value(schema.root, 0);
+    result.map_err(|error| error.into_error(schema))?;
+    decoder.reader.finish()?;
+    Ok(into_string(decoder.output))
+}
+
+struct Decoder<'a> {
+    types: &'a Types,
+    reader: Reader<'a>,
+    style: Style,
+    output: Vec<u8>,
+}
+
+impl Decoder<'_> {
+    fn value(&mut self, id: TypeId, depth: usize) -> Result<(), FieldError> {
+        let token = self.reader.read(id, depth)?;
+        let is_readable = self.style == Style::Readable;
+        let logical = self.types[id].logical.filter(|_| is_readable);
+        if let Some(json) = logical.and_then(|logical| logical.to_json(&token)) {
+            self.output.extend(json.as_bytes());
+            return Ok(());
+        }
+        match token {
+            Token::Null => self.output.extend(b"null"),
+            Token::Boolean(value) => push_json(&mut self.output, &value),
+            Token::Integer(value) => push_json(&mut self.output, &value),
+            Token::Float(value) if value.is_finite() => push_json(&mut self.output, &value),
+            Token::Double(value) if value.is_finite() => push_json(&mut self.output, &value),
+            Token::Float(value) => self.non_finite(value.into()),
+            Token::Double(value) => self.non_finite(value),
+            Token::Text(text) => push_json(&mut self.output, text),
+            Token::Bytes(bytes) => {
+                let code_points = bytes.iter().copied().map(char::from);
+                push_json(&mut self.output, &String::from_iter(code_points));
+            }
+            Token::Branch(id) if is_readable || matches!(self.types[id].kind, Kind::Null) => {
+                self.value(id, depth + 1)?;
+            }
+            Token::Branch(id) => {
+                self.output.push(b'{');
+                self.key(self.types[id].full_name());
+                self.value(id, depth + 1)?;
+                self.output.push(b'}');
+            }
+            Token::Record(fields) => {
+                self.output.push(b'{');
+                for field in fields {
+                    self.key(&field.name);
+                    let result = self.value(field.type_id, depth + 1);
+                    result.map_err(|error| error.within(&field.name))?;
+                }
+                self.output.push(b'}');
+            }
+            Token::Array(items) => self.array(items, depth + 1)?,
+            Token::Map(values) => self.map(values, depth + 1)?,
+        }
+        Ok(())
+    }
+
+    fn array(&mut self, items: TypeId, depth: usize) -> Result<(), FieldError> {
+        let (mut left_in_block, mut index) = (0, 0_usize);
+        self.output.push(b'[');
+        while self.reader.has_item(&mut left_in_block)? {
+            self.output.extend((index > 0).then_some(b','));
+            self.value(items, depth).map_err(|it| it.within(index))?;
+            index += 1;
+        }
+        self.output.push(b']');
+        Ok(())
+    }
+
+    fn map(&mut self, values: TypeId, depth: usize) -> Result<(), FieldError> {
+        let mut left_in_block = 0;
+        self.output.push(b'{');
+        while self.reader.has_item(&mut left_in_block)? {
+            let key = self.reader.text()?;
+            self.key(key);
+            self.value(values, depth)
+                .map_err(|it| it.within(quote(key)))?;
+        }
+        self.output.push(b'}');
+        Ok(())
+    }
+
+    fn key(&mut self, key: &str) {
+        if self.output.last() != Some(&b'{') {
+            self.output.push(b',');
+        }
+        push_json(&mut self.output, key);
+        self.output.push(b':');
+    }
+
+    fn non_finite(&mut self, value: f64) {
+        let name = match value {
+            f64::INFINITY => "Infinity",
+            f64::NEG_INFINITY => "-Infinity",
+            _ => "NaN",
+        };
+        push_json(&mut self.output, name);
+    }
+}

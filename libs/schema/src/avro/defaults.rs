@@ -1,0 +1,89 @@
+//! Validates the defaults of fields, as leniently as Java does.
+
+use super::model::{Kind, TypeId, Types};
+use super::text::describe;
+use crate::Error;
+use serde_json::Value;
+
+/// Nested unions of records can otherwise take exponential time.
+const MAX_STEPS: usize = 2_000_000;
+
+/// Reads a number, or one of the strings that stand for the numbers that JSON lacks.
+pub fn as_float(value: &Value) -> Option<f64> {
+    match value.as_str() {
+        Some("NaN") => Some(f64::NAN),
+        Some("Infinity") => Some(f64::INFINITY),
+        Some("-Infinity") => Some(f64::NEG_INFINITY),
+        _ => value.as_f64(),
+    }
+}
+
+/// Java accepts a floating-point default in quotes, and writes it without them.
+pub fn unquote(kind: &Kind, default: Value) -> Value {
+    let number = default.as_str().and_then(|text| text.trim().parse().ok());
+    match (kind, number.and_then(serde_json::Number::from_f64)) {
+        (Kind::Float | Kind::Double, Some(number)) => Value::Number(number),
+        _ => default,
+    }
+}
+
+pub fn validate(types: &Types) -> Result<(), Error> {
+    let mut validator = Validator { types, steps: 0 };
+    for record in &types.0 {
+        for field in record.fields() {
+            let default = field.default.as_ref();
+            if let Some(default) = default.filter(|it| !validator.is_valid(field.type_id, it)) {
+                let problem = match validator.steps > MAX_STEPS {
+                    true => "is too complex to check against",
+                    false => "does not have",
+                };
+                return Err(Error(format!(
+                    "{}.{}: the default, {}, {problem} the type {}",
+                    record.simple_name(),
+                    field.name,
+                    describe(default),
+                    types.describe(field.type_id)
+                )));
+            }
+        }
+    }
+    Ok(())
+}
+
+struct Validator<'a> {
+    types: &'a Types,
+    steps: usize,
+}
+
+impl Validator<'_> {
+    fn step(&mut self) -> bool {
+        self.steps += 1;
+        self.steps <= MAX_STEPS
+    }
+
+    fn is_valid(&mut self, id: TypeId, value: &Value) -> bool {
+        if !self.step() {
+            return false;
+        }
+        match (&self.types[id].kind, value) {
+            (Kind::Null, Value::Null) | (Kind::Boolean, Value::Bool(_)) => true,
+            (Kind::Int, _) => value.as_i64().is_some_and(|it| i32::try_from(it).is_ok()),
+            (Kind::Long, _) => value.is_i64(),
+            (Kind::Float | Kind::Double, _) => as_float(value).is_some(),
+            // Java checks neither the symbol of an enum nor the size of a fixed.
+            (Kind::String | Kind::Bytes | Kind::Enum { .. } | Kind::Fixed(_), _) => {
+                value.is_string()
+            }
+            (Kind::Array(id), Value::Array(items)) => items.iter().all(|it| self.is_valid(*id, it)),
+            (Kind::Map(id), Value::Object(map)) => map.values().all(|it| self.is_valid(*id, it)),
+            (Kind::Union(branches), _) => branches.iter().any(|id| self.is_valid(*id, value)),
+            (Kind::Record { fields, .. }, Value::Object(map)) => {
+                fields.iter().all(|field| match map.get(&field.name) {
+                    Some(value) => self.is_valid(field.type_id, value),
+                    None => self.step() && field.default.is_some(),
+                })
+            }
+            _ => false,
+        }
+    }
+}

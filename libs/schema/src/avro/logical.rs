@@ -1,0 +1,146 @@
+//! Logical types, and their readable form.
+
+use super::binary::Token;
+use super::model::{Kind, Properties};
+use std::fmt::Write as _;
+
+/// Bounds the quadratic cost of formatting a decimal, and the zeros that its scale adds.
+const MAX_DECIMAL_BYTES: usize = 512;
+const MAX_DECIMAL_SCALE: u64 = 1000;
+const SECONDS_PER_DAY: i64 = 86_400;
+
+/// `digits` is the precision of the unit: 3 for milliseconds, 6 for microseconds.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Logical {
+    Decimal { precision: u64, scale: usize },
+    Uuid,
+    Date,
+    Time { digits: u32 },
+    Timestamp { digits: u32, is_local: bool },
+}
+
+impl Logical {
+    /// An unknown or invalid logical type is ignored, as the specification requires.
+    pub(super) fn of(kind: &Kind, properties: &Properties) -> Option<Logical> {
+        Some(match (properties.get("logicalType")?.as_str()?, kind) {
+            ("decimal", Kind::Bytes | Kind::Fixed(_)) => {
+                let precision = properties.get("precision")?.as_u64().filter(|it| *it > 0)?;
+                let scale = properties.get("scale").map_or(Some(0), |it| it.as_u64());
+                let scale = scale.filter(|it| *it <= precision.min(MAX_DECIMAL_SCALE))? as usize;
+                Logical::Decimal { precision, scale }
+            }
+            ("uuid", Kind::String | Kind::Fixed(16)) => Logical::Uuid,
+            ("date", Kind::Int) => Logical::Date,
+            ("time-millis", Kind::Int) => Logical::Time { digits: 3 },
+            ("time-micros", Kind::Long) => Logical::Time { digits: 6 },
+            (name, Kind::Long) => Logical::Timestamp {
+                is_local: name.starts_with("local-"),
+                digits: match name.strip_prefix("local-").unwrap_or(name) {
+                    "timestamp-millis" => 3,
+                    "timestamp-micros" => 6,
+                    "timestamp-nanos" => 9,
+                    _ => return None,
+                },
+            },
+            _ => return None,
+        })
+    }
+
+    /// Returns `None` if the value is out of range, or is already readable.
+    pub fn to_text(self, token: &Token) -> Option<String> {
+        match (self, token) {
+            (Logical::Decimal { scale, .. }, Token::Bytes(bytes)) => decimal(bytes, scale),
+            (Logical::Uuid, Token::Bytes(bytes)) => {
+                let mut text = format!("{:032x}", u128::from_be_bytes((*bytes).try_into().ok()?));
+                for position in [8, 13, 18, 23] {
+                    text.insert(position, '-');
+                }
+                Some(text)
+            }
+            (Logical::Date, Token::Integer(days)) => date(*days),
+            (Logical::Time { digits }, Token::Integer(count)) => time(*count, digits),
+            (Logical::Timestamp { digits, is_local }, Token::Integer(count)) => {
+                let per_day = SECONDS_PER_DAY * 10_i64.pow(digits);
+                let date = date(count.div_euclid(per_day))?;
+                let time = time(count.rem_euclid(per_day), digits)?;
+                Some(format!("{date}T{time}{}", if is_local { "" } else { "Z" }))
+            }
+            _ => None,
+        }
+    }
+
+    pub(super) fn to_json(self, token: &Token) -> Option<String> {
+        let text = self.to_text(token)?;
+        Some(match self {
+            Logical::Decimal { .. } => text,
+            _ => format!("\"{text}\""),
+        })
+    }
+}
+
+/// Formats a big-endian two's complement integer, divided by 10 to the power of `scale`.
+fn decimal(bytes: &[u8], scale: usize) -> Option<String> {
+    const BASE: u64 = 1_000_000_000_000_000;
+    if bytes.len() > MAX_DECIMAL_BYTES {
+        return None;
+    }
+    let is_negative = *bytes.first()? >= 0x80;
+    // The magnitude of a negative number is its complement plus one.
+    let complement = if is_negative { 0xff } else { 0 };
+    let steps = bytes.iter().map(|byte| (256, u64::from(byte ^ complement)));
+    let mut limbs = vec![0];
+    for (factor, mut carry) in steps.chain([(1, u64::from(is_negative))]) {
+        for limb in &mut limbs {
+            carry += *limb * factor;
+            (*limb, carry) = (carry % BASE, carry / BASE);
+        }
+        limbs.extend((carry > 0).then_some(carry));
+    }
+    let mut digits = String::new();
+    for limb in limbs.iter().rev() {
+        write!(digits, "{limb:015}").ok()?;
+    }
+    let mut text = format!("{:0>1$}", digits.trim_start_matches('0'), scale + 1);
+    if scale > 0 {
+        text.insert(text.len() - scale, '.');
+    }
+    Some(if is_negative {
+        format!("-{text}")
+    } else {
+        text
+    })
+}
+
+/// Formats a day of the years 1 to 9999 in the Gregorian calendar.
+fn date(days_since_1970: i64) -> Option<String> {
+    let days_before = |year: i64| {
+        let past = year - 1;
+        past * 365 + past / 4 - past / 100 + past / 400
+    };
+    let days = days_since_1970 + days_before(1970);
+    if !(0..days_before(10_000)).contains(&days) {
+        return None;
+    }
+    let year = (days / 366 + 1..).find(|year| days_before(year + 1) > days)?;
+    let february = days_before(year + 1) - days_before(year) - 337;
+    let mut day = days - days_before(year) + 1;
+    for (month, length) in (1..).zip([31, february, 31, 30, 31, 30, 31, 31, 30, 31, 30, 31]) {
+        if day <= length {
+            return Some(format!("{year:04}-{month:02}-{day:02}"));
+        }
+        day -= length;
+    }
+    None
+}
+
+fn time(count: i64, digits: u32) -> Option<String> {
+    let per_second = 10_i64.pow(digits);
+    let (seconds, fraction) = (count.div_euclid(per_second), count % per_second);
+    (0..SECONDS_PER_DAY).contains(&seconds).then(|| {
+        let (hours, minutes, width) = (seconds / 3600, seconds / 60 % 60, digits as usize);
+        format!(
+            "{hours:02}:{minutes:02}:{:02}.{fraction:0width$}",
+            seconds % 60
+        )
+    })
+}

@@ -1,0 +1,131 @@
+//! Avro schemas and records, after the Avro 1.12 specification.
+//!
+//! Where the specification leaves a choice, this module follows Apache Avro's Java library, which
+//! most registered schemas have passed through. The `apache-avro` crate is not used: it parses a
+//! different set of schemas, and has no JSON encoding.
+
+mod binary;
+mod canonical;
+mod compatibility;
+mod decode;
+mod defaults;
+mod encode;
+mod logical;
+mod model;
+mod parse;
+#[cfg(test)]
+mod tests;
+mod text;
+
+pub use binary::{Reader, Token};
+pub use logical::Logical;
+pub use model::{Field, Kind, Name, Type, TypeId, Types};
+
+use crate::{Dependency, Error, Incompatibility, MAX_SCHEMA_BYTES};
+use serde_json::Value;
+
+/// The deepest nesting of records, arrays, maps and unions in a record.
+pub const MAX_DEPTH: usize = 256;
+
+pub struct AvroSchema {
+    types: Types,
+    root: TypeId,
+    canonical: String,
+}
+
+impl AvroSchema {
+    pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<AvroSchema, Error> {
+        let (types, root) = parse::parse(text, dependencies)?;
+        defaults::validate(&types)?;
+        let canonical = canonical::write(&types, root, canonical::Form::Canonical)?;
+        // Moving a definition to its first use can make the text deeper than the original.
+        if canonical.len() > MAX_SCHEMA_BYTES || text::parse_json(&canonical).is_err() {
+            return Err(canonical::too_large());
+        }
+        Ok(AvroSchema {
+            types,
+            root,
+            canonical,
+        })
+    }
+
+    pub fn canonical(&self) -> &str {
+        &self.canonical
+    }
+
+    pub fn normalized(&self) -> String {
+        canonical::write(&self.types, self.root, canonical::Form::Normalized)
+            .unwrap_or_else(|_| self.canonical.clone())
+    }
+
+    pub fn check_reads(&self, writer: &AvroSchema) -> Vec<Incompatibility> {
+        compatibility::check(self, writer)
+    }
+
+    pub fn decode(&self, payload: &[u8]) -> Result<String, Error> {
+        decode::to_json(self, payload, decode::Style::Specification)
+    }
+
+    pub fn display(&self, payload: &[u8]) -> Result<String, Error> {
+        decode::to_json(self, payload, decode::Style::Readable)
+    }
+
+    pub fn encode(&self, json: &str) -> Result<Vec<u8>, Error> {
+        let value = serde_json::from_str(json)
+            .map_err(|error| Error(format!("the record is not valid JSON: {error}")))?;
+        self.encode_value(&value)
+    }
+
+    /// Like [`AvroSchema::encode`], for JSON that is already parsed.
+    pub fn encode_value(&self, value: &Value) -> Result<Vec<u8>, Error> {
+        encode::to_binary(self, value)
+    }
+
+    /// All types of the schema and of its dependencies.
+    pub fn types(&self) -> &Types {
+        &self.types
+    }
+
+    pub fn root(&self) -> TypeId {
+        self.root
+    }
+
+    fn root_name(&self) -> &str {
+        self.types[self.root].simple_name()
+    }
+}
+
+/// An error in a record. The path is collected while the stack unwinds, so success costs nothing.
+struct FieldError {
+    reversed_path: Vec<String>,
+    message: String,
+}
+
+impl From<String> for FieldError {
+    fn from(message: String) -> FieldError {
+        FieldError {
+            reversed_path: Vec::new(),
+            message,
+        }
+    }
+}
+
+impl From<Error> for FieldError {
+    fn from(error: Error) -> FieldError {
+        error.0.into()
+    }
+}
+
+impl FieldError {
+    fn within(mut self, segment: impl ToString) -> FieldError {
+        self.reversed_path.push(segment.to_string());
+        self
+    }
+
+    fn into_error(self, schema: &AvroSchema) -> Error {
+        let mut error = self.within(schema.root_name());
+        error.reversed_path.reverse();
+        let path = text::join_path(&error.reversed_path);
+        Error(format!("{path}: {}", error.message))
+    }
+}

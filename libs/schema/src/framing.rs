@@ -1,0 +1,13 @@
+//! The prefix that serializers put before a key or a value: a zero byte and a big-endian schema id.
+
+const MAGIC: u8 = 0;
+
+/// Returns the schema id and the payload, or `None` if `bytes` does not have the prefix.
+pub fn split(bytes: &[u8]) -> Option<(i32, &[u8])> {
+    let (id, payload) = bytes.strip_prefix(&[MAGIC])?.split_first_chunk()?;
+    Some((i32::from_be_bytes(*id), payload))
+}
+
+pub fn join(id: i32, payload: &[u8]) -> Vec<u8> {
+    [&[MAGIC][..], &id.to_be_bytes(), payload].concat()
+}

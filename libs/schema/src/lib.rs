@@ -1,0 +1,170 @@
+//! Avro, Protobuf and JSON Schema, as Confluent's Schema Registry API and serializers use them.
+//!
+//! [`Schema`] parses a schema with its references, normalizes it, compares it with another one, and
+//! converts records between their binary form and JSON. [`framing`] handles the prefix that carries
+//! a record's schema id.
+//!
+//! **Invariant:** this crate performs no I/O, and no schema or record makes it panic, overflow the
+//! stack, or use time or memory out of proportion to the input.
+
+pub mod avro;
+pub mod framing;
+pub mod json;
+pub mod protobuf;
+
+use serde::{Deserialize, Serialize};
+use std::fmt;
+
+/// The largest accepted schema text.
+pub const MAX_SCHEMA_BYTES: usize = 512 * 1024;
+
+/// The most schemas that one schema may refer to, directly or indirectly.
+pub const MAX_DEPENDENCIES: usize = 256;
+
+/// The largest combined size of a schema's dependencies.
+pub const MAX_DEPENDENCY_BYTES: usize = 4 * 1024 * 1024;
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Format {
+    #[default]
+    Avro,
+    Protobuf,
+    Json,
+}
+
+impl fmt::Display for Format {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Format::Avro => "AVRO",
+            Format::Protobuf => "PROTOBUF",
+            Format::Json => "JSON",
+        })
+    }
+}
+
+/// A schema that another schema refers to.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Dependency {
+    /// The name under which it is referred to: a type name, an import path or a `$ref`.
+    pub name: String,
+    pub text: String,
+}
+
+/// An invalid schema, or a record that does not match its schema. The message names the field.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{0}")]
+pub struct Error(pub String);
+
+/// One reason why a reader cannot read all records of a writer.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Incompatibility {
+    /// The violated rule, such as `READER_FIELD_MISSING_DEFAULT_VALUE`.
+    pub rule: &'static str,
+    /// The field, such as `Order.customer.id`.
+    pub path: String,
+    pub message: String,
+}
+
+impl fmt::Display for Incompatibility {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{} at {}: {}", self.rule, self.path, self.message)
+    }
+}
+
+pub enum Schema {
+    Avro(avro::AvroSchema),
+    Protobuf(protobuf::ProtobufSchema),
+    Json(json::JsonSchema),
+}
+
+macro_rules! dispatch {
+    ($schema:expr, $inner:ident => $call:expr) => {
+        match $schema {
+            Schema::Avro($inner) => $call,
+            Schema::Protobuf($inner) => $call,
+            Schema::Json($inner) => $call,
+        }
+    };
+}
+
+impl Schema {
+    /// Parses and validates a schema. `dependencies` has every direct and indirect reference, each
+    /// after those it refers to. A Protobuf text may be source or a descriptor in base64.
+    pub fn parse(format: Format, text: &str, dependencies: &[Dependency]) -> Result<Schema, Error> {
+        let dependency_bytes: usize = dependencies.iter().map(|other| other.text.len()).sum();
+        for (what, actual, limit) in [
+            ("bytes", text.len(), MAX_SCHEMA_BYTES),
+            ("references", dependencies.len(), MAX_DEPENDENCIES),
+            ("referenced bytes", dependency_bytes, MAX_DEPENDENCY_BYTES),
+        ] {
+            if actual > limit {
+                return Err(Error(format!(
+                    "the schema has {actual} {what}, but at most {limit} are allowed"
+                )));
+            }
+        }
+        Ok(match format {
+            Format::Avro => Schema::Avro(avro::AvroSchema::parse(text, dependencies)?),
+            Format::Json => Schema::Json(json::JsonSchema::parse(text, dependencies)?),
+            Format::Protobuf => {
+                Schema::Protobuf(protobuf::ProtobufSchema::parse(text, dependencies)?)
+            }
+        })
+    }
+
+    pub fn format(&self) -> Format {
+        match self {
+            Schema::Avro(_) => Format::Avro,
+            Schema::Protobuf(_) => Format::Protobuf,
+            Schema::Json(_) => Format::Json,
+        }
+    }
+
+    /// The text that a registry stores. Two schemas are the same if these are equal: layout does
+    /// not count, but documentation, defaults and properties do. Parsing it gives it back.
+    pub fn canonical(&self) -> &str {
+        dispatch!(self, schema => schema.canonical())
+    }
+
+    /// Like [`Schema::canonical`], but also independent of orderings and spellings that have no
+    /// meaning.
+    pub fn normalized(&self) -> String {
+        dispatch!(self, schema => schema.normalized())
+    }
+
+    /// Returns the reasons why this schema cannot read every record that `writer` can write.
+    pub fn check_reads(&self, writer: &Schema) -> Vec<Incompatibility> {
+        match (self, writer) {
+            (Schema::Avro(reader), Schema::Avro(writer)) => reader.check_reads(writer),
+            (Schema::Protobuf(reader), Schema::Protobuf(writer)) => reader.check_reads(writer),
+            (Schema::Json(reader), Schema::Json(writer)) => reader.check_reads(writer),
+            _ => vec![Incompatibility {
+                rule: "SCHEMA_TYPE_CHANGED",
+                path: "schemaType".to_owned(),
+                message: format!("{} cannot read {}", self.format(), writer.format()),
+            }],
+        }
+    }
+
+    /// Converts what follows a record's schema id to JSON text. Avro uses its specification's JSON
+    /// encoding, which wraps union values in their type's name.
+    pub fn decode(&self, payload: &[u8]) -> Result<String, Error> {
+        dispatch!(self, schema => schema.decode(payload))
+    }
+
+    /// Like [`Schema::decode`], but for people: Avro unions are not wrapped, and logical types are
+    /// shown as decimal numbers and ISO 8601 times.
+    pub fn display(&self, payload: &[u8]) -> Result<String, Error> {
+        match self {
+            Schema::Avro(schema) => schema.display(payload),
+            _ => self.decode(payload),
+        }
+    }
+
+    /// The inverse of [`Schema::decode`]. Avro union values may also be given without a wrapper.
+    /// Protobuf uses the first message of the file.
+    pub fn encode(&self, json: &str) -> Result<Vec<u8>, Error> {
+        dispatch!(self, schema => schema.encode(json))
+    }
+}

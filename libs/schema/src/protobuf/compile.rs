@@ -1,0 +1,183 @@
+//! Parses a file and its imports, and links them in a descriptor pool of their own.
+
+use super::print::{self, Order};
+use super::{builtin, descriptor, limits};
+use crate::{Dependency, Error, MAX_SCHEMA_BYTES};
+use prost_reflect::prost_types::field_descriptor_proto::Type;
+use prost_reflect::prost_types::{FieldDescriptorProto, FileDescriptorProto};
+use prost_reflect::{DescriptorPool, FileDescriptor};
+use std::borrow::Cow;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+
+/// A schema has no file name of its own. Confluent's clients use this one too.
+const ROOT_NAME: &str = "default";
+
+/// Linking with source locations is quadratic, so larger files get errors without a line number.
+const MAX_LOCATED_BYTES: usize = 16 * 1024;
+
+/// Returns the linked file and its canonical source.
+pub fn compile(text: &str, dependencies: &[Dependency]) -> Result<(FileDescriptor, String), Error> {
+    // prost-reflect asserts on some malformed definitions, such as an option whose type is a
+    // handwritten map entry without a key.
+    catch_unwind(AssertUnwindSafe(|| compile_root(text, dependencies)))
+        .unwrap_or_else(|_| Err(Error("the file has a malformed definition".to_owned())))
+}
+
+fn compile_root(
+    text: &str,
+    dependencies: &[Dependency],
+) -> Result<(FileDescriptor, String), Error> {
+    if text.trim().is_empty() {
+        return Err(Error("the schema is empty".to_owned()));
+    }
+    let mut linker = Linker {
+        dependencies,
+        imports: DescriptorPool::new(),
+        importing: vec![ROOT_NAME.to_owned()],
+    };
+    let source = match descriptor::from_base64(text)? {
+        None => Cow::Borrowed(text),
+        // The file may define its own custom options, so it is linked once without them.
+        Some(upload) => {
+            let plain = print::source(&upload, &DescriptorPool::global(), Order::Declared)?;
+            let file = linker.link_root(&plain)?;
+            Cow::Owned(print::source(&upload, file.parent_pool(), Order::Declared)?)
+        }
+    };
+    let mut file = linker.link_root(&source)?;
+    let canonical = print::linked(&file, Order::Declared)?;
+    if canonical.len() > MAX_SCHEMA_BYTES {
+        return Err(Error(format!(
+            "the formatted schema has {} bytes, but at most {MAX_SCHEMA_BYTES} are allowed",
+            canonical.len()
+        )));
+    }
+    // The stored text defines the schema, so it must compile, and supplies the descriptor.
+    if canonical != source {
+        file = linker.link_root(&canonical)?;
+    }
+    check_map_entries(file.parent_pool())?;
+    Ok((file, canonical))
+}
+
+struct Linker<'a> {
+    dependencies: &'a [Dependency],
+    imports: DescriptorPool,
+    /// The chain of imports that leads to the current file.
+    importing: Vec<String>,
+}
+
+impl Linker<'_> {
+    fn link_root(&mut self, source: &str) -> Result<FileDescriptor, Error> {
+        let mut file = parse(ROOT_NAME, source)?;
+        for path in &file.dependency {
+            self.import(path)?;
+        }
+        let locations = file.source_code_info.take();
+        let mut pool = self.imports.clone();
+        if let Err(mut error) = pool.add_file_descriptor_proto(file.clone()) {
+            if source.len() <= MAX_LOCATED_BYTES {
+                file.source_code_info = locations;
+                let located = self.imports.clone().add_file_descriptor_proto(file);
+                error = located.err().unwrap_or(error);
+            }
+            return Err(Error(match error.line() {
+                Some(line) => format!("line {}: {error}", line + 1),
+                None => error.to_string(),
+            }));
+        }
+        pool.get_file_by_name(ROOT_NAME)
+            .ok_or_else(|| Error("the file was not linked".to_owned()))
+    }
+
+    fn import(&mut self, path: &str) -> Result<(), Error> {
+        if self.imports.get_file_by_name(path).is_some() {
+            return Ok(());
+        }
+        if self.importing.iter().any(|other| other == path) {
+            return Err(Error(format!("the import of \"{path}\" is circular")));
+        }
+        let in_import = |error: String| Error(format!("import \"{path}\": {error}"));
+        let mut file = self.open(path).map_err(|error| in_import(error.0))?;
+        file.source_code_info = None;
+        self.importing.push(path.to_owned());
+        for path in &file.dependency {
+            self.import(path)?;
+        }
+        self.importing.pop();
+        self.imports
+            .add_file_descriptor_proto(file)
+            .map_err(|error| in_import(error.to_string()))
+    }
+
+    fn open(&self, path: &str) -> Result<FileDescriptorProto, Error> {
+        let global = DescriptorPool::global();
+        if let Some(dependency) = self.dependencies.iter().find(|other| other.name == path) {
+            return match descriptor::from_base64(&dependency.text)? {
+                Some(upload) => parse(path, &print::source(&upload, &global, Order::Declared)?),
+                None => parse(path, &dependency.text),
+            };
+        }
+        if let Some(source) = builtin::source(path) {
+            return parse(path, &source);
+        }
+        match global.get_file_by_name(path) {
+            Some(file) if path.starts_with("google/protobuf/") => {
+                Ok(file.file_descriptor_proto().clone())
+            }
+            _ => Err(Error("no reference has this name".to_owned())),
+        }
+    }
+}
+
+fn parse(path: &str, source: &str) -> Result<FileDescriptorProto, Error> {
+    limits::check_source(source)?;
+    let file = protox::file::File::from_source(path, source).map_err(|error| {
+        // Only the debug format has the position, as `path:line:column: message`.
+        let located = format!("{error:?}");
+        let rest = located.strip_prefix(path).and_then(|s| s.strip_prefix(':'));
+        Error(rest.map_or_else(|| error.to_string(), |rest| format!("line {rest}")))
+    })?;
+    let mut file = FileDescriptorProto::from(file);
+    limits::check_file(&file)?;
+    shorten_float_defaults(&mut file.extension);
+    let mut messages: Vec<_> = file.message_type.iter_mut().collect();
+    while let Some(message) = messages.pop() {
+        shorten_float_defaults(&mut message.field);
+        shorten_float_defaults(&mut message.extension);
+        messages.extend(&mut message.nested_type);
+    }
+    Ok(file)
+}
+
+/// protox spells out all digits of a default such as `1e300`, which Python's runtime rejects.
+fn shorten_float_defaults(fields: &mut [FieldDescriptorProto]) {
+    const MAX_PLAIN_BYTES: usize = 24;
+    for field in fields {
+        if matches!(field.r#type(), Type::Float | Type::Double)
+            && field.type_name.is_none()
+            && field.default_value().len() > MAX_PLAIN_BYTES
+            && let Ok(value) = field.default_value().parse::<f64>()
+        {
+            field.default_value = Some(format!("{value:e}"));
+        }
+    }
+}
+
+/// `option map_entry = true` can be written by hand, and prost-reflect trusts it.
+fn check_map_entries(pool: &DescriptorPool) -> Result<(), Error> {
+    for entry in pool.all_messages().filter(|message| message.is_map_entry()) {
+        let singular = |number| {
+            let field = entry.get_field(number);
+            field.filter(|field| field.cardinality() != prost_reflect::Cardinality::Repeated)
+        };
+        let key = singular(1).map(|key| prost_reflect::Value::default_value(&key.kind()));
+        if key.and_then(|key| key.into_map_key()).is_none() || singular(2).is_none() {
+            return Err(Error(format!(
+                "the map entry {} needs an integer, bool or string field 1, and a field 2",
+                entry.full_name()
+            )));
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,132 @@
+//! Checks that protect the parser and the linker, which recurse without a limit and are quadratic
+//! in some inputs.
+
+use crate::Error;
+use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};
+
+const MAX_NESTING: usize = 32;
+/// Each part of an option's name, as in `(a).b.c`, nests a message.
+const MAX_NAME_PARTS: usize = 64;
+/// Every field stores its full name, so a long prefix is multiplied.
+const MAX_FULL_NAME_BYTES: usize = 512;
+const MAX_FIELDS: usize = 10_000;
+/// The linker compares every field with every reserved range.
+const MAX_RANGES: usize = 1_000;
+
+/// Bounds the nesting of source text before it is parsed.
+pub fn check_source(source: &str) -> Result<(), Error> {
+    let bytes = source.as_bytes();
+    let mut closers = Vec::new();
+    let mut dots = 0;
+    let mut position = 0;
+    while let Some(&byte) = bytes.get(position) {
+        let fail = move |problem: &str| {
+            let line = 1 + bytes[..position].iter().filter(|&&b| b == b'\n').count();
+            Error(format!("line {line}: {problem}"))
+        };
+        position += 1;
+        match (byte, bytes.get(position)) {
+            (b'#', _) | (b'/', Some(b'/')) => {
+                position += source[position..].find('\n').unwrap_or(bytes.len());
+            }
+            (b'/', Some(b'*')) => {
+                let rest = &source[position + 1..];
+                let end = rest.find("*/").filter(|&end| !rest[..=end].contains("/*"));
+                position += 3 + end.ok_or_else(|| fail("a comment is nested or not closed"))?;
+            }
+            (b'"' | b'\'', _) => {
+                let length = string_length(&bytes[position..], byte);
+                position += length.ok_or_else(|| fail("a string is not closed"))?;
+            }
+            (b'{', _) => closers.push(b'}'),
+            (b'[', _) => closers.push(b']'),
+            (b'<', _) => closers.push(b'>'),
+            (b'}' | b']' | b'>', _) if closers.pop() != Some(byte) => {
+                return Err(fail(&format!("unexpected '{}'", char::from(byte))));
+            }
+            (b'.', _) => dots += 1,
+            (b'=' | b';' | b':' | b',', _) => dots = 0,
+            _ => {}
+        }
+        if closers.len() > MAX_NESTING {
+            return Err(fail(&format!("nested deeper than {MAX_NESTING} levels")));
+        }
+        if dots >= MAX_NAME_PARTS {
+            let problem = format!("a name has more than {MAX_NAME_PARTS} parts");
+            return Err(fail(&problem));
+        }
+    }
+    Ok(())
+}
+
+/// Returns the length of a string literal's remainder, including the closing quote.
+fn string_length(bytes: &[u8], quote: u8) -> Option<usize> {
+    let mut escaped = false;
+    for (index, &byte) in bytes.iter().take_while(|&&b| b != b'\n').enumerate() {
+        if byte == quote && !escaped {
+            return Some(index + 1);
+        }
+        escaped = byte == b'\\' && !escaped;
+    }
+    None
+}
+
+/// Bounds a parsed file before it is linked.
+pub fn check_file(file: &FileDescriptorProto) -> Result<(), Error> {
+    let package = file.package().len();
+    check_name(0, file.package())?;
+    for service in &file.service {
+        check_name(package, service.name())?;
+    }
+    check_types(package, &file.message_type, &file.enum_type)
+}
+
+fn check_types(
+    prefix_bytes: usize,
+    messages: &[DescriptorProto],
+    enums: &[EnumDescriptorProto],
+) -> Result<(), Error> {
+    for message in messages {
+        let name_bytes = check_name(prefix_bytes, message.name())?;
+        let reserved = message.reserved_range.iter().map(|r| (r.start(), r.end()));
+        let extensions = message.extension_range.iter().map(|r| (r.start(), r.end()));
+        let ranges = reserved.chain(extensions);
+        let ranges = ranges.map(|(start, end)| (start, end.saturating_sub(1)));
+        check_members(message.name(), message.field.len(), ranges.collect())?;
+        check_types(name_bytes, &message.nested_type, &message.enum_type)?;
+    }
+    for enumeration in enums {
+        let name = enumeration.name();
+        check_name(prefix_bytes, name)?;
+        let ranges = enumeration.reserved_range.iter();
+        let ranges = ranges.map(|range| (range.start(), range.end()));
+        check_members(name, enumeration.value.len(), ranges.collect())?;
+    }
+    Ok(())
+}
+
+pub fn check_name(prefix_bytes: usize, name: &str) -> Result<usize, Error> {
+    let bytes = prefix_bytes + name.len();
+    if bytes > MAX_FULL_NAME_BYTES {
+        return Err(Error(format!(
+            "the full name of {name:.64} is longer than {MAX_FULL_NAME_BYTES} bytes"
+        )));
+    }
+    Ok(bytes + 1)
+}
+
+fn check_members(name: &str, members: usize, mut ranges: Vec<(i32, i32)>) -> Result<(), Error> {
+    if members > MAX_FIELDS || ranges.len() > MAX_RANGES {
+        return Err(Error(format!(
+            "{name} has more than {MAX_FIELDS} members or {MAX_RANGES} ranges of numbers"
+        )));
+    }
+    ranges.sort_unstable();
+    match ranges.windows(2).find(|pair| pair[1].0 <= pair[0].1) {
+        Some(pair) => Err(Error(format!(
+            "{name} has the number {} in two ranges",
+            pair[1].0
+        ))),
+        None => Ok(()),
+    }
+}

@@ -1,0 +1,83 @@
+//! Protobuf schemas, given as `.proto` source or as a `FileDescriptorProto` in base64.
+//!
+//! Both forms are compiled to a descriptor, and the canonical text is printed from that. So a
+//! client that registers the descriptor of generated code gets the id of the file's source.
+//!
+//! **Invariant:** an uploaded descriptor is never linked. It is printed as source first, so that
+//! one parser and one set of limits guard everything that reaches the descriptor pool.
+
+mod builtin;
+mod compatibility;
+mod compile;
+mod descriptor;
+mod limits;
+mod options;
+mod print;
+mod record;
+#[cfg(test)]
+mod tests;
+
+use crate::{Dependency, Error, Incompatibility};
+use base64::prelude::{BASE64_STANDARD, Engine};
+use print::Order;
+use prost_reflect::{DynamicMessage, FileDescriptor};
+
+pub struct ProtobufSchema {
+    file: FileDescriptor,
+    canonical: String,
+    /// The number of fields of the largest message, including imported ones.
+    max_fields: usize,
+}
+
+impl ProtobufSchema {
+    pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Self, Error> {
+        let (file, canonical) = compile::compile(text, dependencies)?;
+        let messages = file.parent_pool().all_messages();
+        let max_fields = messages.map(|message| message.fields().len()).max();
+        Ok(Self {
+            max_fields: max_fields.unwrap_or(0),
+            file,
+            canonical,
+        })
+    }
+
+    /// The `.proto` source, with fully qualified type names and without comments.
+    pub fn canonical(&self) -> &str {
+        &self.canonical
+    }
+
+    /// Also sorts imports, fields, enum values and reservations. Messages keep their positions,
+    /// because records refer to them by index.
+    pub fn normalized(&self) -> String {
+        // Sorting adds no way to fail, and `parse` has already printed this file.
+        print::linked(&self.file, Order::Sorted).unwrap_or_else(|_| self.canonical.clone())
+    }
+
+    /// The `FileDescriptorProto` in base64, for `format=serialized`. The file is named `default`.
+    pub fn serialized(&self) -> String {
+        BASE64_STANDARD.encode(self.file.encode_to_vec())
+    }
+
+    pub fn file(&self) -> FileDescriptor {
+        self.file.clone()
+    }
+
+    pub fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
+        compatibility::check(&self.file, &writer.file)
+    }
+
+    /// Decodes what follows the schema id: the message indexes, then the message.
+    pub fn message(&self, payload: &[u8]) -> Result<DynamicMessage, Error> {
+        record::message(&self.file, payload)
+    }
+
+    /// Returns the proto3 JSON mapping, with the declared field names and with default values.
+    pub fn decode(&self, payload: &[u8]) -> Result<String, Error> {
+        record::to_json(&self.message(payload)?, self.max_fields)
+    }
+
+    /// Encodes the file's first message, preceded by its index.
+    pub fn encode(&self, json: &str) -> Result<Vec<u8>, Error> {
+        record::from_json(&self.file, json)
+    }
+}

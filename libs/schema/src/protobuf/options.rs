@@ -1,0 +1,140 @@
+//! Prints options, in the order of their numbers and with maps sorted by key.
+
+use super::descriptor::Element;
+use crate::Error;
+use prost::Message;
+use prost_reflect::prost_types::field_descriptor_proto::Type;
+use prost_reflect::{DescriptorPool, DynamicMessage, Kind, ReflectMessage, Value};
+
+/// Returns `name = value` for each option of `element` that `pool` defines.
+pub fn of(element: Element, pool: &DescriptorPool) -> Result<Vec<String>, Error> {
+    let Some(options) = element.child("options") else {
+        return Ok(Vec::new());
+    };
+    let invalid = |problem: &str| {
+        let name = element.text("name").unwrap_or_default();
+        Error(format!("the options of {name:.64} are invalid: {problem}"))
+    };
+    if options.get("uninterpreted_option").is_some() {
+        return Err(invalid("the compiler left them uninterpreted"));
+    }
+    let standard = options.0.descriptor();
+    let extended = pool.get_message_by_name(standard.full_name());
+    let bytes = options.0.encode_to_vec();
+    let options = DynamicMessage::decode(extended.unwrap_or(standard), bytes.as_slice())
+        .map_err(|error| invalid(&error.to_string()))?;
+    let assignments = members(&options, ['(', ')']).into_iter();
+    Ok(assignments
+        .map(|(name, value)| format!("{name} = {value}"))
+        .collect())
+}
+
+/// Like [`of`], preceded by the two properties of a field that are written like options.
+pub fn of_field(field: Element, pool: &DescriptorPool) -> Result<Vec<String>, Error> {
+    let mut options = Vec::new();
+    if let Some(default) = field.text("default_value") {
+        let value = match field.number("type").and_then(|t| Type::try_from(t).ok()) {
+            Some(Type::String) => quote(default),
+            // Descriptors hold the default of a bytes field in escaped form.
+            Some(Type::Bytes) => format!("\"{default}\""),
+            Some(Type::Float | Type::Double) => default.parse().map_or(quote(default), float),
+            _ => default.to_owned(),
+        };
+        options.push(format!("default = {value}"));
+    }
+    // Some compilers fill in the derived JSON name and others do not.
+    if let Some(json_name) = field.text("json_name")
+        && json_name != derived_json_name(field.name()?)
+        && field.get("extendee").is_none()
+    {
+        options.push(format!("json_name = {}", quote(json_name)));
+    }
+    options.extend(of(field, pool)?);
+    Ok(options)
+}
+
+fn derived_json_name(name: &str) -> String {
+    let mut words = name.split('_');
+    let mut result = words.next().unwrap_or_default().to_owned();
+    for word in words {
+        let mut letters = word.chars();
+        result.extend(letters.next().map(|first| first.to_ascii_uppercase()));
+        result.extend(letters);
+    }
+    result
+}
+
+/// Returns the names and values of a message's fields, with one pair for each repeated element.
+fn members(message: &DynamicMessage, [open, close]: [char; 2]) -> Vec<(String, String)> {
+    let fields = message.fields().map(|(field, value)| match field.kind() {
+        Kind::Message(group) if field.is_group() => (group.name().to_owned(), field.kind(), value),
+        kind => (field.name().to_owned(), kind, value),
+    });
+    let extensions = message.extensions().map(|(extension, value)| {
+        // The leading dot keeps a nearer definition from shadowing an option's name.
+        let dot = if open == '(' { "." } else { "" };
+        let name = format!("{open}{dot}{}{close}", extension.full_name());
+        (name, extension.kind(), value)
+    });
+    let mut members = Vec::new();
+    for (name, kind, value) in fields.chain(extensions) {
+        let literals = literals(value, &kind).into_iter();
+        members.extend(literals.map(|literal| (name.clone(), literal)));
+    }
+    members
+}
+
+fn literals(value: &Value, kind: &Kind) -> Vec<String> {
+    vec![match value {
+        Value::Bool(value) => value.to_string(),
+        Value::I32(value) => value.to_string(),
+        Value::I64(value) => value.to_string(),
+        Value::U32(value) => value.to_string(),
+        Value::U64(value) => value.to_string(),
+        Value::F32(value) if value.is_finite() => format!("{value:?}"),
+        Value::F32(value) => float(f64::from(*value)),
+        Value::F64(value) => float(*value),
+        Value::String(value) => quote(value),
+        Value::Bytes(value) => format!("\"{}\"", value.escape_ascii()),
+        Value::EnumNumber(number) => match kind.as_enum().and_then(|e| e.get_value(*number)) {
+            Some(value) => value.name().to_owned(),
+            None => number.to_string(),
+        },
+        Value::Message(message) => {
+            let members = members(message, ['[', ']']).into_iter();
+            let members: Vec<_> = members.map(|(k, v)| format!(" {k}: {v}")).collect();
+            format!("{{{} }}", members.join(","))
+        }
+        Value::List(items) => return items.iter().flat_map(|item| literals(item, kind)).collect(),
+        Value::Map(entries) => {
+            let value_field = kind.as_message().and_then(|entry| entry.get_field(2));
+            let value_kind = value_field.map_or(Kind::Bytes, |field| field.kind());
+            let entries = entries.iter().map(|(key, value)| {
+                let key = literals(&key.clone().into(), kind).concat();
+                let value = literals(value, &value_kind).concat();
+                format!("{{ key: {key}, value: {value} }}")
+            });
+            let mut entries: Vec<_> = entries.collect();
+            entries.sort_unstable();
+            return entries;
+        }
+    }]
+}
+
+/// The debug format uses an exponent where plain digits would overflow an integer literal.
+fn float(value: f64) -> String {
+    format!("{value:?}").to_ascii_lowercase()
+}
+
+pub fn quote(text: &str) -> String {
+    let mut quoted = String::from('"');
+    for c in text.chars() {
+        match c {
+            '"' | '\\' => quoted.extend(['\\', c]),
+            '\n' => quoted.push_str("\\n"),
+            c if c.is_ascii_control() => quoted.push_str(&format!("\\{:03o}", u32::from(c))),
+            c => quoted.push(c),
+        }
+    }
+    quoted + "\""
+}

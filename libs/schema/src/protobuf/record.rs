@@ -1,0 +1,180 @@
+//! Converts records. A payload starts with the path to its message type in the file: a count and
+//! that many indexes, all as zigzag varints. A count of zero stands for the first message.
+
+use crate::Error;
+use prost::Message;
+use prost_reflect::{
+    Cardinality, DynamicMessage, FileDescriptor, MessageDescriptor, ReflectMessage,
+    SerializeOptions, Value,
+};
+use serde_json::ser::Formatter;
+use std::io;
+
+/// Default values make the JSON text larger than the record by a factor that the schema chooses.
+const MAX_JSON_BYTES: usize = 64 * 1024 * 1024;
+/// The decoder limits nesting too, but starts counting again inside every `Any`.
+const MAX_JSON_DEPTH: usize = 100;
+/// Converting a message visits all of its declared fields, whether they are set or not.
+const MAX_FIELD_VISITS: usize = 1 << 27;
+
+pub fn message(file: &FileDescriptor, mut payload: &[u8]) -> Result<DynamicMessage, Error> {
+    let descriptor = message_type(file, &mut payload)?;
+    DynamicMessage::decode(descriptor.clone(), payload).map_err(|error| {
+        let name = descriptor.full_name();
+        Error(format!("the record is not a valid {name}: {error}"))
+    })
+}
+
+fn message_type(file: &FileDescriptor, payload: &mut &[u8]) -> Result<MessageDescriptor, Error> {
+    let count = read_index(payload)?;
+    let first = if count == 0 { 0 } else { read_index(payload)? };
+    let mut message = file
+        .messages()
+        .nth(first)
+        .ok_or_else(|| Error(format!("the schema has no message with the index {first}")))?;
+    for _ in 1..count {
+        let index = read_index(payload)?;
+        // Some serializers do not count map entries, and no record has an entry as its type.
+        let declared = |child: &MessageDescriptor| !child.is_map_entry();
+        let child = (message.child_messages().nth(index).filter(declared))
+            .or_else(|| message.child_messages().filter(declared).nth(index));
+        message = child.ok_or_else(|| {
+            let name = message.full_name();
+            Error(format!("{name} has no message with the index {index}"))
+        })?;
+    }
+    Ok(message)
+}
+
+fn read_index(payload: &mut &[u8]) -> Result<usize, Error> {
+    // Odd zigzag values are negative.
+    match prost::decode_length_delimiter(payload) {
+        Ok(zigzag) if zigzag % 2 == 0 => Ok(zigzag / 2),
+        _ => Err(Error("the record's message indexes are invalid".to_owned())),
+    }
+}
+
+pub fn to_json(message: &DynamicMessage, max_fields: usize) -> Result<String, Error> {
+    let options = SerializeOptions::new()
+        .use_proto_field_name(true)
+        .skip_default_fields(false);
+    let formatter = BoundedFormatter {
+        depth: 0,
+        objects_left: MAX_FIELD_VISITS / max_fields.max(1),
+    };
+    let mut serializer = serde_json::Serializer::with_formatter(BoundedText(Vec::new()), formatter);
+    message
+        .serialize_with_options(&mut serializer, &options)
+        .map_err(|error| Error(format!("the record cannot be converted to JSON: {error}")))?;
+    String::from_utf8(serializer.into_inner().0).map_err(|error| Error(error.to_string()))
+}
+
+struct BoundedText(Vec<u8>);
+
+impl io::Write for BoundedText {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if self.0.len() + bytes.len() > MAX_JSON_BYTES {
+            let message = format!("it needs more than {MAX_JSON_BYTES} bytes");
+            return Err(io::Error::other(message));
+        }
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        Ok(())
+    }
+}
+
+struct BoundedFormatter {
+    depth: usize,
+    objects_left: usize,
+}
+
+impl Formatter for BoundedFormatter {
+    fn begin_object<W: ?Sized + io::Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        if self.depth == MAX_JSON_DEPTH {
+            let message = format!("it is nested deeper than {MAX_JSON_DEPTH} levels");
+            return Err(io::Error::other(message));
+        }
+        if self.objects_left == 0 {
+            return Err(io::Error::other("it contains too many messages"));
+        }
+        self.depth += 1;
+        self.objects_left -= 1;
+        writer.write_all(b"{")
+    }
+
+    fn end_object<W: ?Sized + io::Write>(&mut self, writer: &mut W) -> io::Result<()> {
+        self.depth -= 1;
+        writer.write_all(b"}")
+    }
+}
+
+pub fn from_json(file: &FileDescriptor, json: &str) -> Result<Vec<u8>, Error> {
+    let descriptor = file.messages().next();
+    let descriptor = descriptor.ok_or_else(|| Error("the schema has no message".to_owned()))?;
+    let name = descriptor.name();
+    let mut deserializer = serde_json::Deserializer::from_str(json);
+    let message = DynamicMessage::deserialize(descriptor.clone(), &mut deserializer)
+        .and_then(|message| deserializer.end().map(|()| message))
+        .map_err(|error| Error(format!("{name}{}: {error}", error_path(json, &error))))?;
+    if let Some(path) = missing_field(&message) {
+        return Err(Error(format!("{name}.{path}: the field is required")));
+    }
+    Ok([vec![0], message.encode_to_vec()].concat())
+}
+
+/// Returns the keys of the objects that are open at the position of an error, as `.a.b`.
+fn error_path(json: &str, error: &serde_json::Error) -> String {
+    let lines = json.split_inclusive('\n');
+    let line_start: usize = lines
+        .take(error.line().saturating_sub(1))
+        .map(str::len)
+        .sum();
+    let mut end = line_start + error.column();
+    // The position may include the character that follows the offending value.
+    if json
+        .get(..end)
+        .is_some_and(|read| read.ends_with([',', '}', ']']))
+    {
+        end -= 1;
+    }
+    let mut keys: Vec<Option<&str>> = Vec::new();
+    let (mut string_start, mut last_string, mut escaped) = (None, "", false);
+    for (index, byte) in json.bytes().enumerate().take(end) {
+        match (string_start, byte) {
+            (Some(start), b'"') if !escaped => {
+                (string_start, last_string) = (None, &json[start..index]);
+            }
+            (Some(_), _) => escaped = byte == b'\\' && !escaped,
+            (None, b'"') => string_start = Some(index + 1),
+            (None, b'{' | b'[') => keys.push(None),
+            (None, b'}' | b']') => drop(keys.pop()),
+            (None, b':' | b',') => {
+                keys.pop();
+                keys.push((byte == b':').then_some(last_string));
+            }
+            _ => {}
+        }
+    }
+    let keys = keys.into_iter().flatten();
+    keys.flat_map(|key| [".", key]).collect()
+}
+
+/// Returns the path of a required proto2 field that is not set.
+fn missing_field(message: &DynamicMessage) -> Option<String> {
+    let descriptor = message.descriptor();
+    let mut required = (descriptor.fields()).filter(|f| f.cardinality() == Cardinality::Required);
+    if let Some(field) = required.find(|field| !message.has_field(field)) {
+        return Some(field.name().to_owned());
+    }
+    message.fields().find_map(|(field, value)| {
+        let nested = |value: &Value| missing_field(value.as_message()?);
+        let path = match value {
+            Value::List(items) => items.iter().find_map(nested),
+            Value::Map(entries) => entries.values().find_map(nested),
+            value => nested(value),
+        };
+        Some(format!("{}.{}", field.name(), path?))
+    })
+}

@@ -1,0 +1,38 @@
+import { MutationCache, QueryCache, QueryClient, useQuery } from "@tanstack/react-query";
+import { hasStatus, request } from "./http";
+
+export const SESSION_URL = "/api/session";
+const REFRESH_INTERVAL_MS = 10_000;
+/** The time a change takes to reach the metadata of the other brokers, with a margin. */
+const PROPAGATION_DELAY_MS = 1000;
+
+/** After a 401, reloading the session brings up the login page. */
+export function checkSession(error: unknown) {
+  if (hasStatus(error, 401)) void queryClient.invalidateQueries({ queryKey: [SESSION_URL] });
+}
+
+export const queryClient: QueryClient = new QueryClient({
+  queryCache: new QueryCache({ onError: checkSession }),
+  mutationCache: new MutationCache({ onError: checkSession }),
+  defaultOptions: {
+    // A gateway on loopback is reachable even if the browser considers itself offline.
+    queries: { retry: false, networkMode: "always" },
+    mutations: { networkMode: "always" },
+  },
+});
+
+/** Loads `url`, unless it is null, and keeps it fresh while the page is visible. */
+export function useApi<T>(url: string | null) {
+  return useQuery({
+    queryKey: [url],
+    queryFn: () => request<T>("GET", url!),
+    enabled: url !== null,
+    // Each denied request adds a line to the brokers' audit log.
+    refetchInterval: ({ state }) => (hasStatus(state.error, 403) ? false : REFRESH_INTERVAL_MS),
+  });
+}
+
+export function refreshAfterChange() {
+  void queryClient.invalidateQueries();
+  setTimeout(() => void queryClient.invalidateQueries(), PROPAGATION_DELAY_MS);
+}

@@ -1,0 +1,59 @@
+import { Copy } from "lucide-react";
+import { type ReactNode, useMemo } from "react";
+import { toast } from "./toasts";
+
+/** Longer text is shown without colors, which take one element for each token. */
+const MAX_HIGHLIGHTED_LENGTH = 50_000;
+
+const STRING = String.raw`"[^"\\\n]*(?:\\.[^"\\\n]*)*"`;
+const NUMBER = String.raw`(?<number>-?\b\d[\d.eE+-]*)`;
+const PROTOBUF_KEYWORDS =
+  "syntax|package|import|option|message|enum|oneof|map|repeated|optional|required|reserved";
+const PROTOBUF_KEYWORD = String.raw`\b(?<keyword>${PROTOBUF_KEYWORDS})\b`;
+
+/** The name of the group that matches is the class of the token. */
+const GRAMMARS = {
+  json: `(?<name>${STRING}(?=:))|(?<string>${STRING})|${NUMBER}|(?<keyword>true|false|null)`,
+  protobuf: `(?<comment>//.*)|(?<string>${STRING})|${NUMBER}|${PROTOBUF_KEYWORD}`,
+};
+
+export type Language = keyof typeof GRAMMARS;
+
+export function highlight(text: string, language?: Language): ReactNode {
+  if (!language || text.length > MAX_HIGHLIGHTED_LENGTH) return text;
+  const nodes: ReactNode[] = [];
+  let end = 0;
+  for (const match of text.matchAll(new RegExp(GRAMMARS[language], "g"))) {
+    const kind = Object.keys(match.groups!).find((name) => match.groups![name] !== undefined);
+    nodes.push(
+      text.slice(end, match.index),
+      <span key={match.index} className={`token-${kind}`}>
+        {match[0]}
+      </span>,
+    );
+    end = match.index + match[0].length;
+  }
+  return [...nodes, text.slice(end)];
+}
+
+export function Code(props: { label: string; text: string; language?: Language }) {
+  const { label, text, language } = props;
+  const content = useMemo(() => highlight(text, language), [text, language]);
+  const copy = () =>
+    navigator.clipboard.writeText(text).then(
+      () => toast("Copied."),
+      () => toast("The browser denied access to the clipboard.", "bad"),
+    );
+  return (
+    <div className="code">
+      <pre tabIndex={0} role="group" aria-label={label}>
+        {content}
+      </pre>
+      {isSecureContext && (
+        <button type="button" className="icon-button" aria-label="Copy" title="Copy" onClick={copy}>
+          <Copy />
+        </button>
+      )}
+    </div>
+  );
+}

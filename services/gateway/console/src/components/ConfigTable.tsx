@@ -1,0 +1,131 @@
+import { Pencil, RotateCcw } from "lucide-react";
+import { path, request } from "../api/http";
+import { useApi } from "../api/queries";
+import { bytes, duration, UNKNOWN, words } from "../lib/format";
+import { useParameter } from "../lib/url";
+import { ChangeButton } from "./ChangeButton";
+import { Checkbox, Input } from "./fields";
+import { FormDialog } from "./FormDialog";
+import { Badge } from "./indicators";
+import { Card } from "./layout";
+import { Empty, Loaded } from "./states";
+import { Table } from "./Table";
+
+type Config = {
+  name: string;
+  value: string | null;
+  source: string;
+  is_read_only: boolean;
+  is_sensitive: boolean;
+};
+
+/** The settings at `url`. Those whose source is `ownSource` are set on this very resource. */
+export function ConfigTable({ url, ownSource }: { url: string; ownSource: string }) {
+  const configs = useApi<{ data: Config[] }>(url);
+  const [onlyChanged, setOnlyChanged] = useParameter("changed");
+  const controls = (config: Config) => (
+    <>
+      {config.source === ownSource && (
+        <ChangeButton kind="icon" icon={RotateCcw} label={`Reset ${config.name}`}>
+          <ResetDialog url={url} config={config} />
+        </ChangeButton>
+      )}
+      <ChangeButton
+        kind="icon"
+        icon={Pencil}
+        label={`Edit ${config.name}`}
+        disabledReason={config.is_read_only && "This setting cannot change while brokers run."}
+      >
+        <EditDialog url={url} config={config} />
+      </ChangeButton>
+    </>
+  );
+  return (
+    <Card>
+      <Loaded query={configs}>
+        {({ data }) => (
+          <Table
+            label="settings"
+            rows={data.filter((config) => !onlyChanged || config.source !== "DEFAULT_CONFIG")}
+            rowKey={(config) => config.name}
+            empty={<Empty title="All settings have their defaults" />}
+            toolbar={
+              <Checkbox
+                label="Hide defaults"
+                checked={Boolean(onlyChanged)}
+                onChange={(event) => setOnlyChanged(event.target.checked ? "1" : "")}
+              />
+            }
+            columns={[
+              { title: "Name", kind: "mono", value: (config) => config.name },
+              {
+                title: "Value",
+                kind: "mono",
+                value: (config) => config.value,
+                render: (config) => <ConfigValue config={config} />,
+              },
+              {
+                title: "Source",
+                value: (config) => config.source,
+                render: ({ source }) => (
+                  <Badge tone={source === ownSource ? "info" : "neutral"}>
+                    {words(source.replace(/_CONFIG$/, ""))}
+                  </Badge>
+                ),
+              },
+              { title: "Actions", kind: "controls", render: controls },
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}
+
+function ConfigValue({ config: { name, value, is_sensitive } }: { config: Config }) {
+  if (is_sensitive) return <span className="muted">hidden</span>;
+  const amount = Number(value);
+  const format = name.endsWith(".ms") ? duration : name.endsWith(".bytes") ? bytes : null;
+  const isReadable = format && amount >= 1000 && Number.isSafeInteger(amount);
+  return (
+    <>
+      {value || UNKNOWN} {isReadable && <span className="muted">({format(amount)})</span>}
+    </>
+  );
+}
+
+function EditDialog({ url, config }: { url: string; config: Config }) {
+  return (
+    <FormDialog
+      title={`Edit ${config.name}`}
+      submitLabel="Save"
+      submit={async ({ value }) => {
+        await request("PUT", url + path`/${config.name}`, { value });
+        return `Saved ${config.name}.`;
+      }}
+    >
+      <Input
+        label="Value"
+        name="value"
+        type={config.is_sensitive ? "password" : "text"}
+        defaultValue={config.value ?? ""}
+      />
+    </FormDialog>
+  );
+}
+
+function ResetDialog({ url, config }: { url: string; config: Config }) {
+  return (
+    <FormDialog
+      title={`Reset ${config.name}`}
+      submitLabel="Reset"
+      isDestructive
+      submit={async () => {
+        await request("DELETE", url + path`/${config.name}`);
+        return `Reset ${config.name}.`;
+      }}
+    >
+      <p>The setting returns to its default, which takes effect at once.</p>
+    </FormDialog>
+  );
+}

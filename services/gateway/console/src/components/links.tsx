@@ -1,0 +1,19 @@
+import { Link } from "react-router";
+import { path } from "../api/http";
+
+export function TopicLink({ name }: { name: string }) {
+  return <Link to={path`/topics/${name}`}>{name}</Link>;
+}
+
+export function BrokerLink({ id }: { id: number }) {
+  return <Link to={path`/brokers/${id}`}>Broker {id}</Link>;
+}
+
+export function SubjectLink({ subject, version }: { subject: string; version?: number }) {
+  const search = version ? `?version=${version}` : "";
+  return <Link to={path`/schemas/${subject}` + search}>{subject}</Link>;
+}
+
+export function SchemaLink({ id }: { id: number }) {
+  return <Link to={path`/schemas/ids/${id}`}>Schema {id}</Link>;
+}

@@ -1,0 +1,98 @@
+import { History, Trash2 } from "lucide-react";
+import { useNavigate } from "react-router";
+import { path, request } from "../../api/http";
+import { useApi } from "../../api/queries";
+import { ChangeButton } from "../../components/ChangeButton";
+import { Chart } from "../../components/Chart";
+import { FormDialog } from "../../components/FormDialog";
+import { StateBadge, Tile, Tiles } from "../../components/indicators";
+import { Card, Page, Tabs } from "../../components/layout";
+import { BrokerLink } from "../../components/links";
+import { Loaded } from "../../components/states";
+import { compact, count, UNKNOWN } from "../../lib/format";
+import { useSegment } from "../../lib/url";
+import { NoSamples } from "../overview/MetricCharts";
+import { ResetDialog } from "./ResetDialog";
+import { MemberTable, OffsetTable } from "./tables";
+import type { Group, LagHistory } from "./types";
+
+export function GroupPage() {
+  const name = useSegment(1);
+  const url = path`/api/groups/${name}`;
+  const group = useApi<Group>(url);
+  const actions = group.data && <Actions url={url} group={group.data} />;
+  return (
+    <Page title={name} parent={{ to: "/groups", label: "Consumer groups" }} actions={actions}>
+      <Loaded query={group}>
+        {(data) => (
+          <>
+            <Tiles>
+              <Tile label="State" value={<StateBadge state={data.state} />} />
+              <Tile label="Members" value={count(data.members.length)} />
+              <Tile label="Total lag" value={count(data.lag)} />
+              <Tile label="Assignor" value={data.protocol || UNKNOWN} />
+              <Tile label="Coordinator" value={<BrokerLink id={data.coordinator} />} />
+            </Tiles>
+            <LagChart url={`${url}/lag`} />
+            <Tabs
+              tabs={{
+                Offsets: <OffsetTable group={data} />,
+                Members: <MemberTable group={data} />,
+              }}
+            />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Actions({ url, group }: { url: string; group: Group }) {
+  const navigate = useNavigate();
+  return (
+    <>
+      <ChangeButton
+        kind="danger"
+        icon={Trash2}
+        label="Delete group"
+        disabledReason={group.members.length > 0 && "Stop the group's consumers first."}
+      >
+        <FormDialog
+          title="Delete group"
+          submitLabel="Delete"
+          isDestructive
+          submit={() => request("DELETE", url).then(() => `Deleted group ${group.name}.`)}
+          onSuccess={() => navigate("/groups")}
+        >
+          <p>
+            This deletes <strong>{group.name}</strong> and its committed offsets.
+          </p>
+        </FormDialog>
+      </ChangeButton>
+      <ChangeButton icon={History} label="Reset offsets">
+        <ResetDialog url={`${url}/reset`} group={group} />
+      </ChangeButton>
+    </>
+  );
+}
+
+function LagChart({ url }: { url: string }) {
+  const history = useApi<LagHistory>(url);
+  const samples = history.data?.samples ?? [];
+  if (samples.length < 2) {
+    return (
+      <Card title="Lag">
+        <Loaded query={history}>{(data) => <NoSamples isConfigured={data.is_configured} />}</Loaded>
+      </Card>
+    );
+  }
+  return (
+    <Chart
+      title="Lag"
+      samples={samples}
+      series={{ Records: (it) => it.lag }}
+      format={compact}
+      ticks="integers"
+    />
+  );
+}

@@ -1,0 +1,120 @@
+import { useMutation } from "@tanstack/react-query";
+import { type MouseEvent, useState } from "react";
+import type { TopicPartition } from "../../api/cluster";
+import { request } from "../../api/http";
+import { type FormValues, formValues, Input, Select } from "../../components/fields";
+import { FormDialog } from "../../components/FormDialog";
+import { Card } from "../../components/layout";
+import { Empty, Notice } from "../../components/states";
+import { numberColumn, Table } from "../../components/Table";
+import { count, plural } from "../../lib/format";
+import type { Group } from "./types";
+
+const TARGETS = [
+  ["earliest", "Earliest offset"],
+  ["latest", "Latest offset"],
+  ["timestamp", "A point in time"],
+  ["offset", "A specific offset"],
+  ["shift", "Shift by a number"],
+] as const;
+
+type Change = TopicPartition & { current: number | null; target: number };
+
+/** A reset is only possible after a preview of the same input. */
+export function ResetDialog({ url, group }: { url: string; group: Group }) {
+  const [to, setTo] = useState("earliest");
+  const send = (form: FormValues, preview: boolean) =>
+    request<Change[]>("POST", url, { ...resetRequest(form), preview });
+  const preview = useMutation({ mutationFn: (form: FormValues) => send(form, true) });
+  const topics = [...new Set(group.offsets.map((it) => it.topic))];
+  const hasMembers = group.members.length > 0;
+
+  function startPreview({ currentTarget: { form } }: MouseEvent<HTMLButtonElement>) {
+    if (form!.reportValidity()) preview.mutate(formValues(form!));
+  }
+
+  return (
+    <FormDialog
+      title={`Reset offsets of ${group.name}`}
+      submitLabel="Reset"
+      isWide
+      isDestructive
+      canSubmit={Boolean(preview.data?.length) && !hasMembers}
+      submit={async (form) => `Reset ${plural((await send(form, false)).length, "offset")}.`}
+      extraButton={
+        <button type="button" className="button" onClick={startPreview}>
+          Preview
+        </button>
+      }
+    >
+      {hasMembers && (
+        <Notice tone="warn">Stop the group's consumers before you reset its offsets.</Notice>
+      )}
+      <div className="field-row" onChange={() => preview.reset()}>
+        <Select label="Topic" name="topic" options={[["", "All topics"], ...topics]} />
+        <Input
+          label="Partitions"
+          name="partitions"
+          placeholder="All, or 0, 1, 2"
+          pattern=" *\d+( *, *\d+)* *"
+        />
+        <Select
+          label="Reset to"
+          name="to"
+          options={TARGETS}
+          value={to}
+          onChange={(event) => setTo(event.target.value)}
+        />
+        {to === "timestamp" && (
+          <Input label="Local time" name="value" type="datetime-local" step={1} required />
+        )}
+        {to === "offset" && <Input label="Offset" name="value" type="number" min={0} required />}
+        {to === "shift" && (
+          <Input label="Shift" name="value" type="number" placeholder="-100" required />
+        )}
+      </div>
+      {preview.error && <Notice tone="bad">{preview.error.message}</Notice>}
+      {preview.data ? (
+        <Preview changes={preview.data} />
+      ) : (
+        <p className="muted">Preview the new offsets before you apply them.</p>
+      )}
+    </FormDialog>
+  );
+}
+
+function resetRequest({ topic, partitions, to, value }: FormValues) {
+  return {
+    topic: topic || undefined,
+    partitions: partitions ? partitions.split(",").map(Number) : undefined,
+    to,
+    value: value ? (to === "timestamp" ? Date.parse(value) : Number(value)) : undefined,
+  };
+}
+
+function Preview({ changes }: { changes: Change[] }) {
+  const signed = (value: number | null) => (value && value > 0 ? "+" : "") + count(value);
+  return (
+    <Card>
+      <Table<Change>
+        label="new offsets"
+        prefix="preview."
+        hasFilter={false}
+        rows={changes}
+        rowKey={(it) => `${it.topic}-${it.partition}`}
+        empty={<Empty title="No partition matches" />}
+        columns={[
+          { title: "Topic", value: (it) => it.topic },
+          numberColumn("Partition", (it) => it.partition, String),
+          numberColumn("Current", (it) => it.current),
+          numberColumn("New", (it) => it.target),
+          numberColumn(
+            "Change",
+            (it) => (it.current === null ? null : it.target - it.current),
+            signed,
+          ),
+        ]}
+      />
+    </Card>
+  );
+}

@@ -1,0 +1,54 @@
+import type { Cluster, Metrics } from "../../api/cluster";
+import { useApi } from "../../api/queries";
+import { useSession } from "../../api/session";
+import { Tile, Tiles } from "../../components/indicators";
+import { Card, Page } from "../../components/layout";
+import { Loaded } from "../../components/states";
+import { bytes, count, sum } from "../../lib/format";
+import { BrokerTable, storedBytes } from "../brokers/BrokerTable";
+import { MetricCharts } from "./MetricCharts";
+import { RebalancingCard } from "./RebalancingCard";
+
+export function OverviewPage() {
+  const cluster = useApi<Cluster>("/api/cluster");
+  const metrics = useApi<Metrics>("/api/metrics");
+  return (
+    <Page title="Overview" description={`Cluster ${useSession().cluster_id}`}>
+      <Loaded query={cluster}>
+        {(data) => (
+          <>
+            <ClusterTiles cluster={data} />
+            <MetricCharts metrics={metrics} />
+            <Card title="Brokers">
+              <BrokerTable cluster={data} />
+            </Card>
+            {data.rebalancing && <RebalancingCard rebalancing={data.rebalancing} />}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function ClusterTiles({ cluster }: { cluster: Cluster }) {
+  const { brokers, under_replicated, offline } = cluster;
+  const up = brokers.filter((broker) => broker.is_up).length;
+  return (
+    <Tiles>
+      <Tile
+        label="Brokers up"
+        value={`${up} of ${brokers.length}`}
+        tone={up < brokers.length ? "bad" : undefined}
+      />
+      <Tile label="Topics" value={count(cluster.topics)} />
+      <Tile label="Partitions" value={count(cluster.partitions)} />
+      <Tile
+        label="Under-replicated"
+        value={count(under_replicated)}
+        tone={under_replicated ? "warn" : "good"}
+      />
+      <Tile label="Offline partitions" value={count(offline)} tone={offline ? "bad" : "good"} />
+      <Tile label="Stored data" value={bytes(sum(brokers.map(storedBytes)))} />
+    </Tiles>
+  );
+}

@@ -1,0 +1,71 @@
+import { SlidersHorizontal } from "lucide-react";
+import { useState } from "react";
+import { hasStatus, path, request } from "../../api/http";
+import { useApi } from "../../api/queries";
+import { REGISTRY } from "../../api/registry";
+import { ChangeButton } from "../../components/ChangeButton";
+import { Select } from "../../components/fields";
+import { FormDialog } from "../../components/FormDialog";
+import { words } from "../../lib/format";
+
+const LEVELS: Record<string, string> = {
+  BACKWARD: "A new version can read data written with the previous version.",
+  BACKWARD_TRANSITIVE: "A new version can read data written with any earlier version.",
+  FORWARD: "The previous version can read data written with a new version.",
+  FORWARD_TRANSITIVE: "Every earlier version can read data written with a new version.",
+  FULL: "A new version and the previous version can read each other's data.",
+  FULL_TRANSITIVE: "A new version and every earlier version can read each other's data.",
+  NONE: "Any valid schema is accepted.",
+};
+
+type Config = { compatibilityLevel: string };
+
+/** Shows and changes the level of a subject, or else the global level. */
+export function CompatibilityButton({ subject }: { subject?: string }) {
+  const globalUrl = `${REGISTRY}/config`;
+  const url = subject ? globalUrl + path`/${subject}` : globalUrl;
+  const globalLevel = useApi<Config>(globalUrl).data?.compatibilityLevel;
+  const own = useApi<Config>(url);
+  // A subject without a level of its own responds with 404.
+  const ownLevel = hasStatus(own.error, 404) ? "" : own.data?.compatibilityLevel;
+  const level = ownLevel || globalLevel;
+  if (ownLevel === undefined || !level) return null;
+  return (
+    <ChangeButton icon={SlidersHorizontal} label={`Compatibility: ${words(level)}`}>
+      <LevelDialog url={url} current={ownLevel} inherited={subject && globalLevel} />
+    </ChangeButton>
+  );
+}
+
+function LevelDialog({
+  url,
+  current,
+  inherited,
+}: {
+  url: string;
+  current: string;
+  inherited?: string;
+}) {
+  const [level, setLevel] = useState(current);
+  const levels = Object.keys(LEVELS).map((name) => [name, words(name)] as const);
+  async function save() {
+    await (level ? request("PUT", url, { compatibility: level }) : request("DELETE", url));
+    return "Saved the compatibility level.";
+  }
+  return (
+    <FormDialog
+      title={inherited ? "Compatibility of this subject" : "Global compatibility"}
+      submitLabel="Save"
+      canSubmit={level !== current}
+      submit={save}
+    >
+      <Select
+        label="Level"
+        options={inherited ? [["", `Global level (${words(inherited)})`], ...levels] : levels}
+        hint={LEVELS[level || inherited!]}
+        value={level}
+        onChange={(event) => setLevel(event.target.value)}
+      />
+    </FormDialog>
+  );
+}

@@ -1,0 +1,58 @@
+import { useApi } from "../../api/queries";
+import { type Reference, type Schema, subjectUrl, type SubjectVersion } from "../../api/registry";
+import { Card } from "../../components/layout";
+import { SchemaLink, SubjectLink } from "../../components/links";
+import { Empty, Loaded } from "../../components/states";
+import { numberColumn, Table } from "../../components/Table";
+
+export function References({ schema }: { schema: SubjectVersion }) {
+  const users = useApi<number[]>(
+    `${subjectUrl(schema.subject)}/versions/${schema.version}/referencedby`,
+  );
+  return (
+    <div className="columns">
+      <OutgoingReferences schema={schema} />
+      <Card title="Referenced by">
+        <Loaded query={users}>
+          {(ids) => (
+            <Table
+              label="referencing schemas"
+              prefix="by."
+              hasFilter={false}
+              rows={ids}
+              rowKey={(id) => id}
+              empty={<Empty title="No schema refers to this version" />}
+              columns={[
+                { title: "Schema", value: (id) => id, render: (id) => <SchemaLink id={id} /> },
+              ]}
+            />
+          )}
+        </Loaded>
+      </Card>
+    </div>
+  );
+}
+
+export function OutgoingReferences({ schema }: { schema: Schema }) {
+  return (
+    <Card title="Refers to">
+      <Table<Reference>
+        label="references"
+        prefix="to."
+        hasFilter={false}
+        rows={schema.references ?? []}
+        rowKey={(reference) => reference.name}
+        empty={<Empty title="This schema has no references" />}
+        columns={[
+          { title: "Name", kind: "mono", value: (it) => it.name },
+          {
+            title: "Subject",
+            value: (it) => it.subject,
+            render: (it) => <SubjectLink subject={it.subject} version={it.version} />,
+          },
+          numberColumn("Version", (it) => it.version),
+        ]}
+      />
+    </Card>
+  );
+}

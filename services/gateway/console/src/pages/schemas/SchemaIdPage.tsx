@@ -1,0 +1,63 @@
+import { path } from "../../api/http";
+import { useApi } from "../../api/queries";
+import { REGISTRY, type Schema, typeName } from "../../api/registry";
+import { Card, Page } from "../../components/layout";
+import { SubjectLink } from "../../components/links";
+import { Empty, Loaded } from "../../components/states";
+import { numberColumn, Table } from "../../components/Table";
+import { useSegment } from "../../lib/url";
+import { OutgoingReferences } from "./References";
+import { SchemaText } from "./SchemaText";
+
+type Usage = { subject: string; version: number };
+
+/** A record names only the id of its schema, which may belong to several subjects or to none. */
+export function SchemaIdPage() {
+  const id = useSegment(2);
+  const url = REGISTRY + path`/schemas/ids/${id}`;
+  const schema = useApi<Schema>(url);
+  return (
+    <Page
+      title={`Schema ${id}`}
+      description={schema.data && typeName(schema.data)}
+      parent={{ to: "/schemas", label: "Schemas" }}
+    >
+      <Loaded query={schema}>
+        {(data) => (
+          <>
+            <Subjects url={`${url}/versions`} />
+            <SchemaText schema={data} />
+            {Boolean(data.references?.length) && <OutgoingReferences schema={data} />}
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Subjects({ url }: { url: string }) {
+  const versions = useApi<Usage[]>(url);
+  return (
+    <Card>
+      <Loaded query={versions}>
+        {(data) => (
+          <Table<Usage>
+            label="subjects"
+            hasFilter={false}
+            rows={data}
+            rowKey={(it) => `${it.subject}-${it.version}`}
+            empty={<Empty title="No subject that you may read has this schema" />}
+            columns={[
+              {
+                title: "Subject",
+                value: (it) => it.subject,
+                render: (it) => <SubjectLink subject={it.subject} version={it.version} />,
+              },
+              numberColumn("Version", (it) => it.version),
+            ]}
+          />
+        )}
+      </Loaded>
+    </Card>
+  );
+}

@@ -1,0 +1,22 @@
+import type { Schema } from "../../api/registry";
+import { Code } from "../../components/Code";
+import { Card } from "../../components/layout";
+import { prettyJson } from "../../lib/json";
+
+export function schemaLanguage(schema: Schema) {
+  return schema.schemaType === "PROTOBUF" ? "protobuf" : "json";
+}
+
+export function schemaText(schema: Schema) {
+  return schemaLanguage(schema) === "json" ? prettyJson(schema.schema) : schema.schema.trimEnd();
+}
+
+export function SchemaText({ schema }: { schema: Schema }) {
+  return (
+    <Card title="Definition">
+      <div className="card-body">
+        <Code label="Schema text" text={schemaText(schema)} language={schemaLanguage(schema)} />
+      </div>
+    </Card>
+  );
+}

@@ -1,0 +1,98 @@
+import { Plus, Trash2 } from "lucide-react";
+import { request } from "../../api/http";
+import { useApi } from "../../api/queries";
+import { useClusterUrl } from "../../api/session";
+import { ChangeButton } from "../../components/ChangeButton";
+import { FormDialog } from "../../components/FormDialog";
+import { Badge } from "../../components/indicators";
+import { Card, Page } from "../../components/layout";
+import { Empty, Loaded } from "../../components/states";
+import { type Column, Table } from "../../components/Table";
+import { words } from "../../lib/format";
+import { CreateAclDialog } from "./CreateAclDialog";
+
+const FIELDS = [
+  "principal",
+  "host",
+  "permission",
+  "operation",
+  "resource_type",
+  "resource_name",
+  "pattern_type",
+] as const;
+
+type Acl = Record<(typeof FIELDS)[number], string>;
+
+/** The query that matches exactly this ACL. */
+function aclFilter(acl: Acl) {
+  return `?${new URLSearchParams(FIELDS.map((field) => [field, acl[field]]))}`;
+}
+
+const COLUMNS: Column<Acl>[] = [
+  { title: "Principal", value: (it) => it.principal },
+  {
+    title: "Permission",
+    value: (it) => it.permission,
+    render: ({ permission }) => (
+      <Badge tone={permission === "ALLOW" ? "good" : "bad"}>{words(permission)}</Badge>
+    ),
+  },
+  { title: "Operation", value: (it) => words(it.operation) },
+  { title: "Resource", value: (it) => words(it.resource_type) },
+  { title: "Name", kind: "mono", value: (it) => it.resource_name },
+  { title: "Pattern", value: (it) => words(it.pattern_type) },
+  { title: "Host", kind: "mono", value: (it) => it.host },
+  { title: "Actions", kind: "controls", render: (acl) => <DeleteButton acl={acl} /> },
+];
+
+export function AclsPage() {
+  const url = `${useClusterUrl()}/acls`;
+  const acls = useApi<{ data: Acl[] }>(url);
+  const create = (
+    <ChangeButton kind="primary" icon={Plus} label="Create ACL">
+      <CreateAclDialog url={url} />
+    </ChangeButton>
+  );
+  return (
+    <Page
+      title="ACLs"
+      description="These rules apply to Kafka clients, the REST API and this console alike."
+      actions={create}
+    >
+      <Card>
+        <Loaded query={acls}>
+          {({ data }) => (
+            <Table
+              label="ACLs"
+              rows={data}
+              columns={COLUMNS}
+              rowKey={aclFilter}
+              empty={<Empty title="No ACLs" />}
+            />
+          )}
+        </Loaded>
+      </Card>
+    </Page>
+  );
+}
+
+function DeleteButton({ acl }: { acl: Acl }) {
+  const url = `${useClusterUrl()}/acls${aclFilter(acl)}`;
+  return (
+    <ChangeButton kind="icon" icon={Trash2} label="Delete ACL">
+      <FormDialog
+        title="Delete ACL"
+        submitLabel="Delete"
+        isDestructive
+        submit={() => request("DELETE", url).then(() => "Deleted the ACL.")}
+      >
+        <p>
+          This deletes the rule that {acl.permission === "ALLOW" ? "allows" : "denies"}{" "}
+          <strong>{acl.principal}</strong> the operation {words(acl.operation)} on{" "}
+          {words(`${acl.pattern_type} ${acl.resource_type}`).toLowerCase()}{" "}
+          <strong>{acl.resource_name}</strong>.
+        </p>
+      </FormDialog>
+    </ChangeButton>
+  );
+}

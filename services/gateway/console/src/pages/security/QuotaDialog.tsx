@@ -1,0 +1,77 @@
+import { useState } from "react";
+import { type FormValues, Input, Select } from "../../components/fields";
+import { FormDialog } from "../../components/FormDialog";
+import {
+  describeEntity,
+  ENTITY_TYPES,
+  type EntityType,
+  LIMITS,
+  type Quota,
+  saveQuota,
+} from "./quotas";
+
+const SCOPES = [
+  ["user", "A user"],
+  ["client-id", "A client id"],
+  ["user,client-id", "A client id of one user"],
+  ["ip", "An IP address"],
+] as const;
+
+/** Edits `quota`, or creates one. */
+export function QuotaDialog({ quota }: { quota?: Quota }) {
+  const [scope, setScope] = useState("user");
+  const types = (quota ? Object.keys(quota.entity) : scope.split(",")) as EntityType[];
+  const limits = LIMITS.filter((limit) => Boolean(limit.isForIp) === types.includes("ip"));
+
+  async function save(form: FormValues) {
+    const entity = quota?.entity ?? Object.fromEntries(types.map((it) => [it, form[it] || null]));
+    const changed = limits.filter(({ name }) => form[name] || quota?.values[name] !== undefined);
+    if (!changed.length) throw new Error("Set at least one limit.");
+    await saveQuota(
+      entity,
+      changed.map(({ name }) => [name, form[name] ? Number(form[name]) : null]),
+    );
+    return "Saved the quota.";
+  }
+
+  return (
+    <FormDialog
+      title={quota ? describeEntity(quota.entity) : "Create quota"}
+      submitLabel="Save"
+      submit={save}
+    >
+      {!quota && (
+        <>
+          <Select
+            label="Applies to"
+            options={SCOPES}
+            value={scope}
+            onChange={(event) => setScope(event.target.value)}
+          />
+          <div className="field-row">
+            {types.map((type) => (
+              <Input
+                key={type}
+                label={ENTITY_TYPES[type]}
+                name={type}
+                hint="Empty sets the default for all."
+              />
+            ))}
+          </div>
+        </>
+      )}
+      {limits.map(({ name, title, unit }) => (
+        <Input
+          key={name}
+          label={`${title} (${unit})`}
+          name={name}
+          type="number"
+          min={0}
+          step="any"
+          placeholder="No limit"
+          defaultValue={quota?.values[name]}
+        />
+      ))}
+    </FormDialog>
+  );
+}

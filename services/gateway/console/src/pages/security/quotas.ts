@@ -1,0 +1,45 @@
+import { request } from "../../api/http";
+import { byteRate, compact } from "../../lib/format";
+
+export const ENTITY_TYPES = { user: "User", "client-id": "Client id", ip: "IP address" };
+export type EntityType = keyof typeof ENTITY_TYPES;
+
+/** A null name stands for the default of its type. */
+export type Entity = Partial<Record<EntityType, string | null>>;
+export type Quota = { entity: Entity; values: Record<string, number> };
+
+const perSecond = (value: number) => `${compact(value)}/s`;
+
+export const LIMITS = [
+  { name: "producer_byte_rate", title: "Produce", unit: "bytes per second", format: byteRate },
+  { name: "consumer_byte_rate", title: "Fetch", unit: "bytes per second", format: byteRate },
+  {
+    name: "request_percentage",
+    title: "Request time",
+    unit: "% of a thread",
+    format: (value: number) => `${value}%`,
+  },
+  {
+    name: "controller_mutation_rate",
+    title: "Mutations",
+    unit: "partitions per second",
+    format: perSecond,
+  },
+  {
+    name: "connection_creation_rate",
+    title: "Connections",
+    unit: "per second",
+    format: perSecond,
+    isForIp: true,
+  },
+];
+
+export function describeEntity(entity: Entity) {
+  const types = (Object.keys(ENTITY_TYPES) as EntityType[]).filter((type) => type in entity);
+  return types.map((type) => `${ENTITY_TYPES[type]} ${entity[type] ?? "(default)"}`).join(", ");
+}
+
+/** A null value removes that limit. */
+export function saveQuota(entity: Entity, values: [string, number | null][]) {
+  return request("PUT", "/api/quotas", { entity, values: Object.fromEntries(values) });
+}

@@ -1,0 +1,74 @@
+import { Send, Trash2 } from "lucide-react";
+import { useState } from "react";
+import type { Topic } from "../../api/cluster";
+import { path } from "../../api/http";
+import { useApi } from "../../api/queries";
+import { useClusterUrl } from "../../api/session";
+import { ChangeButton } from "../../components/ChangeButton";
+import { ConfigTable } from "../../components/ConfigTable";
+import { Tile, Tiles } from "../../components/indicators";
+import { Page, Tabs } from "../../components/layout";
+import { Loaded } from "../../components/states";
+import { bytes, count, sum } from "../../lib/format";
+import { useSegment } from "../../lib/url";
+import { ProduceDialog } from "../records/ProduceDialog";
+import { Records } from "../records/Records";
+import { DeleteTopicDialog } from "./dialogs";
+import { Partitions } from "./Partitions";
+
+export function TopicPage() {
+  const name = useSegment(1);
+  const topic = useApi<Topic>(path`/api/topics/${name}`);
+  const configsUrl = useClusterUrl() + path`/topics/${name}/configs`;
+  // Each produced record repeats the search, so that the record appears.
+  const [produced, setProduced] = useState(0);
+  const actions = topic.data && (
+    <>
+      <ChangeButton kind="danger" icon={Trash2} label="Delete topic">
+        <DeleteTopicDialog name={name} />
+      </ChangeButton>
+      <ChangeButton kind="primary" icon={Send} label="Produce record">
+        <ProduceDialog topic={topic.data} onSuccess={() => setProduced(produced + 1)} />
+      </ChangeButton>
+    </>
+  );
+  return (
+    <Page title={name} parent={{ to: "/topics", label: "Topics" }} actions={actions}>
+      <Loaded query={topic}>
+        {(data) => (
+          <>
+            <TopicTiles topic={data} />
+            <Tabs
+              tabs={{
+                Records: <Records topic={data} produced={produced} />,
+                Partitions: <Partitions topic={data} />,
+                Settings: <ConfigTable url={configsUrl} ownSource="DYNAMIC_TOPIC_CONFIG" />,
+              }}
+            />
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function TopicTiles({ topic: { partitions } }: { topic: Topic }) {
+  // Compaction and transaction markers make this an upper bound.
+  const records = partitions.map(({ start_offset: start, end_offset: end }) =>
+    start === null || end === null ? null : end - start,
+  );
+  const underReplicated = partitions.filter((it) => it.in_sync.length < it.replicas.length).length;
+  return (
+    <Tiles>
+      <Tile label="Records (estimate)" value={count(sum(records))} />
+      <Tile label="Size" value={bytes(sum(partitions.map((it) => it.size_bytes)))} />
+      <Tile label="Partitions" value={count(partitions.length)} />
+      <Tile label="Replication factor" value={count(partitions[0]?.replicas.length)} />
+      <Tile
+        label="Under-replicated"
+        value={count(underReplicated)}
+        tone={underReplicated ? "warn" : "good"}
+      />
+    </Tiles>
+  );
+}

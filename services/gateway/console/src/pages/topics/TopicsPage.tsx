@@ -1,0 +1,84 @@
+import { Plus } from "lucide-react";
+import type { TopicSummary } from "../../api/cluster";
+import { useApi } from "../../api/queries";
+import { ChangeButton } from "../../components/ChangeButton";
+import { Checkbox } from "../../components/fields";
+import { Badge, StateBadge, Tile, Tiles } from "../../components/indicators";
+import { Card, Page } from "../../components/layout";
+import { TopicLink } from "../../components/links";
+import { Empty, Loaded } from "../../components/states";
+import { type Column, numberColumn, Table } from "../../components/Table";
+import { bytes, count, sum } from "../../lib/format";
+import { useParameter } from "../../lib/url";
+import { CreateTopicDialog } from "./dialogs";
+
+function health(topic: TopicSummary) {
+  return topic.offline ? "offline" : topic.under_replicated ? "under-replicated" : "healthy";
+}
+
+const COLUMNS: Column<TopicSummary>[] = [
+  {
+    title: "Name",
+    value: (it) => it.name,
+    render: (it) => (
+      <span className="inline">
+        <TopicLink name={it.name} />
+        {it.is_internal && <Badge>Internal</Badge>}
+      </span>
+    ),
+  },
+  { title: "Health", value: health, render: (it) => <StateBadge state={health(it)} /> },
+  numberColumn("Partitions", (it) => it.partitions),
+  numberColumn("Replicas", (it) => it.replication_factor),
+  numberColumn("Size", (it) => it.size_bytes, bytes),
+];
+
+export function TopicsPage() {
+  const topics = useApi<TopicSummary[]>("/api/topics");
+  const create = (
+    <ChangeButton kind="primary" icon={Plus} label="Create topic">
+      <CreateTopicDialog />
+    </ChangeButton>
+  );
+  return (
+    <Page title="Topics" actions={create}>
+      <Loaded query={topics}>{(data) => <TopicList all={data} />}</Loaded>
+    </Page>
+  );
+}
+
+function TopicList({ all }: { all: TopicSummary[] }) {
+  const [showsInternal, setShowsInternal] = useParameter("internal");
+  const topics = all.filter((topic) => showsInternal || !topic.is_internal);
+  const underReplicated = sum(topics.map((it) => it.under_replicated)) ?? 0;
+  return (
+    <>
+      <Tiles>
+        <Tile label="Topics" value={count(topics.length)} />
+        <Tile label="Partitions" value={count(sum(topics.map((it) => it.partitions)) ?? 0)} />
+        <Tile
+          label="Under-replicated"
+          value={count(underReplicated)}
+          tone={underReplicated ? "warn" : "good"}
+        />
+        <Tile label="Size" value={bytes(sum(topics.map((it) => it.size_bytes)))} />
+      </Tiles>
+      <Card>
+        <Table
+          label="topics"
+          rows={topics}
+          columns={COLUMNS}
+          rowKey={(topic) => topic.name}
+          empty={<Empty title="No topics">Topics that you may describe appear here.</Empty>}
+          toolbar={
+            <Checkbox
+              label="Show internal topics"
+              checked={Boolean(showsInternal)}
+              onChange={(event) => setShowsInternal(event.target.checked ? "1" : "")}
+            />
+          }
+        />
+      </Card>
+    </>
+  );
+}

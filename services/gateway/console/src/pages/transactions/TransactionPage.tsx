@@ -1,0 +1,89 @@
+import { Ban } from "lucide-react";
+import type { TopicPartition } from "../../api/cluster";
+import { path, request } from "../../api/http";
+import { useApi } from "../../api/queries";
+import { ChangeButton } from "../../components/ChangeButton";
+import { FormDialog } from "../../components/FormDialog";
+import { StateBadge, Tile, Tiles } from "../../components/indicators";
+import { Card, Page } from "../../components/layout";
+import { BrokerLink, TopicLink } from "../../components/links";
+import { Empty, Loaded } from "../../components/states";
+import { numberColumn, Table } from "../../components/Table";
+import { duration, timestamp } from "../../lib/format";
+import { useSegment } from "../../lib/url";
+import type { TransactionSummary } from "./TransactionsPage";
+
+type Transaction = TransactionSummary & {
+  producer_epoch: number;
+  timeout_ms: number;
+  start_time_ms: number | null;
+  partitions: TopicPartition[];
+};
+
+export function TransactionPage() {
+  const id = useSegment(1);
+  const url = path`/api/transactions/${id}`;
+  const transaction = useApi<Transaction>(url);
+  const started = transaction.data?.start_time_ms;
+  const abort = (
+    <ChangeButton
+      kind="danger"
+      icon={Ban}
+      label="Abort transaction"
+      disabledReason={transaction.data?.state !== "Ongoing" && "No transaction is open."}
+    >
+      <FormDialog
+        title="Abort transaction"
+        submitLabel="Abort"
+        isDestructive
+        submit={() => request("POST", `${url}/abort`).then(() => "Aborted the transaction.")}
+      >
+        <p>
+          This discards the open transaction of <strong>{id}</strong> and fences its producer, which
+          must then restart.
+        </p>
+      </FormDialog>
+    </ChangeButton>
+  );
+  return (
+    <Page
+      title={id}
+      description={started && `Started at ${timestamp(started)}`}
+      parent={{ to: "/transactions", label: "Transactions" }}
+      actions={abort}
+    >
+      <Loaded query={transaction}>{(data) => <Details transaction={data} />}</Loaded>
+    </Page>
+  );
+}
+
+function Details({ transaction }: { transaction: Transaction }) {
+  return (
+    <>
+      <Tiles>
+        <Tile label="State" value={<StateBadge state={transaction.state} />} />
+        <Tile label="Producer id" value={transaction.producer_id} />
+        <Tile label="Producer epoch" value={transaction.producer_epoch} />
+        <Tile label="Timeout" value={duration(transaction.timeout_ms)} />
+        <Tile label="Coordinator" value={<BrokerLink id={transaction.coordinator} />} />
+      </Tiles>
+      <Card title="Partitions in the transaction">
+        <Table<TopicPartition>
+          label="partitions"
+          hasFilter={false}
+          rows={transaction.partitions}
+          rowKey={(it) => `${it.topic}-${it.partition}`}
+          empty={<Empty title="No partitions" />}
+          columns={[
+            {
+              title: "Topic",
+              value: (it) => it.topic,
+              render: (it) => <TopicLink name={it.topic} />,
+            },
+            numberColumn("Partition", (it) => it.partition, String),
+          ]}
+        />
+      </Card>
+    </>
+  );
+}

@@ -1,0 +1,43 @@
+import { useEffect } from "react";
+import { useLocation } from "react-router";
+import { queryClient, SESSION_URL, useApi } from "../api/queries";
+import { type Session, SessionContext } from "../api/session";
+import { ErrorState, Loading } from "../components/states";
+import { Toasts } from "../components/toasts";
+import { ErrorBoundary } from "./ErrorBoundary";
+import { Login } from "./Login";
+import { Pages } from "./Pages";
+import { Sidebar } from "./Sidebar";
+
+const NO_BROKERS = new Error("The gateway cannot reach the brokers.");
+
+export function App() {
+  const { data: session, error, refetch } = useApi<Session>(SESSION_URL);
+  const { pathname } = useLocation();
+  const needsLogin = session?.login_required && session.user === null;
+
+  // The next user must not see what the previous user loaded.
+  useEffect(() => {
+    if (needsLogin)
+      queryClient.removeQueries({ predicate: (it) => it.queryKey[0] !== SESSION_URL });
+  }, [needsLogin]);
+
+  if (!session) return error ? <ErrorState error={error} retry={refetch} /> : <Loading />;
+  if (needsLogin) return <Login session={session} />;
+  return (
+    <SessionContext value={session}>
+      <a className="skip-link" href="#content">
+        Skip to content
+      </a>
+      <div className="layout">
+        <Sidebar />
+        <main id="content" tabIndex={-1}>
+          <ErrorBoundary key={pathname}>
+            {session.cluster_id ? <Pages /> : <ErrorState error={NO_BROKERS} retry={refetch} />}
+          </ErrorBoundary>
+        </main>
+      </div>
+      <Toasts />
+    </SessionContext>
+  );
+}

@@ -1,0 +1,265 @@
+//! The connectors of the configured Connect clusters.
+//!
+//! Connect does not know Kafka's users, so the gateway calls it with configured credentials. The
+//! caller needs DescribeConfigs on the Kafka cluster to look, and AlterConfigs to change anything.
+
+use crate::auth::Caller;
+use crate::config::Settings;
+use crate::error::{ApiError, Result};
+use crate::http::{NoContent, PathParams, Routes, escape, read_response};
+use axum::Json;
+use axum::http::{Method, StatusCode};
+use futures_util::{StreamExt as _, stream};
+use millrace_client::admin::AclOperation;
+use millrace_client::properties::Properties;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
+const CONCURRENT_CLUSTERS: usize = 32;
+const LIST_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// A setting is hidden if its name or value contains one of these.
+const SECRET_WORDS: [&str; 8] = [
+    "password",
+    "secret",
+    "token",
+    "credential",
+    "jaas",
+    "user.info",
+    "key=",
+    "passphrase",
+];
+
+pub fn add_routes(routes: &mut Routes) {
+    const CONNECTOR: &str = "/connect/{cluster}/connectors/{name}";
+    routes.get(
+        "/connect",
+        list,
+        "List the Connect clusters and their connectors",
+    );
+    routes.get(
+        &format!("{CONNECTOR}/config"),
+        get_config,
+        "Get a connector's settings",
+    );
+    let summary = "Control a connector. The action is `pause`, `resume` or `restart`";
+    routes.post(&format!("{CONNECTOR}/{{action}}"), control, summary);
+    routes.delete(CONNECTOR, delete, "Delete a connector");
+}
+
+struct ConnectCluster {
+    name: String,
+    url: String,
+    username: Option<String>,
+    password: Option<String>,
+    is_read_only: bool,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ClusterStatus {
+    name: String,
+    read_only: bool,
+    error: Option<String>,
+    connectors: Vec<ConnectorStatus>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct ConnectorStatus {
+    name: String,
+    class: Option<String>,
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    state: String,
+    trace: Option<String>,
+    tasks: Vec<TaskStatus>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct TaskStatus {
+    id: i32,
+    state: String,
+    trace: Option<String>,
+}
+
+async fn clusters(caller: &Caller, operation: AclOperation) -> Result<Vec<ConnectCluster>> {
+    caller.require_on_cluster(operation).await?;
+    let mut properties = caller.gateway.config.connect.clone();
+    if let Some(path) = properties.get("file").map(str::to_owned) {
+        let read = move || Settings::new(&Properties::read(path.as_ref())?);
+        let settings = tokio::task::spawn_blocking(read).await?;
+        let invalid = |error| ApiError::new(500, format!("connect.file: {error:#}"));
+        properties.extend(settings.map_err(invalid)?.with_prefix("connect."));
+    }
+    let clusters = properties.iter().filter_map(|(key, url)| {
+        let name = key.strip_suffix(".url")?;
+        let setting = |suffix| {
+            properties
+                .get(&format!("{name}.{suffix}"))
+                .map(str::to_owned)
+        };
+        Some(ConnectCluster {
+            name: name.to_owned(),
+            url: url.trim().trim_end_matches('/').to_owned(),
+            username: setting("username"),
+            password: setting("password"),
+            is_read_only: setting("read.only").is_some_and(|it| it.trim() != "false"),
+        })
+    });
+    Ok(clusters.collect())
+}
+
+impl ConnectCluster {
+    async fn call(&self, caller: &Caller, method: Method, path: &str) -> Result<Value> {
+        let failure = |error| ApiError::new(502, format!("Connect at {}: {error:#}", self.name));
+        let mut request = caller
+            .gateway
+            .outbound
+            .client
+            .request(method, self.url.clone() + path);
+        if let Some(username) = &self.username {
+            request = request.basic_auth(username, self.password.as_ref());
+        }
+        let response = request
+            .send()
+            .await
+            .map_err(|error| failure(error.into()))?;
+        let status = response.status();
+        let body = read_response(response, MAX_RESPONSE_BYTES)
+            .await
+            .map_err(failure)?;
+        let json: Value = serde_json::from_slice(&body).unwrap_or_default();
+        let message = json["message"].as_str().unwrap_or_default();
+        match status {
+            _ if status.is_success() => Ok(json),
+            StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND | StatusCode::CONFLICT => {
+                Err(ApiError::new(status.as_u16().into(), message))
+            }
+            _ => Err(failure(anyhow::anyhow!("{status} {message}"))),
+        }
+    }
+
+    async fn status(self, caller: &Caller) -> ClusterStatus {
+        let listed = self.call(caller, Method::GET, "/connectors?expand=status&expand=info");
+        let listed = tokio::time::timeout(LIST_TIMEOUT, listed).await;
+        let listed = listed.unwrap_or_else(|_| Err(ApiError::new(504, "Connect does not respond")));
+        let connectors = listed.iter().filter_map(Value::as_object).flatten();
+        let connectors = connectors.map(|(name, connector)| {
+            let text = |pointer| connector.pointer(pointer)?.as_str().map(str::to_owned);
+            ConnectorStatus {
+                name: name.clone(),
+                class: text("/info/config/connector.class"),
+                kind: text("/status/type"),
+                state: text("/status/connector/state").unwrap_or_default(),
+                trace: text("/status/connector/trace"),
+                tasks: Vec::deserialize(&connector["status"]["tasks"]).unwrap_or_default(),
+            }
+        });
+        ClusterStatus {
+            connectors: connectors.collect(),
+            error: listed.err().map(|error| error.message),
+            name: self.name,
+            read_only: self.is_read_only,
+        }
+    }
+}
+
+async fn list(caller: Caller) -> Result<Json<Vec<ClusterStatus>>> {
+    let clusters = stream::iter(clusters(&caller, AclOperation::DescribeConfigs).await?);
+    let statuses = clusters.map(|cluster| cluster.status(&caller));
+    Ok(Json(statuses.buffered(CONCURRENT_CLUSTERS).collect().await))
+}
+
+/// Sends a request about the connector that the path names.
+async fn call_connector(
+    caller: &Caller,
+    path: &PathParams,
+    method: Method,
+    suffix: &str,
+) -> Result<Value> {
+    let operation = match method {
+        Method::GET => AclOperation::DescribeConfigs,
+        _ => AclOperation::AlterConfigs,
+    };
+    let (cluster_name, name) = (path.text("cluster"), path.text("name"));
+    let mut clusters = clusters(caller, operation).await?.into_iter();
+    let cluster = clusters.find(|cluster| cluster.name == cluster_name);
+    let unknown = || ApiError::new(404, format!("{cluster_name} has no connector {name}"));
+    // A URL parser would resolve dots, and so address another resource.
+    let cluster = cluster
+        .filter(|_| !matches!(name, "." | ".."))
+        .ok_or_else(unknown)?;
+    if cluster.is_read_only && method != Method::GET {
+        return Err(ApiError::new(403, format!("{cluster_name} is read-only")));
+    }
+    let path = format!("/connectors/{}{suffix}", escape(name));
+    cluster.call(caller, method, &path).await
+}
+
+async fn get_config(caller: Caller, path: PathParams) -> Result<Json<BTreeMap<String, String>>> {
+    let config = call_connector(&caller, &path, Method::GET, "/config").await?;
+    let settings = config
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|(name, value)| {
+            let value = value.as_str().unwrap_or_default();
+            let shown = if is_secret(name, value) {
+                "********"
+            } else {
+                value
+            };
+            (name.clone(), shown.to_owned())
+        });
+    Ok(Json(settings.collect()))
+}
+
+fn is_secret(name: &str, value: &str) -> bool {
+    let setting = format!("{name}={value}").to_ascii_lowercase();
+    let has_user_info = value.contains("://") && value.contains('@');
+    has_user_info || SECRET_WORDS.iter().any(|word| setting.contains(word))
+}
+
+async fn control(caller: Caller, path: PathParams) -> Result<NoContent> {
+    let (method, suffix) = match path.text("action") {
+        "pause" => (Method::PUT, "/pause"),
+        "resume" => (Method::PUT, "/resume"),
+        "restart" => (Method::POST, "/restart?includeTasks=true"),
+        _ => {
+            return Err(ApiError::invalid(
+                "action",
+                "expected pause, resume or restart",
+            ));
+        }
+    };
+    call_connector(&caller, &path, method, suffix).await?;
+    Ok(NoContent)
+}
+
+async fn delete(caller: Caller, path: PathParams) -> Result<NoContent> {
+    call_connector(&caller, &path, Method::DELETE, "").await?;
+    Ok(NoContent)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_secret;
+
+    #[test]
+    fn secrets_are_recognized_by_name_or_value() {
+        assert!(is_secret("connection.Password", "x"));
+        assert!(is_secret("ssl.keystore.key", "x"));
+        assert!(is_secret(
+            "connection.url",
+            "jdbc:postgresql://db/a?password=x"
+        ));
+        assert!(is_secret("url", "amqp://user:x@broker"));
+        assert!(!is_secret(
+            "key.converter",
+            "org.apache.kafka.connect.json.JsonConverter"
+        ));
+    }
+}

@@ -1,0 +1,260 @@
+//! Consumer groups: members, lag over time, and resetting offsets.
+
+use super::PartitionRef;
+use crate::auth::{Caller, Reader};
+use crate::error::{ApiError, Result};
+use crate::groups::{find_group, lags};
+use crate::history::LagSample;
+use crate::http::{Body, Name, NoContent, PathParams, Routes};
+use crate::lock;
+use crate::records::{find_partition, find_topic, list_all_offsets};
+use axum::Json;
+use millrace_client::admin::{CommittedOffset, GroupFilter, GroupState, OffsetSpec};
+use millrace_client::consumer::Isolation;
+use millrace_client::{Client, TopicPartition};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+
+pub fn add_routes(routes: &mut Routes) {
+    routes.get("/groups", list, "Summarize the groups");
+    routes.get(
+        "/groups/{group}",
+        describe,
+        "Describe a group's members and offsets",
+    );
+    routes.delete(
+        "/groups/{group}",
+        delete,
+        "Delete a group that has no members",
+    );
+    routes.get(
+        "/groups/{group}/lag",
+        lag_history,
+        "Get a group's lag over the last hour",
+    );
+    routes.post(
+        "/groups/{group}/reset",
+        reset,
+        "Reset a group's offsets, or preview that",
+    );
+}
+
+#[derive(Serialize, JsonSchema)]
+struct GroupSummary {
+    name: String,
+    state: &'static str,
+    #[serde(rename = "type")]
+    kind: Option<String>,
+    protocol_type: String,
+    /// From the last scrape of the brokers' metrics.
+    lag: Option<i64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct GroupDetails {
+    name: String,
+    state: &'static str,
+    protocol: String,
+    protocol_type: String,
+    coordinator: i32,
+    lag: i64,
+    members: Vec<MemberDetails>,
+    offsets: Vec<OffsetDetails>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct MemberDetails {
+    id: String,
+    instance_id: Option<String>,
+    client_id: String,
+    host: String,
+    assignment: Vec<PartitionRef>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct OffsetDetails {
+    #[serde(flatten)]
+    partition: PartitionRef,
+    committed: Option<i64>,
+    end_offset: Option<i64>,
+    lag: Option<i64>,
+    member_id: Option<String>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct LagHistory {
+    is_configured: bool,
+    samples: Vec<LagSample>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct ResetRequest {
+    /// The default is every partition that has a committed offset.
+    topic: Option<Name>,
+    partitions: Option<Vec<i32>>,
+    to: ResetTarget,
+    /// The offset, the time in milliseconds, or the number of records to shift by.
+    value: Option<i64>,
+    preview: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum ResetTarget {
+    Earliest,
+    Latest,
+    Offset,
+    Timestamp,
+    Shift,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct OffsetChange {
+    #[serde(flatten)]
+    partition: PartitionRef,
+    current: Option<i64>,
+    target: i64,
+}
+
+async fn list(caller: Caller) -> Result<Json<Vec<GroupSummary>>> {
+    let groups = caller.kafka().list_groups(&GroupFilter::default()).await?;
+    let history = lock(&caller.gateway.history);
+    let summaries = groups.into_iter().map(|group| GroupSummary {
+        lag: history.current_lag(&group.name),
+        state: group.state.unwrap_or(GroupState::Unknown).name(),
+        name: group.name,
+        kind: group.kind,
+        protocol_type: group.protocol_type,
+    });
+    Ok(Json(summaries.collect()))
+}
+
+async fn describe(caller: Caller, path: PathParams) -> Result<Json<GroupDetails>> {
+    let group = find_group(caller.kafka(), path.text("group")).await?;
+    let lags = lags(caller.kafka(), &group).await?;
+    let offsets = Vec::from_iter(lags.iter().map(|it| OffsetDetails {
+        partition: PartitionRef::from(&it.partition),
+        committed: it.committed,
+        end_offset: it.end_offset,
+        lag: it.lag(),
+        member_id: it.member.map(|member| member.id.clone()),
+    }));
+    let members = group.members.into_iter().map(|member| MemberDetails {
+        assignment: member.assignment.iter().map(PartitionRef::from).collect(),
+        id: member.id,
+        instance_id: member.instance_id,
+        client_id: member.client_id,
+        host: member.host,
+    });
+    Ok(Json(GroupDetails {
+        members: members.collect(),
+        lag: offsets.iter().filter_map(|it| it.lag).sum(),
+        offsets,
+        name: group.name,
+        state: group.state.name(),
+        protocol: group.protocol,
+        protocol_type: group.protocol_type,
+        coordinator: group.coordinator.broker,
+    }))
+}
+
+async fn delete(caller: Caller, path: PathParams) -> Result<NoContent> {
+    caller.kafka().delete_group(path.text("group")).await?;
+    Ok(NoContent)
+}
+
+async fn lag_history(caller: Caller, path: PathParams) -> Result<Json<LagHistory>> {
+    // Describing the group checks that the caller may see it.
+    let group = find_group(caller.kafka(), path.text("group")).await?;
+    let history = lock(&caller.gateway.history);
+    Ok(Json(LagHistory {
+        is_configured: !caller.gateway.config.scrape_urls.is_empty(),
+        samples: history.lag_samples(&group.name).cloned().collect(),
+    }))
+}
+
+async fn reset(
+    Reader(caller): Reader,
+    path: PathParams,
+    Body(request): Body<ResetRequest>,
+) -> Result<Json<Vec<OffsetChange>>> {
+    if !request.preview {
+        caller.check_writable()?;
+    }
+    let kafka = caller.kafka();
+    let group = find_group(kafka, path.text("group")).await?;
+    if !request.preview && !group.members.is_empty() {
+        return Err(ApiError::new(
+            409,
+            "the group has members; stop its consumers first",
+        ));
+    }
+    let committed = kafka.list_group_offsets(&group.name, None).await?;
+    let targets = request.targets(kafka, &committed).await?;
+    if !request.preview && !targets.is_empty() {
+        let results = kafka.alter_group_offsets(&group.name, &targets).await?;
+        results.into_values().try_for_each(|result| result)?;
+    }
+    let changes = targets.iter().map(|(tp, target)| OffsetChange {
+        partition: PartitionRef::from(tp),
+        current: committed.get(tp).map(|it| it.offset),
+        target: target.offset,
+    });
+    Ok(Json(changes.collect()))
+}
+
+type Offsets = BTreeMap<TopicPartition, CommittedOffset>;
+
+impl ResetRequest {
+    async fn select(&self, kafka: &Client, committed: &Offsets) -> Result<Vec<TopicPartition>> {
+        let Some(Name(name)) = &self.topic else {
+            return match self.partitions {
+                Some(_) => Err(ApiError::invalid("partitions", "they need a topic")),
+                None => Ok(committed.keys().cloned().collect()),
+            };
+        };
+        let topic = find_topic(kafka, name).await?;
+        let all = || topic.partitions.iter().map(|it| it.id).collect();
+        let ids = self.partitions.clone().unwrap_or_else(all).into_iter();
+        ids.map(|id| find_partition(&topic, id).map(|_| TopicPartition::new(&**name, id)))
+            .collect()
+    }
+
+    /// Each target is limited to the offsets that its partition has.
+    async fn targets(&self, kafka: &Client, committed: &Offsets) -> Result<Offsets> {
+        let value = match (self.to, self.value) {
+            (ResetTarget::Earliest | ResetTarget::Latest, _) => 0,
+            (ResetTarget::Shift, Some(value)) | (_, Some(value @ 0..)) => value,
+            _ => {
+                return Err(ApiError::invalid(
+                    "value",
+                    "expected an offset, time or shift",
+                ));
+            }
+        };
+        let partitions = self.select(kafka, committed).await?;
+        let list = |spec| list_all_offsets(kafka, &partitions, spec, Isolation::ReadUncommitted);
+        let (firsts, ends) = (
+            list(OffsetSpec::Earliest).await?,
+            list(OffsetSpec::Latest).await?,
+        );
+        let at_time = match self.to {
+            ResetTarget::Timestamp => list(OffsetSpec::Timestamp(value)).await?,
+            _ => BTreeMap::new(),
+        };
+        let targets = ends.into_iter().filter_map(|(tp, end)| {
+            let first = *firsts.get(&tp)?;
+            let target = match self.to {
+                ResetTarget::Earliest => first,
+                ResetTarget::Latest => end,
+                ResetTarget::Offset => value,
+                ResetTarget::Timestamp => *at_time.get(&tp).filter(|it| **it >= 0).unwrap_or(&end),
+                ResetTarget::Shift => committed.get(&tp)?.offset.saturating_add(value),
+            };
+            Some((tp, CommittedOffset::at(target.max(first).min(end))))
+        });
+        Ok(targets.collect())
+    }
+}

@@ -1,0 +1,128 @@
+//! Reading, searching and tailing a topic.
+
+use crate::auth::Caller;
+use crate::error::Result;
+use crate::http::{Input, Operation, Output, PathParams, Query, Routes};
+use crate::records::{Progress, Purpose, RecordView, Scan, ScanQuery};
+use axum::Json;
+use axum::http::HeaderMap;
+use axum::response::sse::{Event, Sse};
+use axum::response::{IntoResponse, Response};
+use futures_util::stream::{self, BoxStream, StreamExt as _};
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::time::{Duration, Instant};
+
+const PROGRESS_INTERVAL: Duration = Duration::from_millis(250);
+
+/// Keeps proxies from closing a tail that has no new records.
+const IDLE_PROGRESS_INTERVAL: Duration = Duration::from_secs(5);
+
+pub fn add_routes(routes: &mut Routes) {
+    routes.get("/records", read, "Read records from an offset or a time");
+    let events = "The events are `record`, `progress`, `done` and `error`";
+    routes.get("/search", search, &format!("Search records. {events}"));
+    routes.get("/tail", tail, "Follow new records. `Last-Event-ID` resumes");
+}
+
+#[derive(Serialize, JsonSchema)]
+struct RecordPage {
+    records: Vec<RecordView>,
+    #[serde(flatten)]
+    progress: Progress,
+}
+
+struct Events(BoxStream<'static, Result<Event, axum::Error>>);
+
+impl IntoResponse for Events {
+    fn into_response(self) -> Response {
+        // nginx would otherwise hold events back.
+        ([("x-accel-buffering", "no")], Sse::new(self.0)).into_response()
+    }
+}
+
+impl Output for Events {
+    fn describe(operation: &mut Operation) {
+        operation.response::<String>("200", &["text/event-stream"]);
+    }
+}
+
+impl Input for HeaderMap {}
+
+async fn read(
+    caller: Caller,
+    path: PathParams,
+    Query(query): Query<ScanQuery>,
+) -> Result<Json<RecordPage>> {
+    let mut scan = Scan::open(caller, path.text("topic"), &query, Purpose::Read).await?;
+    let mut records = Vec::new();
+    while !scan.is_done() {
+        records.extend(scan.step().await?);
+    }
+    let progress = scan.progress();
+    Ok(Json(RecordPage { records, progress }))
+}
+
+async fn search(
+    caller: Caller,
+    path: PathParams,
+    Query(query): Query<ScanQuery>,
+) -> Result<Events> {
+    open_stream(caller, path.text("topic"), &query, Purpose::Search).await
+}
+
+async fn tail(
+    caller: Caller,
+    path: PathParams,
+    headers: HeaderMap,
+    Query(mut query): Query<ScanQuery>,
+) -> Result<Events> {
+    let last_id = headers.get("last-event-id").and_then(|it| it.to_str().ok());
+    query.cursor = last_id.map(str::to_owned).or(query.cursor);
+    open_stream(caller, path.text("topic"), &query, Purpose::Tail).await
+}
+
+/// The scan runs only while the client reads, and ends when the client disconnects.
+async fn open_stream(
+    caller: Caller,
+    topic: &str,
+    query: &ScanQuery,
+    purpose: Purpose,
+) -> Result<Events> {
+    let stop = caller.gateway.stop.clone();
+    let scan = Scan::open(caller, topic, query, purpose).await?;
+    let first = progress_event(&scan);
+    let steps = stream::unfold(Some((scan, Instant::now())), move |state| async move {
+        let (mut scan, mut reported_at) = state?;
+        let records = match scan.step().await {
+            Ok(records) => records,
+            Err(error) => return Some((vec![event("error", &error)], None)),
+        };
+        let mut events = Vec::from_iter(records.iter().map(|record| event("record", record)));
+        let interval = match purpose {
+            // A client that resumes from the last id then gets few records twice.
+            Purpose::Tail if !records.is_empty() => Duration::ZERO,
+            Purpose::Tail => IDLE_PROGRESS_INTERVAL,
+            _ => PROGRESS_INTERVAL,
+        };
+        if scan.is_done() || reported_at.elapsed() >= interval {
+            events.push(progress_event(&scan));
+            reported_at = Instant::now();
+        }
+        Some((events, (!scan.is_done()).then_some((scan, reported_at))))
+    });
+    let events = stream::iter([first]).chain(steps.flat_map(stream::iter));
+    Ok(Events(events.take_until(stop.cancelled_owned()).boxed()))
+}
+
+fn event(name: &str, data: &impl Serialize) -> Result<Event, axum::Error> {
+    Event::default().event(name).json_data(data)
+}
+
+fn progress_event(scan: &Scan) -> Result<Event, axum::Error> {
+    let (name, progress) = (
+        if scan.is_done() { "done" } else { "progress" },
+        scan.progress(),
+    );
+    Ok(event(name, &progress)?.id(&progress.cursor))
+}

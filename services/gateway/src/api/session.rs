@@ -1,0 +1,118 @@
+//! Logging in to the console with a password, and logging out.
+
+use crate::Gateway;
+use crate::auth::{Credentials, Login, Reader};
+use crate::error::{ApiError, Result};
+use crate::http::{
+    Input, NoContent, Operation, RequestContext, Routes, parse_json, read_body, require_json,
+};
+use axum::extract::{FromRequest, Request, State};
+use axum::http::StatusCode;
+use axum::{Extension, Json};
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+
+/// The caller is not authenticated yet, so the usual limit does not apply.
+const MAX_LOGIN_BYTES: usize = 16 * 1024;
+
+pub fn add_routes(routes: &mut Routes) {
+    routes.get(
+        "/session",
+        describe,
+        "Describe the session and the ways to log in",
+    );
+    routes.post("/session", log_in, "Log in with a password");
+    routes.delete("/session", log_out, "Log out");
+}
+
+#[derive(Serialize, JsonSchema)]
+struct SessionInfo {
+    user: Option<String>,
+    login_required: bool,
+    password_login: bool,
+    oidc_login: bool,
+    read_only: bool,
+    /// Null before logging in, and while the brokers are unreachable.
+    cluster_id: Option<String>,
+    version: &'static str,
+    schema_registry: bool,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct PasswordLogin {
+    username: String,
+    password: String,
+}
+
+impl Input for Result<Reader> {}
+impl Input for Extension<Arc<RequestContext>> {}
+
+impl Input for PasswordLogin {
+    fn describe(operation: &mut Operation) {
+        operation.body::<PasswordLogin>(&["application/json"], true);
+    }
+}
+
+impl FromRequest<Arc<Gateway>> for PasswordLogin {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<PasswordLogin> {
+        require_json(request.headers())?;
+        parse_json(&read_body(request, gateway, MAX_LOGIN_BYTES).await?)
+    }
+}
+
+async fn describe(
+    State(gateway): State<Arc<Gateway>>,
+    caller: Result<Reader>,
+) -> Result<Json<SessionInfo>> {
+    let config = &gateway.config;
+    let session = match caller {
+        Ok(Reader(caller)) => Some(caller.session),
+        // During an outage, a user who is logged in should not be asked for a password.
+        Err(error) if config.requires_login && error.status() != StatusCode::UNAUTHORIZED => {
+            return Err(error);
+        }
+        Err(_) => None,
+    };
+    let user = |session: &Arc<crate::auth::Session>| {
+        let unnamed = || config.requires_login.then(|| "unnamed user".to_owned());
+        session.credentials.display_name().or_else(unnamed)
+    };
+    Ok(Json(SessionInfo {
+        user: session.as_ref().and_then(user),
+        login_required: config.requires_login,
+        password_login: config.requires_login && config.password_mechanism.is_some(),
+        oidc_login: config.oidc.is_some(),
+        read_only: config.is_read_only || config.is_console_read_only,
+        cluster_id: session.map(|session| session.cluster_id.clone()),
+        version: env!("CARGO_PKG_VERSION"),
+        schema_registry: gateway.registry.is_some(),
+    }))
+}
+
+async fn log_in(
+    State(gateway): State<Arc<Gateway>>,
+    Extension(context): Extension<Arc<RequestContext>>,
+    PasswordLogin { username, password }: PasswordLogin,
+) -> Result<NoContent> {
+    if !gateway.config.requires_login {
+        return Err(ApiError::new(400, "this cluster has no authentication"));
+    }
+    let credentials = Credentials::Password {
+        user: username,
+        password,
+    };
+    gateway
+        .sessions
+        .open(&gateway.config, credentials.clone())
+        .await?;
+    Login::new(credentials, None).write(&gateway.cookies, &context)?;
+    Ok(NoContent)
+}
+
+async fn log_out(Extension(context): Extension<Arc<RequestContext>>) -> Result<NoContent> {
+    Login::clear(&context);
+    Ok(NoContent)
+}

@@ -1,0 +1,109 @@
+//! Summaries of topics and their partitions.
+
+use super::cluster::{is_offline, is_under_replicated, log_dirs};
+use crate::auth::Caller;
+use crate::error::Result;
+use crate::http::{PathParams, Routes};
+use crate::records::{find_topic, list_offsets};
+use axum::Json;
+use millrace_client::admin::OffsetSpec;
+use millrace_client::consumer::Isolation;
+use millrace_client::{TopicPartition, uuid};
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::collections::HashMap;
+use std::sync::Arc;
+
+pub fn add_routes(routes: &mut Routes) {
+    routes.get("/topics", list, "Summarize the topics");
+    routes.get("/topics/{topic}", describe, "Describe a topic's partitions");
+}
+
+#[derive(Serialize, JsonSchema)]
+struct TopicSummary {
+    name: String,
+    is_internal: bool,
+    partitions: usize,
+    replication_factor: usize,
+    under_replicated: usize,
+    offline: usize,
+    /// The size of one replica of each partition. Null unless the caller may describe the cluster.
+    size_bytes: Option<i64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct TopicDetails {
+    name: String,
+    id: String,
+    is_internal: bool,
+    partitions: Vec<PartitionDetails>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct PartitionDetails {
+    id: i32,
+    leader: Option<i32>,
+    replicas: Vec<i32>,
+    in_sync: Vec<i32>,
+    start_offset: Option<i64>,
+    end_offset: Option<i64>,
+    size_bytes: Option<i64>,
+}
+
+/// Returns the size of each partition's largest replica, by topic.
+async fn sizes(caller: &Caller) -> Result<HashMap<Arc<str>, HashMap<i32, i64>>> {
+    let mut sizes: HashMap<Arc<str>, HashMap<i32, i64>> = HashMap::new();
+    let dirs = log_dirs(caller).await?.into_values().flatten();
+    for replica in dirs.flat_map(|dir| dir.replicas) {
+        let topic = sizes.entry(replica.partition.topic).or_default();
+        let size = topic.entry(replica.partition.partition).or_default();
+        *size = replica.size_bytes.max(*size);
+    }
+    Ok(sizes)
+}
+
+async fn list(caller: Caller) -> Result<Json<Vec<TopicSummary>>> {
+    let (topics, sizes) = tokio::join!(caller.kafka().list_topics(), sizes(&caller));
+    let sizes = sizes?;
+    let summaries = topics?.into_iter().map(|topic| TopicSummary {
+        is_internal: topic.is_internal,
+        partitions: topic.partitions.len(),
+        replication_factor: topic.partitions.first().map_or(0, |it| it.replicas.len()),
+        under_replicated: topic.partitions.iter().filter(is_under_replicated).count(),
+        offline: topic.partitions.iter().filter(is_offline).count(),
+        size_bytes: sizes.get(&*topic.name).map(|it| it.values().sum()),
+        name: topic.name,
+    });
+    Ok(Json(summaries.collect()))
+}
+
+async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>> {
+    let topic = find_topic(caller.kafka(), path.text("topic")).await?;
+    let name = |id| TopicPartition::new(&*topic.name, id);
+    let online = topic.partitions.iter().filter(|it| !is_offline(it));
+    let online = Vec::from_iter(online.map(|it| name(it.id)));
+    let list = |spec| list_offsets(caller.kafka(), &online, spec, Isolation::ReadUncommitted);
+    let (starts, ends, sizes) = tokio::join!(
+        list(OffsetSpec::Earliest),
+        list(OffsetSpec::Latest),
+        sizes(&caller)
+    );
+    // The page is needed most when some partitions do not respond.
+    let (mut starts, mut ends) = (starts.unwrap_or_default(), ends.unwrap_or_default());
+    let sizes = sizes?.remove(&*topic.name).unwrap_or_default();
+    let partitions = topic.partitions.iter().map(|partition| PartitionDetails {
+        id: partition.id,
+        leader: partition.leader,
+        replicas: partition.replicas.clone(),
+        in_sync: partition.in_sync.clone(),
+        start_offset: starts.remove(&name(partition.id)).and_then(Result::ok),
+        end_offset: ends.remove(&name(partition.id)).and_then(Result::ok),
+        size_bytes: sizes.get(&partition.id).copied(),
+    });
+    Ok(Json(TopicDetails {
+        partitions: partitions.collect(),
+        id: uuid::to_text(topic.id),
+        is_internal: topic.is_internal,
+        name: topic.name,
+    }))
+}

@@ -1,0 +1,80 @@
+//! Transactions.
+
+use super::PartitionRef;
+use crate::auth::Caller;
+use crate::error::Result;
+use crate::http::{NoContent, PathParams, Routes};
+use axum::Json;
+use millrace_client::admin::TransactionFilter;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+pub fn add_routes(routes: &mut Routes) {
+    routes.get("/transactions", list, "List the transactional ids");
+    routes.get("/transactions/{name}", describe, "Describe a transaction");
+    let summary = "Abort a transaction by fencing its producer";
+    routes.post("/transactions/{name}/abort", abort, summary);
+}
+
+#[derive(Serialize, JsonSchema)]
+struct TransactionSummary {
+    id: String,
+    state: String,
+    coordinator: i32,
+    producer_id: i64,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct TransactionDetails {
+    #[serde(flatten)]
+    summary: TransactionSummary,
+    producer_epoch: i16,
+    timeout_ms: i32,
+    start_time_ms: Option<i64>,
+    partitions: Vec<PartitionRef>,
+}
+
+async fn list(caller: Caller) -> Result<Json<Vec<TransactionSummary>>> {
+    let listed = caller
+        .kafka()
+        .list_transactions(&TransactionFilter::default())
+        .await?;
+    let summaries = listed.into_iter().map(|it| TransactionSummary {
+        id: it.transactional_id,
+        state: it.state,
+        coordinator: it.coordinator,
+        producer_id: it.producer_id,
+    });
+    Ok(Json(summaries.collect()))
+}
+
+async fn describe(caller: Caller, path: PathParams) -> Result<Json<TransactionDetails>> {
+    let id = path.text("name").to_owned();
+    let transaction = caller.kafka().describe_transaction(&id).await?;
+    Ok(Json(TransactionDetails {
+        summary: TransactionSummary {
+            id,
+            state: transaction.state,
+            coordinator: transaction.coordinator,
+            producer_id: transaction.producer.producer_id,
+        },
+        producer_epoch: transaction.producer.epoch,
+        timeout_ms: transaction.timeout_ms,
+        start_time_ms: transaction.start_time_ms,
+        partitions: transaction
+            .partitions
+            .iter()
+            .map(PartitionRef::from)
+            .collect(),
+    }))
+}
+
+async fn abort(caller: Caller, path: PathParams) -> Result<NoContent> {
+    // Fencing an unknown id would create it.
+    caller
+        .kafka()
+        .describe_transaction(path.text("name"))
+        .await?;
+    caller.kafka().fence_producer(path.text("name")).await?;
+    Ok(NoContent)
+}

@@ -1,0 +1,140 @@
+//! Identifies the caller of a request. The brokers check the credentials; the gateway has no users
+//! or roles of its own.
+
+mod cookie;
+mod credentials;
+pub mod oidc;
+mod session;
+
+pub use cookie::{CookieCipher, Login};
+pub use credentials::Credentials;
+pub use session::{Session, Sessions};
+
+use crate::Gateway;
+use crate::error::{ApiError, Result};
+use crate::http::{CONSOLE_HEADER, Input, RequestContext};
+use axum::extract::FromRequestParts;
+use axum::http::header::AUTHORIZATION;
+use axum::http::request::Parts;
+use base64::Engine as _;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use millrace_client::Client;
+use millrace_client::admin::AclOperation;
+use std::sync::Arc;
+
+/// An authenticated caller. In read-only mode, this extractor rejects every method but GET.
+#[derive(Clone)]
+pub struct Caller {
+    pub gateway: Arc<Gateway>,
+    pub session: Arc<Session>,
+    pub context: Arc<RequestContext>,
+    is_read_only: bool,
+}
+
+/// The caller of a request that changes nothing, whatever its method.
+pub struct Reader(pub Caller);
+
+impl Caller {
+    pub fn kafka(&self) -> &Client {
+        &self.session.admin
+    }
+
+    /// Fails if the credentials have expired or been revoked since the request began.
+    pub async fn check_login(&self) -> Result<()> {
+        if self.session.is_recent() {
+            return Ok(());
+        }
+        let (gateway, credentials) = (&self.gateway, self.session.credentials.clone());
+        gateway
+            .sessions
+            .open(&gateway.config, credentials)
+            .await
+            .map(drop)
+    }
+
+    pub fn check_writable(&self) -> Result<()> {
+        match self.is_read_only {
+            true => Err(ApiError::new(403, "the gateway is in read-only mode")),
+            false => Ok(()),
+        }
+    }
+
+    /// Authorizes access to data that the gateway holds or fetches itself.
+    pub async fn require_on_cluster(&self, operation: AclOperation) -> Result<()> {
+        if self.session.may_on_cluster(operation).await? {
+            return Ok(());
+        }
+        // Kafka reports a caller's operations on the cluster only if it may describe the cluster.
+        let message = match operation {
+            AclOperation::Describe => {
+                "this needs the permission DESCRIBE on the cluster".to_owned()
+            }
+            _ => format!("this needs the permissions DESCRIBE and {operation} on the cluster"),
+        };
+        Err(ApiError::new(40301, message))
+    }
+}
+
+impl Input for Caller {}
+impl Input for Reader {}
+
+impl FromRequestParts<Arc<Gateway>> for Caller {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, gateway: &Arc<Gateway>) -> Result<Caller> {
+        let Reader(caller) = Reader::from_request_parts(parts, gateway).await?;
+        if !parts.method.is_safe() {
+            caller.check_writable()?;
+        }
+        Ok(caller)
+    }
+}
+
+impl FromRequestParts<Arc<Gateway>> for Reader {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, gateway: &Arc<Gateway>) -> Result<Reader> {
+        let (config, context) = (&gateway.config, RequestContext::of(&parts.extensions)?);
+        let mut is_console = parts.headers.contains_key(CONSOLE_HEADER);
+        let credentials = if !config.requires_login {
+            Credentials::Anonymous
+        } else if let Some(header) = parts.headers.get(AUTHORIZATION) {
+            Credentials::parse(header)?
+        } else if let Some(login) = Login::read(&gateway.cookies, &parts.headers) {
+            is_console = true;
+            oidc::refresh_if_due(gateway, &context, login)
+                .await
+                .credentials
+        } else {
+            let message = "authentication is required; use HTTP Basic or a bearer token";
+            return Err(ApiError::new(40101, message));
+        };
+        Ok(Reader(Caller {
+            gateway: gateway.clone(),
+            session: gateway.sessions.open(config, credentials).await?,
+            context,
+            is_read_only: config.is_read_only || (config.is_console_read_only && is_console),
+        }))
+    }
+}
+
+/// Hashes a list of strings, such that different lists give different results.
+pub fn digest(parts: &[&str]) -> String {
+    let mut hash = ring::digest::Context::new(&ring::digest::SHA256);
+    for part in parts {
+        hash.update(&part.len().to_be_bytes());
+        hash.update(part.as_bytes());
+    }
+    URL_SAFE_NO_PAD.encode(hash.finish())
+}
+
+fn random_bytes<const N: usize>() -> Result<[u8; N]> {
+    let random = ring::rand::generate(&ring::rand::SystemRandom::new());
+    let random = random.map_err(|_| ApiError::new(500, "no random numbers are available"))?;
+    Ok(random.expose())
+}
+
+/// Returns 256 random bits in URL-safe characters.
+pub fn random_text() -> Result<String> {
+    Ok(URL_SAFE_NO_PAD.encode(random_bytes::<32>()?))
+}

@@ -1,0 +1,251 @@
+//! The broker connections of each set of credentials.
+//!
+//! A login costs several round trips and a key derivation, so requests with the same credentials
+//! share a [`Session`]. A broker does not close a connection when its user is deleted. Each session
+//! is therefore replaced by a new login at regular intervals.
+
+use super::Credentials;
+use crate::config::Config;
+use crate::error::{ApiError, Result};
+use crate::{lock, now_ms};
+use axum::http::StatusCode;
+use millrace_client::admin::{AclOperation, AuthorizedOperations};
+use millrace_client::producer::{Producer, ProducerConfig};
+use millrace_client::wire::ErrorCode;
+use millrace_client::{Client, TopicSelection};
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+use tokio::sync::Semaphore;
+
+/// The longest time for which a deleted user or an old password still works.
+const LOGIN_INTERVAL: Duration = Duration::from_secs(30);
+
+/// While no broker is reachable, a session stays valid for this long after its last login, so that
+/// schema lookups continue.
+const OUTAGE_GRACE_PERIOD: Duration = Duration::from_secs(300);
+const OUTAGE_RETRY_INTERVAL: Duration = Duration::from_secs(5);
+
+const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
+const MAX_CONCURRENT_LOGINS: usize = 64;
+const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
+
+/// Beyond this number, the least recently used session is closed.
+const MAX_SESSIONS: usize = 1000;
+const MAX_IDLE_FETCH_CLIENTS: usize = 4;
+
+/// How long a granted permission is remembered. Denials are not remembered.
+const PERMISSION_LIFETIME: Duration = Duration::from_secs(5);
+const MAX_CACHED_PERMISSIONS: usize = 1000;
+
+pub struct Sessions {
+    slots: Mutex<HashMap<String, (Instant, Arc<Slot>)>>,
+    logins: Semaphore,
+}
+
+/// A session and the time of its next login. It is locked during that login.
+type Slot = tokio::sync::Mutex<Option<(Arc<Session>, Instant)>>;
+
+pub struct Session {
+    pub credentials: Credentials,
+    pub cluster_id: String,
+    /// For short requests only, because a broker responds to a connection's requests in order.
+    pub admin: Client,
+    logged_in_at: Instant,
+    expires_at_ms: Option<i64>,
+    /// Passed on to the next session, so that its producer id lasts.
+    producer: Arc<Mutex<Option<Arc<Producer>>>>,
+    idle_fetch_clients: Mutex<Vec<Client>>,
+    /// By topic, or `None` for the cluster.
+    permissions: Mutex<HashMap<Option<String>, (Instant, Option<AuthorizedOperations>)>>,
+}
+
+impl Default for Sessions {
+    fn default() -> Sessions {
+        Sessions {
+            slots: Mutex::default(),
+            logins: Semaphore::new(MAX_CONCURRENT_LOGINS),
+        }
+    }
+}
+
+impl Sessions {
+    pub async fn open(&self, config: &Config, credentials: Credentials) -> Result<Arc<Session>> {
+        let slot = self.slot(credentials.fingerprint());
+        let opened = tokio::time::timeout(LOGIN_TIMEOUT * 2, async {
+            let mut slot = slot.lock().await;
+            slot.take_if(|(session, _)| session.expires_at_ms.is_some_and(|at| at <= now_ms()));
+            if let Some((session, _)) = slot.as_ref().filter(|(_, due)| Instant::now() < *due) {
+                return Ok(session.clone());
+            }
+            let previous = slot.as_ref().map(|(session, _)| session.clone());
+            let login = self.log_in(config, credentials, previous.as_deref());
+            let login = tokio::time::timeout(LOGIN_TIMEOUT, login).await;
+            let (session, lifetime) = match (login.unwrap_or_else(|_| Err(timed_out())), previous) {
+                (Ok(session), _) => (Arc::new(session), LOGIN_INTERVAL),
+                (Err(error), Some(previous))
+                    if error.status() == StatusCode::SERVICE_UNAVAILABLE
+                        && (!config.requires_login
+                            || previous.logged_in_at.elapsed() < OUTAGE_GRACE_PERIOD) =>
+                {
+                    (previous, OUTAGE_RETRY_INTERVAL)
+                }
+                (Err(error), _) => {
+                    *slot = None;
+                    return Err(error);
+                }
+            };
+            *slot = Some((session.clone(), Instant::now() + lifetime));
+            Ok(session)
+        });
+        opened.await.unwrap_or_else(|_| Err(timed_out()))
+    }
+
+    fn slot(&self, fingerprint: String) -> Arc<Slot> {
+        let mut slots = lock(&self.slots);
+        if slots.len() >= MAX_SESSIONS && !slots.contains_key(&fingerprint) {
+            // Slots without a session go first, so that failed logins do not close valid sessions.
+            let has_session = |slot: &Slot| slot.try_lock().is_ok_and(|slot| slot.is_some());
+            let evicted = slots
+                .iter()
+                .min_by_key(|(_, (at, slot))| (has_session(slot), *at));
+            if let Some(key) = evicted.map(|(key, _)| key.clone()) {
+                slots.remove(&key);
+            }
+        }
+        let now = Instant::now();
+        let (used_at, slot) = slots
+            .entry(fingerprint)
+            .or_insert_with(|| (now, Arc::default()));
+        *used_at = now;
+        slot.clone()
+    }
+
+    async fn log_in(
+        &self,
+        config: &Config,
+        credentials: Credentials,
+        previous: Option<&Session>,
+    ) -> Result<Session> {
+        let admin = Client::new(credentials.client_config(config)?.0);
+        let _permit = self.logins.acquire().await;
+        let metadata = admin.refresh(TopicSelection::None, false).await?;
+        Ok(Session {
+            cluster_id: metadata.cluster_id.clone().unwrap_or_default(),
+            admin,
+            logged_in_at: Instant::now(),
+            expires_at_ms: credentials.expires_at_ms(),
+            credentials,
+            producer: previous.map(|it| it.producer.clone()).unwrap_or_default(),
+            idle_fetch_clients: Mutex::default(),
+            permissions: Mutex::default(),
+        })
+    }
+
+    /// Closes idle sessions, and forgets failed logins.
+    pub fn sweep(&self) {
+        lock(&self.slots).retain(|_, (used_at, slot)| {
+            let has_session = slot.try_lock().is_ok_and(|slot| slot.is_some());
+            Arc::strong_count(slot) > 1 || (has_session && used_at.elapsed() < IDLE_TIMEOUT)
+        });
+    }
+
+    pub fn count(&self) -> usize {
+        lock(&self.slots).len()
+    }
+}
+
+fn timed_out() -> ApiError {
+    ApiError::new(50301, "logging in to the brokers timed out")
+}
+
+impl Session {
+    pub(super) fn is_recent(&self) -> bool {
+        self.logged_in_at.elapsed() < LOGIN_INTERVAL
+    }
+
+    pub fn producer(&self) -> Result<Arc<Producer>> {
+        let mut slot = lock(&self.producer);
+        if let Some(producer) = &*slot {
+            return Ok(producer.clone());
+        }
+        let kafka = self.admin.config();
+        let config = ProducerConfig {
+            // A batch must fit into the `max.message.bytes` of any usual topic.
+            batch_bytes: 64 * 1024,
+            linger: Duration::from_millis(1),
+            buffer_bytes: 16 << 20,
+            max_request_bytes: 16 << 20,
+            max_block: kafka.api_timeout,
+            delivery_timeout: kafka.api_timeout * 2,
+            ack_timeout: kafka.api_timeout,
+            ..ProducerConfig::default()
+        };
+        let producer = Producer::new(Client::new(kafka.clone()), config)?;
+        Ok(slot.insert(Arc::new(producer)).clone())
+    }
+
+    /// Makes later requests use a new producer, because some errors leave one unusable.
+    pub fn discard_producer(&self, failed: &Arc<Producer>) {
+        lock(&self.producer).take_if(|current| Arc::ptr_eq(current, failed));
+    }
+
+    /// Returns a client whose connections no other request uses.
+    pub fn take_fetch_client(&self) -> Client {
+        let idle = lock(&self.idle_fetch_clients).pop();
+        idle.unwrap_or_else(|| Client::new(self.admin.config().clone()))
+    }
+
+    pub fn return_fetch_client(&self, client: Client) {
+        let mut idle = lock(&self.idle_fetch_clients);
+        if idle.len() < MAX_IDLE_FETCH_CLIENTS {
+            idle.push(client);
+        }
+    }
+
+    pub async fn may_on_cluster(&self, operation: AclOperation) -> Result<bool> {
+        if self
+            .cached(None)
+            .flatten()
+            .is_some_and(|it| it.contains(operation))
+        {
+            return Ok(true);
+        }
+        let operations = self.admin.authorized_cluster_operations().await?;
+        self.remember(None, Some(operations));
+        Ok(operations.contains(operation))
+    }
+
+    /// Returns `None` if the caller may describe the topic and it does not exist.
+    pub async fn may_on_topic(&self, topic: &str, operation: AclOperation) -> Result<Option<bool>> {
+        match self.cached(Some(topic)) {
+            Some(Some(operations)) if operations.contains(operation) => return Ok(Some(true)),
+            Some(None) if operation == AclOperation::Describe => return Ok(None),
+            _ => {}
+        }
+        let mut topics = self.admin.authorized_topic_operations(&[topic]).await?;
+        let operations = match topics.remove(topic).transpose() {
+            Ok(operations) => operations,
+            Err(error) => match error.code() {
+                Some(ErrorCode::TopicAuthorizationFailed) => return Ok(Some(false)),
+                Some(ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException) => None,
+                _ => return Err(error.into()),
+            },
+        };
+        self.remember(Some(topic), operations);
+        Ok(operations.map(|operations| operations.contains(operation)))
+    }
+
+    fn cached(&self, topic: Option<&str>) -> Option<Option<AuthorizedOperations>> {
+        let (at, operations) = *lock(&self.permissions).get(&topic.map(str::to_owned))?;
+        (at.elapsed() < PERMISSION_LIFETIME).then_some(operations)
+    }
+
+    fn remember(&self, topic: Option<&str>, operations: Option<AuthorizedOperations>) {
+        let mut permissions = lock(&self.permissions);
+        if permissions.len() >= MAX_CACHED_PERMISSIONS {
+            permissions.clear();
+        }
+        permissions.insert(topic.map(str::to_owned), (Instant::now(), operations));
+    }
+}

@@ -1,0 +1,233 @@
+//! The validated configuration.
+
+mod table;
+
+pub use table::SETTINGS;
+pub(crate) use table::Settings;
+
+use crate::registry::{Level, StoreConfig};
+use anyhow::{Context as _, anyhow, bail, ensure};
+use millrace_client::ClientConfig;
+use millrace_client::properties::Properties;
+use millrace_client::security::{ScramMechanism, parse_tls_settings};
+use millrace_tls::{ClientTlsSettings, Password};
+use reqwest::Url;
+use std::path::PathBuf;
+use std::time::Duration;
+
+/// The default limit for a Kafka operation, including retries. It is below the usual timeouts of
+/// HTTP clients and load balancers.
+const KAFKA_TIMEOUT: Duration = Duration::from_secs(15);
+
+const MIN_SECRET_CHARS: usize = 32;
+
+pub struct Config {
+    /// The callers' connections, without a login.
+    pub(crate) kafka: ClientConfig,
+    pub(crate) requires_login: bool,
+    pub(crate) password_mechanism: Option<PasswordMechanism>,
+    pub(crate) listeners: Vec<Url>,
+    pub(crate) registry_listeners: Vec<Url>,
+    pub(crate) metrics_listener: Option<String>,
+    pub(crate) tls: ClientTlsSettings,
+    pub(crate) allowed_hosts: Vec<String>,
+    pub(crate) peers: Vec<Url>,
+    pub(crate) is_read_only: bool,
+    pub(crate) is_console_read_only: bool,
+    pub(crate) console_directory: Option<PathBuf>,
+    pub(crate) session_secret: Option<Password>,
+    pub(crate) oidc: Option<OidcConfig>,
+    pub(crate) scrape_urls: Vec<Url>,
+    pub(crate) scrape_interval: Duration,
+    pub(crate) connect: Properties,
+    pub(crate) store: Option<StoreConfig>,
+    pub(crate) max_request_bytes: usize,
+    pub(crate) max_instances: usize,
+    pub(crate) instance_timeout: Duration,
+    pub(crate) max_scans: usize,
+    pub(crate) max_scan_bytes: u64,
+    pub(crate) scan_timeout: Duration,
+}
+
+#[derive(Clone, Copy)]
+pub(crate) enum PasswordMechanism {
+    Plain,
+    Scram(ScramMechanism),
+}
+
+pub(crate) struct OidcConfig {
+    pub issuer: String,
+    pub client_id: String,
+    pub client_secret: Option<Password>,
+    pub scope: String,
+    pub redirect_url: Option<String>,
+}
+
+impl Config {
+    /// Reads truststores and keystores, with blocking I/O.
+    pub fn new(properties: &Properties) -> anyhow::Result<Config> {
+        let settings = Settings::new(properties)?;
+        let millis = |name| settings.positive::<u32>(name).map(u64::from);
+        let (kafka, requires_login) = caller_config(&settings)?;
+        let registry_listeners = urls(&settings, "schema.registry.listeners")?;
+        let has_registry = !registry_listeners.is_empty();
+        let session_secret = settings.optional("session.secret");
+        ensure!(
+            session_secret.is_none_or(|secret| secret.len() >= MIN_SECRET_CHARS),
+            "session.secret: expected at least {MIN_SECRET_CHARS} characters"
+        );
+        let config = Config {
+            kafka,
+            requires_login,
+            password_mechanism: password_mechanism(settings.text("client.sasl.mechanism"))?,
+            listeners: urls(&settings, "listeners")?,
+            registry_listeners,
+            metrics_listener: settings.optional("metrics.listener").map(str::to_owned),
+            tls: parse_tls_settings(&settings.with_prefix(""))?,
+            allowed_hosts: settings.list("allowed.hosts").map(str::to_owned).collect(),
+            peers: urls(&settings, "peers")?,
+            is_read_only: settings.flag("read.only")?,
+            is_console_read_only: settings.flag("console.read.only")?,
+            console_directory: settings.optional("console.directory").map(PathBuf::from),
+            session_secret: session_secret.map(|secret| Password(secret.to_owned())),
+            oidc: oidc_config(&settings)?,
+            scrape_urls: urls(&settings, "broker.metrics.urls")?,
+            scrape_interval: Duration::from_millis(millis("broker.metrics.interval.ms")?),
+            connect: settings.with_prefix("connect."),
+            store: has_registry.then(|| store_config(&settings)).transpose()?,
+            max_request_bytes: settings.positive::<u32>("request.max.bytes")? as usize,
+            max_instances: settings.positive("consumer.instances.max")?,
+            instance_timeout: Duration::from_millis(millis("consumer.instance.timeout.ms")?),
+            max_scans: settings.positive::<u16>("scans.max")?.into(),
+            max_scan_bytes: settings.positive("scan.max.bytes")?,
+            scan_timeout: Duration::from_millis(millis("scan.timeout.ms")?),
+        };
+        ensure!(!config.listeners.is_empty(), "listeners: expected a URL");
+        ensure!(
+            config.oidc.is_none() || config.requires_login,
+            "oidc.issuer.url: logging in needs client.security.protocol=SASL_SSL or SASL_PLAINTEXT"
+        );
+        Ok(config)
+    }
+}
+
+fn urls(settings: &Settings, name: &str) -> anyhow::Result<Vec<Url>> {
+    let parse = |text: &str| {
+        let url = Url::parse(&text.replace("://:", "://0.0.0.0:")).ok();
+        url.filter(|url| matches!(url.scheme(), "http" | "https"))
+            .ok_or_else(|| anyhow!("{name}={text}: expected a URL such as http://host:8082"))
+    };
+    settings.list(name).map(parse).collect()
+}
+
+fn client_config(settings: &Settings, properties: &Properties) -> anyhow::Result<ClientConfig> {
+    let mut config = ClientConfig::new(Vec::new()).with_client_id("millrace-gateway");
+    config.api_timeout = KAFKA_TIMEOUT;
+    let mut all = Properties::default();
+    all.set("bootstrap.servers", settings.text("bootstrap.servers"));
+    all.extend(properties.clone());
+    config.apply(&all)?;
+    Ok(config)
+}
+
+/// Also returns whether the listener uses SASL.
+fn caller_config(settings: &Settings) -> anyhow::Result<(ClientConfig, bool)> {
+    let mut properties = settings.with_prefix("client.");
+    let is_identity =
+        |name: &&str| name.starts_with("ssl.keystore.") || *name == "sasl.jaas.config";
+    if let Some(name) = properties.iter().map(|(name, _)| name).find(is_identity) {
+        bail!(
+            "client.{name}: every caller would act as this principal; use a SASL listener for \
+             callers, and kafkastore.{name} for the schema registry"
+        );
+    }
+    let protocol = properties.get("security.protocol").unwrap_or("PLAINTEXT");
+    let protocol = protocol.trim().to_ascii_uppercase();
+    let transport = protocol.strip_prefix("SASL_");
+    properties.set("security.protocol", transport.unwrap_or(&protocol));
+    let config = client_config(settings, &properties).context("invalid client.* setting")?;
+    Ok((config, transport.is_some()))
+}
+
+fn store_config(settings: &Settings) -> anyhow::Result<StoreConfig> {
+    const REPLICATION_FACTOR: &str = "kafkastore.topic.replication.factor";
+    let mut properties = Properties::default();
+    properties.set("sasl.mechanism", settings.text("client.sasl.mechanism"));
+    properties.extend(settings.with_prefix("client."));
+    properties.extend(settings.with_prefix("kafkastore."));
+    let kafka = client_config(settings, &properties).context(
+        "the schema registry needs its own login in kafkastore.*; an empty \
+         schema.registry.listeners disables it",
+    )?;
+    let replication_factor = settings.optional(REPLICATION_FACTOR);
+    let replication_factor = replication_factor.map(|_| settings.positive(REPLICATION_FACTOR));
+    let level = Level::parse(settings.text("schema.compatibility.level"));
+    Ok(StoreConfig {
+        kafka,
+        topic: settings.text("kafkastore.topic").to_owned(),
+        replication_factor: replication_factor.transpose()?,
+        default_level: level.context("schema.compatibility.level")?,
+    })
+}
+
+fn password_mechanism(name: &str) -> anyhow::Result<Option<PasswordMechanism>> {
+    Ok(match name {
+        "PLAIN" => Some(PasswordMechanism::Plain),
+        "SCRAM-SHA-256" => Some(PasswordMechanism::Scram(ScramMechanism::Sha256)),
+        "SCRAM-SHA-512" => Some(PasswordMechanism::Scram(ScramMechanism::Sha512)),
+        "OAUTHBEARER" => None,
+        _ => bail!(
+            "client.sasl.mechanism={name}: expected SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or \
+             OAUTHBEARER"
+        ),
+    })
+}
+
+fn oidc_config(settings: &Settings) -> anyhow::Result<Option<OidcConfig>> {
+    let Some(issuer) = settings.optional("oidc.issuer.url") else {
+        return Ok(None);
+    };
+    urls(settings, "oidc.issuer.url")?;
+    let owned = |name| settings.optional(name).map(str::to_owned);
+    Ok(Some(OidcConfig {
+        issuer: issuer.trim_end_matches('/').to_owned(),
+        client_id: owned("oidc.client.id").context("oidc.issuer.url needs oidc.client.id")?,
+        client_secret: owned("oidc.client.secret").map(Password),
+        scope: settings.text("oidc.scope").to_owned(),
+        redirect_url: owned("oidc.redirect.url"),
+    }))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn error(text: &str) -> String {
+        let result = Config::new(&Properties::parse(text));
+        result.err().map(|it| format!("{it:#}")).unwrap_or_default()
+    }
+
+    #[test]
+    fn defaults_are_valid() {
+        assert_eq!(error(""), "");
+    }
+
+    #[test]
+    fn unknown_setting_is_rejected() {
+        assert!(error("readonly=true").ends_with("the most similar one is read.only"));
+    }
+
+    #[test]
+    fn callers_cannot_share_an_identity() {
+        for name in ["client.sasl.jaas.config", "client.ssl.keystore.location"] {
+            assert!(error(&format!("{name}=x")).contains("every caller would act"));
+        }
+    }
+
+    #[test]
+    fn registry_on_a_sasl_listener_needs_a_login() {
+        let sasl = "client.security.protocol=SASL_PLAINTEXT\n";
+        assert!(error(sasl).contains("needs its own login"));
+        assert_eq!(error(&format!("{sasl}schema.registry.listeners=")), "");
+    }
+}

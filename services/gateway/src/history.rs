@@ -1,0 +1,264 @@
+//! The last hour of the brokers' metrics, for the console's charts.
+
+use crate::http::{Endpoint, read_response};
+use crate::{Gateway, lock, now_ms};
+use futures_util::future::join_all;
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::sync::Arc;
+use std::time::Duration;
+
+const RETENTION_MS: i64 = 60 * 60 * 1000;
+const MAX_SAMPLES: usize = 3600;
+/// The most points of consumer lag over all groups. The oldest are dropped first.
+const MAX_LAG_POINTS: usize = 1_000_000;
+const MAX_SCRAPE_BYTES: usize = 16 << 20;
+const SCRAPE_TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
+pub struct Sample {
+    time_ms: i64,
+    produced_bytes_per_second: f64,
+    fetched_bytes_per_second: f64,
+    produced_records_per_second: f64,
+    produce_p50_ms: Option<f64>,
+    produce_p99_ms: Option<f64>,
+    fetch_p50_ms: Option<f64>,
+    fetch_p99_ms: Option<f64>,
+    under_replicated: f64,
+}
+
+#[derive(Clone, Serialize, JsonSchema)]
+pub struct LagSample {
+    pub time_ms: i64,
+    pub lag: i64,
+}
+
+#[derive(Default)]
+pub struct History {
+    pub samples: VecDeque<Sample>,
+    /// The failures of the last scrape.
+    pub errors: Vec<String>,
+    lags: HashMap<String, VecDeque<LagSample>>,
+    /// The time of the last scrape, and its result for each broker address.
+    previous: (i64, HashMap<String, Scrape>),
+}
+
+/// Cumulative request counts by the bucket's upper bound in microseconds.
+type Buckets = BTreeMap<u64, f64>;
+
+/// One broker's metrics, summed over topics.
+#[derive(Default)]
+struct Scrape {
+    produced_bytes: f64,
+    fetched_bytes: f64,
+    produced_records: f64,
+    produce_durations: Buckets,
+    fetch_durations: Buckets,
+    under_replicated: f64,
+    lags: HashMap<String, f64>,
+}
+
+impl History {
+    pub fn lag_samples(&self, group: &str) -> impl Iterator<Item = &LagSample> {
+        self.lags.get(group).into_iter().flatten()
+    }
+
+    pub fn current_lag(&self, group: &str) -> Option<i64> {
+        let last = self.lags.get(group)?.back()?;
+        (last.time_ms == self.previous.0).then_some(last.lag)
+    }
+
+    fn add(&mut self, time_ms: i64, scrapes: HashMap<String, Scrape>) {
+        self.add_lags(time_ms, &scrapes);
+        let seconds = (time_ms - self.previous.0).max(1) as f64 / 1000.0;
+        let mut sample = Sample {
+            time_ms,
+            under_replicated: scrapes.values().map(|it| it.under_replicated).sum(),
+            ..Sample::default()
+        };
+        let (mut produce, mut fetch, mut has_rates) = (Buckets::new(), Buckets::new(), false);
+        for (address, new) in &scrapes {
+            let Some(old) = self.previous.1.get(address) else {
+                continue;
+            };
+            has_rates = true;
+            // A sum falls when a broker restarts or a topic is deleted.
+            let rate = |field: fn(&Scrape) -> f64| (field(new) - field(old)).max(0.0) / seconds;
+            sample.produced_bytes_per_second += rate(|it| it.produced_bytes);
+            sample.fetched_bytes_per_second += rate(|it| it.fetched_bytes);
+            sample.produced_records_per_second += rate(|it| it.produced_records);
+            add_increase(&mut produce, &old.produce_durations, &new.produce_durations);
+            add_increase(&mut fetch, &old.fetch_durations, &new.fetch_durations);
+        }
+        sample.produce_p50_ms = quantile_ms(&produce, 0.5);
+        sample.produce_p99_ms = quantile_ms(&produce, 0.99);
+        sample.fetch_p50_ms = quantile_ms(&fetch, 0.5);
+        sample.fetch_p99_ms = quantile_ms(&fetch, 0.99);
+        self.samples.extend(has_rates.then_some(sample));
+        self.samples
+            .retain(|it| it.time_ms > time_ms - RETENTION_MS);
+        self.samples
+            .drain(..self.samples.len().saturating_sub(MAX_SAMPLES));
+        self.previous = (time_ms, scrapes);
+    }
+
+    fn add_lags(&mut self, time_ms: i64, scrapes: &HashMap<String, Scrape>) {
+        for (group, lag) in scrapes.values().flat_map(|scrape| &scrape.lags) {
+            let (samples, lag) = (self.lags.entry(group.clone()).or_default(), *lag as i64);
+            match samples.back_mut() {
+                Some(last) if last.time_ms == time_ms => last.lag += lag,
+                _ => samples.push_back(LagSample { time_ms, lag }),
+            }
+        }
+        let limit = MAX_SAMPLES.min(MAX_LAG_POINTS / self.lags.len().max(1));
+        self.lags.retain(|_, samples| {
+            samples.retain(|it| it.time_ms > time_ms - RETENTION_MS);
+            samples.drain(..samples.len().saturating_sub(limit));
+            !samples.is_empty()
+        });
+    }
+}
+
+fn add_increase(sum: &mut Buckets, old: &Buckets, new: &Buckets) {
+    for (bound, count) in new {
+        *sum.entry(*bound).or_default() += (count - old.get(bound).unwrap_or(&0.0)).max(0.0);
+    }
+}
+
+/// Interpolates within a bucket, as Prometheus does.
+fn quantile_ms(buckets: &Buckets, quantile: f64) -> Option<f64> {
+    let rank = quantile * buckets.values().next_back().filter(|total| **total > 0.0)?;
+    let (mut lower, mut below) = (0.0, 0.0);
+    for (&bound, &count) in buckets.iter().filter(|(bound, _)| **bound != u64::MAX) {
+        let upper = bound as f64 / 1000.0;
+        if count >= rank {
+            return Some(lower + (upper - lower) * (rank - below) / (count - below));
+        }
+        (lower, below) = (upper, count);
+    }
+    Some(lower)
+}
+
+fn parse(text: &str) -> Scrape {
+    let mut scrape = Scrape::default();
+    for (series, value) in text.lines().filter_map(|line| line.rsplit_once(' ')) {
+        let (name, labels) = series.split_once('{').unwrap_or((series, ""));
+        let (Some(name), Ok(value)) = (name.strip_prefix("millrace_"), value.parse::<f64>()) else {
+            continue;
+        };
+        match name {
+            "topic_produced_bytes_total" => scrape.produced_bytes += value,
+            "topic_fetched_bytes_total" => scrape.fetched_bytes += value,
+            "topic_produced_records_total" => scrape.produced_records += value,
+            "under_replicated_partitions" => scrape.under_replicated += value,
+            "group_lag_records" => {
+                let group = label(labels, "group").unwrap_or_default();
+                *scrape.lags.entry(group).or_default() += value;
+            }
+            "request_duration_seconds_bucket" => {
+                let buckets = match label(labels, "api").as_deref() {
+                    Some("Produce") => &mut scrape.produce_durations,
+                    Some("Fetch") => &mut scrape.fetch_durations,
+                    _ => continue,
+                };
+                let bound = label(labels, "le").and_then(|text| text.parse::<f64>().ok());
+                buckets.extend(bound.map(|seconds| ((seconds * 1e6).round() as u64, value)));
+            }
+            _ => {}
+        }
+    }
+    scrape
+}
+
+/// Returns the unescaped value of a label in `a="x",b="y"}`.
+fn label(mut labels: &str, wanted: &str) -> Option<String> {
+    loop {
+        let (name, rest) = labels.split_once("=\"")?;
+        let (mut value, mut chars) = (String::new(), rest.chars());
+        loop {
+            value.push(match chars.next()? {
+                '"' => break,
+                '\\' => chars.next().map(|it| if it == 'n' { '\n' } else { it })?,
+                other => other,
+            });
+        }
+        if name.trim_start_matches(',') == wanted {
+            return Some(value);
+        }
+        labels = chars.as_str();
+    }
+}
+
+pub async fn scrape_loop(gateway: Arc<Gateway>) {
+    let mut ticks = tokio::time::interval(gateway.config.scrape_interval);
+    ticks.set_missed_tick_behavior(tokio::time::MissedTickBehavior::Delay);
+    while !gateway.config.scrape_urls.is_empty() {
+        ticks.tick().await;
+        let (mut brokers, mut errors, mut scrapes) = (Vec::new(), Vec::new(), HashMap::new());
+        for url in &gateway.config.scrape_urls {
+            match gateway.outbound.resolve(url).await {
+                Ok(endpoints) => brokers.extend(endpoints),
+                Err(error) => errors.push(format!("{url}: {error}")),
+            }
+        }
+        let time_ms = now_ms();
+        let results = join_all(brokers.iter().map(scrape)).await;
+        for (broker, result) in brokers.iter().zip(results) {
+            match result {
+                Ok(scrape) => drop(scrapes.insert(broker.address.to_string(), scrape)),
+                Err(error) => errors.push(format!("{}: {error:#}", broker.address)),
+            }
+        }
+        let mut history = lock(&gateway.history);
+        history.add(time_ms, scrapes);
+        history.errors = errors;
+    }
+}
+
+async fn scrape(broker: &Endpoint) -> anyhow::Result<Scrape> {
+    let path = Some(broker.url.path()).filter(|path| *path != "/");
+    let request = broker.request(reqwest::Method::GET, path.unwrap_or("/metrics"));
+    let response = request.timeout(SCRAPE_TIMEOUT).send().await?;
+    let body = read_response(response.error_for_status()?, MAX_SCRAPE_BYTES).await?;
+    Ok(parse(&String::from_utf8_lossy(&body)))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn brokers(bytes: u32, fast: u32, all: u32) -> HashMap<String, Scrape> {
+        let text = format!(
+            r#"millrace_topic_produced_bytes_total{{topic="a"}} {bytes}
+millrace_request_duration_seconds_bucket{{le="0.002",api="Produce"}} {fast}
+millrace_request_duration_seconds_bucket{{le="0.004",api="Produce"}} {all}
+millrace_request_duration_seconds_bucket{{le="+Inf",api="Produce"}} {all}
+millrace_group_lag_records{{topic="a",group="x \"y\""}} 7"#
+        );
+        HashMap::from(["one", "two"].map(|name| (name.to_owned(), parse(&text))))
+    }
+
+    #[test]
+    fn sample_covers_the_increase_on_all_brokers() {
+        let mut history = History::default();
+        history.add(10_000, brokers(500, 1000, 1000));
+        history.add(20_000, brokers(1500, 1000, 1010));
+        assert_eq!(history.samples.len(), 1);
+        assert_eq!(history.samples[0].produced_bytes_per_second, 200.0);
+        assert_eq!(history.samples[0].produce_p50_ms, Some(3.0));
+        assert_eq!(history.samples[0].fetch_p50_ms, None);
+        assert_eq!(history.current_lag("x \"y\""), Some(14));
+    }
+
+    #[test]
+    fn restart_gives_no_negative_rate_and_old_samples_expire() {
+        let mut history = History::default();
+        history.add(10_000, brokers(500, 9, 9));
+        history.add(20_000, brokers(0, 0, 0));
+        assert_eq!(history.samples[0].produced_bytes_per_second, 0.0);
+        history.add(20_000 + RETENTION_MS, HashMap::new());
+        assert!(history.samples.is_empty() && history.lags.is_empty());
+    }
+}

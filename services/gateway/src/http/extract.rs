@@ -1,0 +1,214 @@
+//! Extractors for paths, queries and bodies. Their errors name the field.
+
+use super::{Input, Operation, Output, RequestContext};
+use crate::Gateway;
+use crate::error::{ApiError, Result};
+use axum::body::HttpBody as _;
+use axum::extract::{FromRequest, FromRequestParts, RawPathParams, Request};
+use axum::http::header::CONTENT_TYPE;
+use axum::http::request::Parts;
+use axum::http::{HeaderMap, StatusCode};
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use http_body_util::{BodyExt as _, LengthLimitError, Limited};
+use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// The longest accepted name of a topic, group, principal or other resource.
+const MAX_NAME_BYTES: usize = 4096;
+
+/// Bodies up to this size need no reservation, so large uploads cannot block small requests.
+const UNRESERVED_BYTES: usize = 32 * 1024;
+
+const BODY_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// A string that fits into every Kafka request.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(try_from = "String")]
+#[schemars(inline, description = "")]
+pub struct Name(pub String);
+
+impl TryFrom<String> for Name {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Name, String> {
+        match text.len() {
+            ..=MAX_NAME_BYTES => Ok(Name(text)),
+            _ => Err(format!("expected at most {MAX_NAME_BYTES} bytes")),
+        }
+    }
+}
+
+pub struct PathParams(Vec<(String, String)>);
+
+impl PathParams {
+    pub fn optional(&self, name: &str) -> Option<&str> {
+        let found = self.0.iter().find(|(other, _)| other == name);
+        found.map(|(_, value)| value.as_str())
+    }
+
+    pub fn text(&self, name: &str) -> &str {
+        self.optional(name).unwrap_or_default()
+    }
+
+    pub fn number(&self, name: &str) -> Result<i32> {
+        let number = self.text(name).parse();
+        number.map_err(|_| ApiError::invalid(name, "expected a 32-bit integer"))
+    }
+}
+
+impl Input for PathParams {}
+
+impl<S: Send + Sync> FromRequestParts<S> for PathParams {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<PathParams> {
+        let raw = RawPathParams::from_request_parts(parts, state).await;
+        let raw = raw.map_err(|rejection| ApiError::new(400, rejection.body_text()))?;
+        let checked = raw
+            .iter()
+            .map(|(name, value)| match Name::try_from(value.to_owned()) {
+                Ok(value) => Ok((name.to_owned(), value.0)),
+                Err(problem) => Err(ApiError::invalid(name, problem)),
+            });
+        checked.collect::<Result<_>>().map(PathParams)
+    }
+}
+
+pub struct Query<T>(pub T);
+
+impl<T: JsonSchema> Input for Query<T> {
+    fn describe(operation: &mut Operation) {
+        operation.query::<T>();
+    }
+}
+
+impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
+    type Rejection = ApiError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Query<T>> {
+        let query = axum::extract::Query::try_from_uri(&parts.uri).map_err(|rejection| {
+            let text = rejection.body_text();
+            ApiError::new(
+                422,
+                text.split_once(": ").map_or(&*text, |(_, cause)| cause),
+            )
+        })?;
+        Ok(Query(query.0))
+    }
+}
+
+/// A JSON body. An empty body is the same as `{}`.
+pub struct Body<T>(pub T);
+
+impl<T: JsonSchema + DeserializeOwned> Input for Body<T> {
+    fn describe(operation: &mut Operation) {
+        operation.body::<T>(&["application/json"], parse_json::<T>(b"").is_err());
+    }
+}
+
+impl<T: DeserializeOwned> FromRequest<Arc<Gateway>> for Body<T> {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<Body<T>> {
+        let is_json = require_json(request.headers());
+        let bytes = read_body(request, gateway, gateway.config.max_request_bytes).await?;
+        if !bytes.is_empty() {
+            is_json?;
+        }
+        parse_json(&bytes).map(Body)
+    }
+}
+
+/// Rejects the content types that an HTML form can send, among others.
+pub fn require_json(headers: &HeaderMap) -> Result<()> {
+    let content_type = headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
+    let media_type = content_type.and_then(|it| it.split(';').next());
+    let media_type = media_type.unwrap_or_default().trim().to_ascii_lowercase();
+    let is_json = matches!(
+        &*media_type,
+        "application/json" | "application/octet-stream"
+    ) || (media_type.starts_with("application/vnd.")
+        && media_type.ends_with("+json"));
+    let error = || ApiError::new(415, "Content-Type: expected application/json");
+    is_json.then_some(()).ok_or_else(error)
+}
+
+/// Reads a body of at most `limit` bytes. Its memory stays reserved until the response starts.
+pub async fn read_body(request: Request, gateway: &Gateway, limit: usize) -> Result<Bytes> {
+    let is_setting = limit == gateway.config.max_request_bytes;
+    let name = if is_setting {
+        "request.max.bytes"
+    } else {
+        "the limit"
+    };
+    let too_large = || ApiError::new(413, format!("the body exceeds {name} of {limit} bytes"));
+    let size = request.body().size_hint().upper();
+    let size = size.map_or(limit, |size| size as usize);
+    if size > limit {
+        // A client that is still sending would see a reset connection instead of the response.
+        let discarded = Limited::new(request.into_body(), limit.saturating_mul(4));
+        let mut discarded = discarded.into_data_stream();
+        let discard = async {
+            while let Some(Ok(_)) = futures_util::StreamExt::next(&mut discarded).await {}
+        };
+        let _ = timeout(BODY_TIMEOUT, discard).await;
+        return Err(too_large());
+    }
+    if size > UNRESERVED_BYTES {
+        let context = RequestContext::of(request.extensions())?;
+        let memory = gateway.body_memory.clone();
+        let permit = memory.acquire_many_owned(size.div_ceil(1024) as u32);
+        let Ok(Ok(permit)) = timeout(BODY_TIMEOUT, permit).await else {
+            return Err(ApiError::new(429, "too many large requests; retry later"));
+        };
+        let _ = context.body_memory.set(permit);
+    }
+    match timeout(
+        BODY_TIMEOUT,
+        Limited::new(request.into_body(), limit).collect(),
+    )
+    .await
+    {
+        Ok(Ok(body)) => Ok(body.to_bytes()),
+        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
+        Ok(Err(error)) => Err(ApiError::new(400, format!("cannot read the body: {error}"))),
+        Err(_) => Err(ApiError::new(408, "the body did not arrive in time")),
+    }
+}
+
+pub fn parse_json<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
+    let bytes = if bytes.is_empty() { b"{}" } else { bytes };
+    let error = match serde_json::from_slice(bytes) {
+        Ok(value) => return Ok(value),
+        Err(error) if error.is_data() => error,
+        Err(error) => return Err(ApiError::new(400, format!("the body is not JSON: {error}"))),
+    };
+    // Tracking the path is slow, so it is done only for a body that is known to be invalid.
+    let mut deserializer = serde_json::Deserializer::from_slice(bytes);
+    let tracked = serde_path_to_error::deserialize::<_, T>(&mut deserializer).err();
+    let path = tracked.map(|error| error.path().to_string());
+    let path = path.as_deref().filter(|path| *path != ".");
+    Err(ApiError::invalid(path.unwrap_or("body"), error))
+}
+
+/// An empty response.
+pub struct NoContent<const STATUS: u16 = 204>;
+
+impl<const STATUS: u16> IntoResponse for NoContent<STATUS> {
+    fn into_response(self) -> Response {
+        StatusCode::from_u16(STATUS)
+            .unwrap_or_default()
+            .into_response()
+    }
+}
+
+impl<const STATUS: u16> Output for NoContent<STATUS> {
+    fn describe(operation: &mut Operation) {
+        operation.response::<()>(&STATUS.to_string(), &[]);
+    }
+}

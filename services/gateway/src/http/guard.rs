@@ -1,0 +1,208 @@
+//! The middleware around every request: protection against other web sites, response headers and
+//! metrics.
+//!
+//! A page on another site can make a browser send requests here, with the user's cookie or from
+//! inside the user's network. Browsers label such requests with `Sec-Fetch-Site` or `Origin`. With
+//! DNS rebinding they appear to be same-origin, but their `Host` is the attacker's name.
+
+use crate::config::Config;
+use crate::error::{ApiError, Result};
+use crate::{Gateway, lock};
+use axum::Router;
+use axum::extract::{MatchedPath, Request, State};
+use axum::http::header::{self, AsHeaderName};
+use axum::http::{Extensions, HeaderMap, HeaderValue, Method, StatusCode, Uri};
+use axum::middleware::{Next, from_fn_with_state};
+use axum::response::{IntoResponse as _, Response};
+use std::net::IpAddr;
+use std::sync::{Arc, Mutex, OnceLock};
+use std::time::Instant;
+use tokio::sync::OwnedSemaphorePermit;
+
+/// Marks the console's requests.
+pub const CONSOLE_HEADER: &str = "x-millrace-console";
+
+const CONTENT_SECURITY_POLICY: &str = "default-src 'self'; img-src 'self' data:; \
+    frame-ancestors 'none'; base-uri 'none'; form-action 'self'; object-src 'none'";
+
+#[derive(Clone, Copy)]
+pub struct Site {
+    pub is_https: bool,
+    pub is_loopback: bool,
+}
+
+/// What lives for as long as a request is handled.
+pub struct RequestContext {
+    /// The scheme, host and port that the client used.
+    pub base_url: String,
+    pub(super) body_memory: OnceLock<OwnedSemaphorePermit>,
+    cookies: Mutex<Vec<String>>,
+}
+
+impl RequestContext {
+    pub fn of(extensions: &Extensions) -> Result<Arc<RequestContext>> {
+        let context = extensions.get().cloned();
+        context.ok_or_else(|| ApiError::new(500, "the route lacks its middleware"))
+    }
+
+    /// Adds a cookie to the response. Scripts cannot read it.
+    pub fn set_cookie(&self, cookie: String) {
+        let is_https = self.base_url.starts_with("https:");
+        let secure = if is_https { "; Secure" } else { "" };
+        lock(&self.cookies).push(format!("{cookie}; Path=/; HttpOnly{secure}"));
+    }
+}
+
+pub fn protect(router: Router<Arc<Gateway>>, gateway: &Arc<Gateway>, site: Site) -> Router {
+    router
+        .fallback(async || ApiError::new(404, "no such resource; see /openapi.json"))
+        .method_not_allowed_fallback(async || ApiError::new(405, "the method is not allowed here"))
+        .layer(from_fn_with_state((gateway.clone(), site), handle))
+        .with_state(gateway.clone())
+}
+
+async fn handle(
+    State((gateway, site)): State<(Arc<Gateway>, Site)>,
+    mut request: Request,
+    next: Next,
+) -> Response {
+    let (started_at, method) = (Instant::now(), request.method().clone());
+    let route = request.extensions().get::<MatchedPath>().cloned();
+    let is_console = request.headers().contains_key(CONSOLE_HEADER);
+    let context = Arc::new(RequestContext {
+        base_url: base_url(request.headers(), site),
+        body_memory: OnceLock::new(),
+        cookies: Mutex::default(),
+    });
+    request.extensions_mut().insert(context.clone());
+    let checked = check_host(request.headers(), &gateway.config, site)
+        .and_then(|()| check_origin(&method, request.uri(), request.headers()));
+    let mut response = match checked {
+        Ok(()) => next.run(request).await,
+        Err(error) => error.into_response(),
+    };
+    let status = response.status();
+    let headers = response.headers_mut();
+    for (name, value) in [
+        (header::CONTENT_SECURITY_POLICY, CONTENT_SECURITY_POLICY),
+        (header::X_CONTENT_TYPE_OPTIONS, "nosniff"),
+        (header::REFERRER_POLICY, "same-origin"),
+        (header::CACHE_CONTROL, "no-store"),
+    ] {
+        headers
+            .entry(name)
+            .or_insert(HeaderValue::from_static(value));
+    }
+    // A challenge would make the browser show its own login dialog over the console.
+    if status == StatusCode::UNAUTHORIZED && !is_console {
+        let challenge = HeaderValue::from_static("Basic realm=\"Millrace\", charset=\"UTF-8\"");
+        headers.insert(header::WWW_AUTHENTICATE, challenge);
+    }
+    let cookies = std::mem::take(&mut *lock(&context.cookies));
+    for cookie in cookies.into_iter().filter_map(|it| it.try_into().ok()) {
+        headers.append(header::SET_COOKIE, cookie);
+    }
+    let is_known = ["GET", "POST", "PUT", "PATCH", "DELETE"].contains(&method.as_str());
+    gateway.metrics.record_request(
+        if is_known { method.as_str() } else { "other" },
+        route.as_ref().map_or("other", MatchedPath::as_str),
+        status.as_u16(),
+        started_at.elapsed(),
+    );
+    response
+}
+
+/// Returns the first item of a header.
+fn text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
+    headers.get(name)?.to_str().ok()?.split(',').next()
+}
+
+fn public_host(headers: &HeaderMap) -> &str {
+    let host = text(headers, "x-forwarded-host").or(text(headers, header::HOST));
+    host.unwrap_or("localhost")
+}
+
+fn base_url(headers: &HeaderMap, site: Site) -> String {
+    let is_https = site.is_https || text(headers, "x-forwarded-proto") == Some("https");
+    let scheme = if is_https { "https" } else { "http" };
+    format!("{scheme}://{}", public_host(headers))
+}
+
+fn check_host(headers: &HeaderMap, config: &Config, site: Site) -> Result<()> {
+    let host = headers.get(header::HOST);
+    let host = host.map_or("localhost", |it| it.to_str().unwrap_or_default());
+    let name = match host.rsplit_once(':') {
+        Some((name, port)) if !port.ends_with(']') => name,
+        _ => host,
+    };
+    let is_named = |other: &str| other == "*" || other.eq_ignore_ascii_case(name);
+    // Rebinding needs a name that the attacker controls, so addresses are always safe.
+    let is_allowed = (config.allowed_hosts.is_empty() && !site.is_loopback)
+        || is_named("localhost")
+        || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
+        || config.allowed_hosts.iter().any(|other| is_named(other))
+        || config
+            .peers
+            .iter()
+            .filter_map(|url| url.host_str())
+            .any(is_named);
+    let denial = || ApiError::new(403, format!("Host: {name} is not in allowed.hosts"));
+    is_allowed.then_some(()).ok_or_else(denial)
+}
+
+fn check_origin(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<()> {
+    let origin = headers.get(header::ORIGIN).or(headers.get(header::REFERER));
+    let is_same_origin = match (text(headers, "sec-fetch-site"), origin) {
+        (Some(site), _) => matches!(site, "same-origin" | "none"),
+        // Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost.
+        (None, Some(origin)) => {
+            let origin = origin.to_str().ok().and_then(|it| it.split_once("://"));
+            let host = origin.and_then(|(_, rest)| rest.split('/').next());
+            host.is_some_and(|host| host.eq_ignore_ascii_case(public_host(headers)))
+        }
+        (None, None) => true,
+    };
+    let path = uri.path();
+    let is_link = method == Method::GET
+        && text(headers, "sec-fetch-mode").is_none_or(|mode| mode == "navigate")
+        && (path.starts_with("/ui/") || matches!(path, "/" | "/ui" | "/api/oidc/callback"));
+    let denial = || ApiError::new(403, "cross-site requests are not allowed");
+    (is_same_origin || is_link).then_some(()).ok_or_else(denial)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn is_accepted(method: Method, path: &'static str, name: &'static str, value: &str) -> bool {
+        let mut headers = HeaderMap::new();
+        headers.insert(header::HOST, HeaderValue::from_static("gateway:8082"));
+        headers.insert(name, value.parse().expect("a valid header"));
+        check_origin(&method, &Uri::from_static(path), &headers).is_ok()
+    }
+
+    #[test]
+    fn other_sites_may_only_link_to_the_console() {
+        for (name, value, expected) in [
+            ("sec-fetch-site", "same-origin", true),
+            ("sec-fetch-site", "same-site", false),
+            ("sec-fetch-site", "cross-site", false),
+            ("origin", "http://gateway:8082", true),
+            ("origin", "http://gateway:8083", false),
+            ("origin", "null", false),
+            ("referer", "http://gateway:8082/ui/", true),
+            ("referer", "http://other/", false),
+            ("user-agent", "curl", true),
+        ] {
+            assert_eq!(
+                is_accepted(Method::POST, "/topics/a", name, value),
+                expected
+            );
+            assert_eq!(
+                is_accepted(Method::GET, "/api/topics", name, value),
+                expected
+            );
+            assert!(is_accepted(Method::GET, "/ui/topics", name, value));
+        }
+    }
+}

@@ -1,0 +1,20 @@
+//! The HTTP layer that all APIs share.
+
+mod extract;
+mod guard;
+mod outbound;
+mod routes;
+mod server;
+
+pub use extract::{Body, Name, NoContent, PathParams, Query, parse_json, read_body, require_json};
+pub use guard::{CONSOLE_HEADER, RequestContext};
+pub use outbound::{Endpoint, Outbound, read_response};
+pub use routes::{Input, Operation, Output, Routes};
+pub use server::{Listener, load_certificates};
+
+/// Escapes one segment of a URL's path.
+pub fn escape(segment: &str) -> percent_encoding::PercentEncode<'_> {
+    use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+    utf8_percent_encode(segment, RESERVED)
+}

@@ -1,0 +1,109 @@
+//! HTTP requests to other servers. Their URLs come from the configuration, never from a caller.
+
+use crate::lock;
+use anyhow::{Context as _, ensure};
+use millrace_tls::ClientTlsSettings;
+use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Url};
+use std::collections::HashMap;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Pods change their addresses, so the cache of clients is cleared at this size.
+const MAX_CLIENTS: usize = 2048;
+
+pub struct Outbound {
+    pub client: Client,
+    tls: Arc<rustls::ClientConfig>,
+    pinned: Mutex<HashMap<(Url, SocketAddr), Client>>,
+}
+
+/// One of the servers behind a URL. TLS still verifies the URL's host name.
+#[derive(Clone)]
+pub struct Endpoint {
+    pub url: Url,
+    pub address: SocketAddr,
+    client: Client,
+}
+
+impl Endpoint {
+    pub fn request(&self, method: Method, path_and_query: &str) -> RequestBuilder {
+        let origin = self.url.origin().ascii_serialization();
+        self.client.request(method, origin + path_and_query)
+    }
+}
+
+impl Outbound {
+    pub fn new(settings: &ClientTlsSettings) -> anyhow::Result<Outbound> {
+        let mut settings = settings.clone();
+        settings.keystore = None;
+        let tls = millrace_tls::client_config(&settings)?;
+        Ok(Outbound {
+            client: builder(&tls).build()?,
+            tls,
+            pinned: Mutex::default(),
+        })
+    }
+
+    /// Returns one endpoint for each server that the URL's host name stands for.
+    pub async fn resolve(&self, url: &Url) -> anyhow::Result<Vec<Endpoint>> {
+        let host = url.host_str().context("the URL has no host")?;
+        let port = url.port_or_known_default().unwrap_or_default();
+        let mut addresses =
+            Vec::from_iter(tokio::net::lookup_host(format!("{host}:{port}")).await?);
+        addresses.sort();
+        addresses.dedup();
+        // A dual-stack server has two addresses, and must be counted once.
+        let is_ipv4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
+        let servers = addresses.iter().filter(|it| it.is_ipv4() == is_ipv4);
+        let mut pinned = lock(&self.pinned);
+        if pinned.len() > MAX_CLIENTS {
+            pinned.clear();
+        }
+        let endpoint = |&address: &SocketAddr| {
+            let key = (url.clone(), address);
+            let client = match pinned.get(&key) {
+                Some(client) => client.clone(),
+                None if host == "localhost" => self.client.clone(),
+                None => builder(&self.tls).resolve(host, address).build()?,
+            };
+            pinned.insert(key, client.clone());
+            let url = url.clone();
+            Ok(Endpoint {
+                url,
+                address,
+                client,
+            })
+        };
+        servers.map(endpoint).collect()
+    }
+}
+
+fn builder(tls: &rustls::ClientConfig) -> ClientBuilder {
+    Client::builder()
+        .tls_backend_preconfigured(tls.clone())
+        .redirect(reqwest::redirect::Policy::none())
+        .no_proxy()
+        .connect_timeout(CONNECT_TIMEOUT)
+        .pool_idle_timeout(IDLE_TIMEOUT)
+        .timeout(REQUEST_TIMEOUT)
+}
+
+pub async fn read_response(
+    mut response: reqwest::Response,
+    limit: usize,
+) -> anyhow::Result<Vec<u8>> {
+    let mut body = Vec::new();
+    while let Some(chunk) = response.chunk().await? {
+        ensure!(
+            body.len() + chunk.len() <= limit,
+            "the response exceeds {limit} bytes"
+        );
+        body.extend_from_slice(&chunk);
+    }
+    Ok(body)
+}

@@ -1,0 +1,175 @@
+//! Accepts connections, with or without TLS.
+
+use super::guard::{self, Site};
+use crate::Gateway;
+use anyhow::{Context as _, bail};
+use axum::Router;
+use hyper::server::conn::http1;
+use hyper_util::rt::{TokioIo, TokioTimer};
+use hyper_util::service::TowerToHyperService;
+use millrace_tls::{Certificates, ClientAuth, TlsSettings};
+use reqwest::Url;
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::io::{AsyncRead, AsyncWrite};
+use tokio::net::{TcpListener, TcpStream};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+use tokio_rustls::TlsAcceptor;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// Further connections wait in the kernel's backlog.
+const MAX_CONNECTIONS: usize = 4096;
+
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The time for sending the next request's headers. It exceeds the usual idle timeout of load
+/// balancers, which would otherwise reuse a connection just as it closes.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
+
+/// A connection is closed if its peer accepts no data for this long.
+const STALL_TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Limits a request's headers, and the data that is buffered in each direction.
+const BUFFER_BYTES: usize = 128 * 1024;
+
+const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
+
+/// Loads the keystore, if there is one, and reloads it when it changes.
+pub fn load_certificates(gateway: &Gateway) -> anyhow::Result<Option<Arc<Certificates>>> {
+    let tls = &gateway.config.tls;
+    let Some(keystore) = tls.keystore.clone() else {
+        return Ok(None);
+    };
+    let certificates = Arc::new(Certificates::load(TlsSettings {
+        listener: "HTTPS".to_owned(),
+        keystore,
+        truststore: tls.truststore.clone(),
+        client_auth: ClientAuth::None,
+        protocols: tls.protocols.clone(),
+        verifies_hostnames: true,
+    })?);
+    tokio::spawn(certificates.clone().reload_loop(gateway.stop.clone()));
+    Ok(Some(certificates))
+}
+
+pub struct Listener {
+    sockets: Vec<TcpListener>,
+    certificates: Option<Arc<Certificates>>,
+    site: Site,
+}
+
+impl Listener {
+    /// Listens on every address of the URL's host that this machine has.
+    pub async fn bind(
+        url: &Url,
+        certificates: Option<&Arc<Certificates>>,
+    ) -> anyhow::Result<Listener> {
+        let context = || format!("cannot listen on {url}");
+        let is_https = url.scheme() == "https";
+        if is_https && certificates.is_none() {
+            bail!("{url} needs a certificate; set ssl.keystore.location");
+        }
+        let mut addresses = url.socket_addrs(|| None).with_context(context)?;
+        addresses.sort();
+        addresses.dedup();
+        let (mut sockets, mut failure) = (Vec::new(), None);
+        for address in &addresses {
+            match TcpListener::bind(address).await {
+                Ok(socket) => sockets.push(socket),
+                Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {
+                    return Err(error).with_context(context);
+                }
+                Err(error) => failure = Some(error),
+            }
+        }
+        if let Some(error) = failure.filter(|_| sockets.is_empty()) {
+            return Err(error).with_context(context);
+        }
+        Ok(Listener {
+            sockets,
+            certificates: certificates.filter(|_| is_https).cloned(),
+            site: Site {
+                is_https,
+                is_loopback: addresses.iter().all(|it| it.ip().is_loopback()),
+            },
+        })
+    }
+
+    pub fn spawn(self, gateway: &Arc<Gateway>, router: Router<Arc<Gateway>>, tasks: &TaskTracker) {
+        let router = guard::protect(router, gateway, self.site);
+        for socket in self.sockets {
+            let server = Server {
+                router: router.clone(),
+                certificates: self.certificates.clone(),
+                stop: gateway.stop.clone(),
+            };
+            let accepting = server.accept(socket, tasks.clone());
+            tasks.spawn(gateway.stop.clone().run_until_cancelled_owned(accepting));
+        }
+    }
+}
+
+#[derive(Clone)]
+struct Server {
+    router: Router,
+    certificates: Option<Arc<Certificates>>,
+    stop: CancellationToken,
+}
+
+impl Server {
+    async fn accept(self, listener: TcpListener, tasks: TaskTracker) {
+        let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
+        while let Ok(permit) = permits.clone().acquire_owned().await {
+            match listener.accept().await {
+                Ok((socket, _)) => {
+                    let server = self.clone();
+                    tasks.spawn(async move {
+                        server.handshake(socket).await;
+                        drop(permit);
+                    });
+                }
+                Err(error) => {
+                    tracing::warn!(%error, "cannot accept a connection");
+                    tokio::time::sleep(ACCEPT_BACKOFF).await;
+                }
+            }
+        }
+    }
+
+    async fn handshake(self, socket: TcpStream) {
+        let _ = socket.set_nodelay(true);
+        #[cfg(target_os = "linux")]
+        let _ = rustix::net::sockopt::set_tcp_user_timeout(&socket, STALL_TIMEOUT.as_millis() as _);
+        let Some(certificates) = &self.certificates else {
+            return self.serve(socket).await;
+        };
+        let handshake = TlsAcceptor::from(certificates.server()).accept(socket);
+        match timeout(HANDSHAKE_TIMEOUT, handshake).await {
+            Ok(Ok(stream)) => self.serve(stream).await,
+            Ok(Err(error)) => tracing::debug!(%error, "a TLS handshake failed"),
+            Err(_) => tracing::debug!("a TLS handshake timed out"),
+        }
+    }
+
+    async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) {
+        let connection = http1::Builder::new()
+            .timer(TokioTimer::new())
+            .header_read_timeout(IDLE_TIMEOUT)
+            .max_buf_size(BUFFER_BYTES)
+            .serve_connection(TokioIo::new(stream), TowerToHyperService::new(self.router));
+        let mut connection = pin!(connection);
+        if self
+            .stop
+            .run_until_cancelled(connection.as_mut())
+            .await
+            .is_none()
+        {
+            connection.as_mut().graceful_shutdown();
+            // Client disconnects and connection errors are not worth logging.
+            let _ = connection.await;
+        }
+    }
+}

@@ -1,0 +1,64 @@
+//! The gateway: a REST API, a schema registry and a web console in front of a Kafka cluster.
+//!
+//! | Module | Serves |
+//! |---|---|
+//! | `v2`, `v3` | Confluent's REST Proxy APIs |
+//! | `api` | Stateless reads, search, live tail, and what else the console needs |
+//! | `registry` | Confluent's Schema Registry API |
+//! | `console` | The console's files |
+//!
+//! **Invariants:**
+//!
+//! - A request reaches the brokers with its caller's credentials, so their ACLs and quotas apply.
+//!   Only the registry's store uses the gateway's own principal.
+//! - Replicas do not trust each other. A forwarded request carries its caller's credentials and is
+//!   authenticated and authorized again.
+
+mod api;
+mod auth;
+pub mod config;
+mod console;
+mod error;
+mod groups;
+mod history;
+mod http;
+pub mod metrics;
+mod peers;
+mod records;
+mod registry;
+mod service;
+mod v2;
+mod v3;
+
+pub use service::run;
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+
+/// The state that all requests share.
+struct Gateway {
+    config: config::Config,
+    sessions: auth::Sessions,
+    cookies: auth::CookieCipher,
+    outbound: http::Outbound,
+    consumers: v2::Instances,
+    registry: Option<Arc<registry::Registry>>,
+    history: Mutex<history::History>,
+    metrics: metrics::Metrics,
+    /// One permit for each read, search or tail in progress.
+    scans: Arc<Semaphore>,
+    /// One permit for each KiB of the large request bodies in memory.
+    body_memory: Arc<Semaphore>,
+    stop: CancellationToken,
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn now_ms() -> i64 {
+    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
+    elapsed.map_or(0, |elapsed| elapsed.as_millis() as i64)
+}

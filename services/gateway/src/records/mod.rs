@@ -1,0 +1,83 @@
+//! Reading, rendering and producing records, for all APIs.
+
+mod filter;
+mod payload;
+mod produce;
+mod scan;
+mod start;
+
+pub use payload::{Encoding, RecordView};
+pub use produce::{Destination, Encoder, SchemaChoice};
+pub use scan::{Progress, Purpose, Scan};
+pub use start::ScanQuery;
+
+use crate::error::{ApiError, Result};
+use millrace_client::admin::OffsetSpec;
+use millrace_client::consumer::{ConsumerConfig, Isolation};
+use millrace_client::wire::ErrorCode;
+use millrace_client::{Client, Partition, Topic, TopicPartition, TopicSelection};
+use std::collections::BTreeMap;
+
+/// Fetches a topic's current metadata. Never creates the topic.
+pub async fn find_topic(kafka: &Client, name: &str) -> Result<Topic> {
+    let topic = kafka.topics(TopicSelection::Named(&[name])).await?.pop();
+    let mut topic = topic.ok_or_else(|| ApiError::unknown_topic(name))?;
+    match topic.error {
+        ErrorCode::UnknownTopicOrPartition | ErrorCode::InvalidTopicException => {
+            return Err(ApiError::unknown_topic(name));
+        }
+        ErrorCode::TopicAuthorizationFailed => {
+            return Err(ApiError::new(
+                40301,
+                format!("not authorized to access topic {name}"),
+            ));
+        }
+        _ => topic.check()?,
+    }
+    topic.partitions.sort_by_key(|partition| partition.id);
+    Ok(topic)
+}
+
+pub fn find_partition(topic: &Topic, id: i32) -> Result<&Partition> {
+    let partition = topic.partitions.iter().find(|partition| partition.id == id);
+    partition.ok_or_else(|| ApiError::unknown_partition(&topic.name, id))
+}
+
+/// Looks up the same kind of offset in each partition.
+pub async fn list_offsets(
+    kafka: &Client,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+    isolation: Isolation,
+) -> Result<BTreeMap<TopicPartition, Result<i64>>> {
+    let requested = Vec::from_iter(partitions.iter().map(|it| (it.clone(), spec)));
+    let found = kafka.list_offsets(&requested, isolation).await?.into_iter();
+    let found = found.map(|(tp, found)| (tp, found.map(|it| it.offset).map_err(Into::into)));
+    Ok(found.collect())
+}
+
+/// Like [`list_offsets`], but fails unless every lookup succeeds.
+pub async fn list_all_offsets(
+    kafka: &Client,
+    partitions: &[TopicPartition],
+    spec: OffsetSpec,
+    isolation: Isolation,
+) -> Result<BTreeMap<TopicPartition, i64>> {
+    let found = list_offsets(kafka, partitions, spec, isolation).await?;
+    found
+        .into_iter()
+        .map(|(tp, offset)| Ok((tp, offset?)))
+        .collect()
+}
+
+/// Consumer settings with memory limits that suit many concurrent consumers.
+pub fn consumer_config() -> ConsumerConfig {
+    ConsumerConfig {
+        fetch_max_bytes: 4 << 20,
+        max_buffered_bytes: 2 << 20,
+        max_batch_bytes: 64 << 20,
+        max_poll_records: 2000,
+        allow_auto_create: false,
+        ..ConsumerConfig::default()
+    }
+}

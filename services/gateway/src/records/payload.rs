@@ -1,0 +1,127 @@
+//! Renders keys, values and headers as text.
+
+use crate::registry::Registry;
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use millrace_client::consumer::ConsumerRecord;
+use millrace_schema::{Format, framing};
+use schemars::JsonSchema;
+use serde::de::IgnoredAny;
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Encoding {
+    #[default]
+    Auto,
+    Text,
+    Base64,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct RecordView {
+    partition: i32,
+    offset: i64,
+    timestamp_ms: i64,
+    key: Option<Payload>,
+    value: Option<Payload>,
+    headers: Vec<HeaderView>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct HeaderView {
+    name: String,
+    value: Option<Payload>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct Payload {
+    /// `text`, `json`, `base64`, `avro`, `protobuf` or `jsonschema`.
+    encoding: &'static str,
+    /// Text, base64 or JSON text. JSON is not embedded, so that 64-bit numbers keep their digits.
+    data: String,
+    size_bytes: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_id: Option<i32>,
+    /// Why the bytes could not be decoded with the schema that they name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+}
+
+impl RecordView {
+    pub fn new(record: &ConsumerRecord, encoding: Encoding, schemas: Option<&Registry>) -> Self {
+        let headers = record.headers.iter().map(|(name, value)| HeaderView {
+            name: String::from_utf8_lossy(&name).into_owned(),
+            value: value.map(|value| Payload::new(&value, encoding, None)),
+        });
+        RecordView {
+            partition: record.partition,
+            offset: record.offset,
+            timestamp_ms: record.timestamp_ms,
+            key: (record.key.as_ref()).map(|key| Payload::new(key, encoding, schemas)),
+            value: (record.value.as_ref()).map(|value| Payload::new(value, encoding, schemas)),
+            headers: headers.collect(),
+        }
+    }
+
+    /// The approximate size in JSON.
+    pub fn size_bytes(&self) -> usize {
+        let size = |payload: &Option<Payload>| payload.as_ref().map_or(0, |it| it.data.len()) + 64;
+        let headers = self
+            .headers
+            .iter()
+            .map(|it| it.name.len() + size(&it.value));
+        size(&self.key) + size(&self.value) + headers.sum::<usize>()
+    }
+}
+
+impl Payload {
+    fn new(bytes: &[u8], encoding: Encoding, schemas: Option<&Registry>) -> Payload {
+        let decoded = decode(bytes, schemas.filter(|_| encoding == Encoding::Auto));
+        let schema_id = decoded.as_ref().map(|(id, _)| *id);
+        let decoded = decoded.map(|(_, result)| result).transpose();
+        let error = decoded.as_ref().err().cloned();
+        let (encoding, data) = match (decoded, encoding, printable(bytes)) {
+            (Ok(Some((Format::Avro, json))), ..) => ("avro", json),
+            (Ok(Some((Format::Protobuf, json))), ..) => ("protobuf", json),
+            (Ok(Some((Format::Json, json))), ..) => ("jsonschema", json),
+            (_, Encoding::Text, _) => ("text", String::from_utf8_lossy(bytes).into_owned()),
+            (_, Encoding::Auto, Some(text)) if is_json(text) => ("json", text.to_owned()),
+            (_, Encoding::Auto, Some(text)) => ("text", text.to_owned()),
+            _ => ("base64", STANDARD.encode(bytes)),
+        };
+        Payload {
+            encoding,
+            data,
+            size_bytes: bytes.len(),
+            schema_id,
+            error,
+        }
+    }
+}
+
+/// Returns `None` unless the bytes start with the id of a known schema. Many other values, such as
+/// small big-endian integers, also start with a zero byte.
+pub(super) fn decode(
+    bytes: &[u8],
+    schemas: Option<&Registry>,
+) -> Option<(i32, Result<(Format, String), String>)> {
+    let (id, payload) = framing::split(bytes)?;
+    let schema = schemas?.local_schema(id)?.map_err(|error| error.message);
+    let display = |schema: std::sync::Arc<millrace_schema::Schema>| match schema.display(payload) {
+        Ok(json) => Ok((schema.format(), json)),
+        Err(error) => Err(error.0),
+    };
+    Some((id, schema.and_then(display)))
+}
+
+fn printable(bytes: &[u8]) -> Option<&str> {
+    let is_control = |byte: &u8| byte.is_ascii_control() && !byte.is_ascii_whitespace();
+    str::from_utf8(bytes)
+        .ok()
+        .filter(|_| !bytes.iter().any(is_control))
+}
+
+fn is_json(text: &str) -> bool {
+    text.trim_start().starts_with(['{', '[']) && serde_json::from_str::<IgnoredAny>(text).is_ok()
+}

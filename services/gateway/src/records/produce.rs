@@ -1,0 +1,174 @@
+//! Converts the JSON of a request to keys and values, and sends records.
+
+use super::find_topic;
+use crate::auth::Caller;
+use crate::error::{ApiError, Result};
+use crate::registry::{Definition, Registry};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
+use millrace_client::producer::{Delivery, Producer, ProducerRecord, RecordMetadata};
+use millrace_client::wire::ErrorCode;
+use millrace_schema::{Format, Schema, framing};
+use serde_json::value::RawValue;
+use std::borrow::Cow;
+use std::sync::Arc;
+
+pub enum Encoder {
+    Binary,
+    Json,
+    Text,
+    Schema {
+        id: i32,
+        version: Option<i32>,
+        subject: String,
+        schema: Arc<Schema>,
+    },
+}
+
+/// The schema that a request names. Without an id, version or text, it is the subject's latest.
+pub struct SchemaChoice<'a> {
+    pub format: Option<Format>,
+    pub subject: String,
+    pub id: Option<i32>,
+    pub version: Option<i32>,
+    pub text: Option<&'a str>,
+}
+
+impl Encoder {
+    /// Registers the schema if it is given as text and is new.
+    pub async fn with_schema(caller: &Caller, choice: SchemaChoice<'_>) -> Result<Encoder> {
+        let (registry, subject) = (Registry::of(caller)?, choice.subject);
+        let (id, version) = match (choice.id, choice.text) {
+            (Some(id), _) => (id, registry.version_of(caller, &subject, id).await?),
+            (None, Some(text)) => {
+                let definition = Definition::new(choice.format.unwrap_or_default(), text);
+                let (id, version) = registry
+                    .find_or_register(caller, &subject, definition)
+                    .await?;
+                (id, Some(version))
+            }
+            (None, None) => {
+                let (id, version) = registry
+                    .find_version(caller, &subject, choice.version)
+                    .await?;
+                (id, Some(version))
+            }
+        };
+        let schema = registry.schema(id).await?;
+        if let Some(format) = choice.format.filter(|format| *format != schema.format()) {
+            let message = format!("schema {id} has the type {}, not {format}", schema.format());
+            return Err(ApiError::new(42205, message));
+        }
+        Ok(Encoder::Schema {
+            id,
+            version,
+            subject,
+            schema,
+        })
+    }
+
+    /// An error describes the problem, without the field's name.
+    pub fn encode(&self, json: Option<&RawValue>) -> Result<Option<Bytes>, String> {
+        let Some(json) = json.map(RawValue::get) else {
+            return Ok(None);
+        };
+        let string = || match serde_json::from_str::<&str>(json) {
+            Ok(unescaped) => Ok(Cow::Borrowed(unescaped)),
+            Err(_) => serde_json::from_str(json).map_err(|_| "expected a string".to_owned()),
+        };
+        let bytes = match self {
+            Encoder::Json => json.as_bytes().to_vec(),
+            Encoder::Text => string()?.into_owned().into_bytes(),
+            Encoder::Binary => {
+                let decoded = STANDARD.decode(&*string()?);
+                decoded.map_err(|error| format!("expected base64: {error}"))?
+            }
+            Encoder::Schema { id, schema, .. } => {
+                // Validation against a hostile JSON Schema can take seconds.
+                let payload = match schema.format() {
+                    Format::Json => tokio::task::block_in_place(|| schema.encode(json)),
+                    Format::Avro | Format::Protobuf => schema.encode(json),
+                };
+                framing::join(*id, &payload.map_err(|error| error.0)?)
+            }
+        };
+        Ok(Some(bytes.into()))
+    }
+
+    pub fn schema_id(&self) -> Option<i32> {
+        match self {
+            Encoder::Schema { id, .. } => Some(*id),
+            _ => None,
+        }
+    }
+}
+
+/// An existing topic, and the caller's producer.
+pub struct Destination {
+    pub caller: Caller,
+    pub topic: Arc<str>,
+    partitions: usize,
+    producer: Arc<Producer>,
+}
+
+impl Destination {
+    pub async fn open(caller: Caller, topic: &str) -> Result<Destination> {
+        let topic = find_topic(caller.kafka(), topic).await?;
+        let write = millrace_client::admin::AclOperation::Write;
+        if caller.session.may_on_topic(&topic.name, write).await? == Some(false) {
+            let message = format!("not authorized to write to topic {}", topic.name);
+            return Err(ApiError::new(40301, message));
+        }
+        Ok(Destination {
+            producer: caller.session.producer()?,
+            partitions: topic.partitions.len(),
+            topic: topic.name.into(),
+            caller,
+        })
+    }
+
+    /// Returns a record without a key or value.
+    pub fn record(&self, partition: Option<i32>) -> Result<ProducerRecord> {
+        if let Some(id) = partition.filter(|id| !(0..self.partitions as i32).contains(id)) {
+            return Err(ApiError::unknown_partition(&self.topic, id));
+        }
+        Ok(ProducerRecord {
+            topic: self.topic.clone(),
+            partition,
+            timestamp_ms: None,
+            key: None,
+            value: None,
+            headers: Default::default(),
+        })
+    }
+
+    /// Queues records in order. After one cannot be queued, the rest fail with its error.
+    pub async fn send(&self, records: Vec<ProducerRecord>) -> Vec<Result<Delivery>> {
+        let (count, mut deliveries) = (records.len(), Vec::with_capacity(records.len()));
+        let sent = self.producer.send_all(records, &mut deliveries).await;
+        let mut results = Vec::from_iter(deliveries.into_iter().map(Ok));
+        if let Err(error) = sent {
+            let error = self.handle_error(error);
+            results.resize_with(count, || Err(error.clone()));
+        }
+        results
+    }
+
+    pub async fn wait(&self, delivery: Result<Delivery>) -> Result<RecordMetadata> {
+        let metadata = delivery?.wait().await;
+        let metadata = metadata.map_err(|error| self.handle_error(error))?;
+        self.caller.gateway.metrics.produced_records.inc();
+        Ok(metadata)
+    }
+
+    fn handle_error(&self, error: millrace_client::Error) -> ApiError {
+        if !matches!(
+            error.code(),
+            Some(ErrorCode::MessageTooLarge | ErrorCode::InvalidRecord)
+        ) {
+            self.caller.session.discard_producer(&self.producer);
+        }
+        error.into()
+    }
+}

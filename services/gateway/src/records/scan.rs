@@ -1,0 +1,269 @@
+//! A pass over a topic's records, outside any consumer group.
+//!
+//! **Invariant:** the cursor is just after the last scanned record of each partition, so a scan
+//! that continues from it neither skips nor repeats a record.
+
+use super::filter::Filter;
+use super::start::{Origin, ScanQuery, format_cursor};
+use super::{Encoding, RecordView, consumer_config, find_topic};
+use crate::auth::Caller;
+use crate::error::{ApiError, Result};
+use millrace_client::consumer::{Consumer, ConsumerRecord, OffsetReset, StartPosition};
+use millrace_client::{Client, TopicPartition};
+use schemars::JsonSchema;
+use serde::Serialize;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+use tokio::sync::OwnedSemaphorePermit;
+
+/// The longest time for one step, and so between two progress reports.
+const STEP_WAIT: Duration = Duration::from_millis(250);
+const PERMIT_WAIT: Duration = Duration::from_secs(1);
+
+/// A read has no progress reports, so it must end before a proxy gives up on it.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The most rendered bytes that a read returns, or that any scan holds.
+const MAX_RESULT_BYTES: usize = 16 << 20;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    Read,
+    Search,
+    Tail,
+}
+
+/// Why a scan has ended.
+#[derive(Clone, Copy, Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Reason {
+    End,
+    Limit,
+    Bytes,
+    Time,
+}
+
+#[derive(Clone, Default, Serialize, JsonSchema)]
+pub struct Progress {
+    scanned_records: u64,
+    scanned_bytes: u64,
+    matched_records: usize,
+    /// An estimate of how many records the scan covers, or 0 for a tail.
+    total_records: i64,
+    /// Continues after the scanned records.
+    pub cursor: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub reason: Option<Reason>,
+}
+
+pub struct Scan {
+    caller: Caller,
+    client: Client,
+    consumer: Consumer,
+    purpose: Purpose,
+    filter: Filter,
+    encoding: Encoding,
+    limit: usize,
+    positions: BTreeMap<i32, i64>,
+    /// The end offset of each unfinished partition.
+    ends: BTreeMap<TopicPartition, i64>,
+    /// With `from=newest`, the best matches so far by timestamp, partition and offset.
+    newest: Option<BTreeMap<(i64, i32, i64), RecordView>>,
+    held_bytes: usize,
+    progress: Progress,
+    started_at: Instant,
+    _permit: OwnedSemaphorePermit,
+}
+
+impl Scan {
+    pub async fn open(
+        caller: Caller,
+        topic: &str,
+        query: &ScanQuery,
+        purpose: Purpose,
+    ) -> Result<Scan> {
+        let (limit, filter, is_tail) =
+            (query.limit()?, Filter::new(query), purpose == Purpose::Tail);
+        let topic = find_topic(caller.kafka(), topic).await?;
+        let read = millrace_client::admin::AclOperation::Read;
+        if caller.session.may_on_topic(&topic.name, read).await? == Some(false) {
+            return Err(ApiError::new(
+                40301,
+                format!("not authorized to read topic {}", topic.name),
+            ));
+        }
+        let origin = if is_tail {
+            Origin::Latest
+        } else {
+            Origin::Earliest
+        };
+        let has_filter = !filter.is_empty() && !is_tail;
+        let ranges = query
+            .ranges(caller.kafka(), &topic, origin, has_filter)
+            .await?;
+        let permit = caller.gateway.scans.clone().acquire_owned();
+        let Ok(Ok(permit)) = tokio::time::timeout(PERMIT_WAIT, permit).await else {
+            return Err(ApiError::new(
+                429,
+                "too many scans are in progress (scans.max)",
+            ));
+        };
+        let mut config = consumer_config();
+        (config.isolation, config.reset) = (query.isolation(), OffsetReset::Earliest);
+        if !is_tail {
+            config.fetch_max_wait = Duration::from_millis(5);
+        }
+        let client = caller.session.take_fetch_client();
+        let mut consumer = Consumer::new(client.clone(), config);
+        let open = ranges
+            .iter()
+            .filter(|(_, range)| is_tail || !range.is_empty());
+        consumer.assign(
+            open.clone()
+                .map(|(tp, it)| (tp.clone(), StartPosition::Offset(it.start))),
+        );
+        let lengths = ranges.values().map(|range| range.end - range.start);
+        Ok(Scan {
+            ends: open
+                .map(|(tp, it)| (tp.clone(), if is_tail { i64::MAX } else { it.end }))
+                .collect(),
+            positions: ranges
+                .iter()
+                .map(|(tp, it)| (tp.partition, it.start))
+                .collect(),
+            progress: Progress {
+                total_records: if is_tail { 0 } else { lengths.sum() },
+                ..Progress::default()
+            },
+            newest: (query.wants_newest() && !is_tail).then(BTreeMap::new),
+            encoding: query.encoding.unwrap_or_default(),
+            limit: if is_tail { usize::MAX } else { limit },
+            held_bytes: 0,
+            started_at: Instant::now(),
+            _permit: permit,
+            caller,
+            client,
+            consumer,
+            purpose,
+            filter,
+        })
+    }
+
+    pub fn is_done(&self) -> bool {
+        self.progress.reason.is_some()
+    }
+
+    pub fn progress(&self) -> Progress {
+        Progress {
+            cursor: format_cursor(&self.positions),
+            ..self.progress.clone()
+        }
+    }
+
+    /// Scans some records and returns the matches.
+    pub async fn step(&mut self) -> Result<Vec<RecordView>> {
+        // Polling need not wait, and other requests must get their turn.
+        tokio::task::yield_now().await;
+        self.caller.check_login().await?;
+        let mut matches = Vec::new();
+        if !self.ends.is_empty() {
+            let records = self.consumer.poll_progress(STEP_WAIT).await?;
+            let scanned_before = self.progress.scanned_bytes;
+            self.scan(records, &mut matches);
+            let scanned = self.progress.scanned_bytes - scanned_before;
+            self.caller.gateway.metrics.scanned_bytes.inc_by(scanned);
+        }
+        self.advance();
+        self.progress.reason = self.reason();
+        if self.is_done() {
+            matches.extend(self.newest.take().unwrap_or_default().into_values());
+        } else if self.purpose != Purpose::Read && self.newest.is_none() {
+            self.held_bytes = 0;
+        }
+        Ok(matches)
+    }
+
+    fn is_full(&self) -> bool {
+        self.newest.is_none()
+            && (self.progress.matched_records >= self.limit || self.held_bytes >= MAX_RESULT_BYTES)
+    }
+
+    fn scan(&mut self, records: Vec<ConsumerRecord>, matches: &mut Vec<RecordView>) {
+        let schemas = self.caller.gateway.registry.clone();
+        let mut records = records.into_iter();
+        while !self.is_full()
+            && let Some(record) = records.next()
+        {
+            let tp = TopicPartition::new(record.topic.clone(), record.partition);
+            if self.ends.get(&tp).is_none_or(|end| record.offset >= *end) {
+                continue;
+            }
+            self.progress.scanned_records += 1;
+            self.progress.scanned_bytes += record.payload_bytes() as u64;
+            if !self.filter.matches(&record, schemas.as_deref()) {
+                continue;
+            }
+            let render = || RecordView::new(&record, self.encoding, schemas.as_deref());
+            let Some(newest) = &mut self.newest else {
+                matches.push(render());
+                self.held_bytes += matches.last().map_or(0, RecordView::size_bytes);
+                self.progress.matched_records += 1;
+                continue;
+            };
+            let order = (record.timestamp_ms, record.partition, record.offset);
+            if newest.len() < self.limit || newest.keys().next() < Some(&order) {
+                self.held_bytes += newest.entry(order).or_insert_with(render).size_bytes();
+            }
+            while newest.len() > self.limit
+                || (self.held_bytes > MAX_RESULT_BYTES && newest.len() > 1)
+            {
+                self.held_bytes -= newest.pop_first().map_or(0, |(_, it)| it.size_bytes());
+            }
+            self.progress.matched_records = newest.len();
+        }
+        self.consumer.unread(records.collect());
+    }
+
+    /// Moves the cursor, also past transaction markers and compacted offsets.
+    fn advance(&mut self) {
+        for (tp, offset) in self.consumer.consumed_offsets() {
+            let Some(&end) = self.ends.get(&tp) else {
+                continue;
+            };
+            self.positions.insert(tp.partition, offset.min(end));
+            if offset >= end {
+                self.consumer.unassign(&tp);
+                self.ends.remove(&tp);
+            }
+        }
+    }
+
+    fn reason(&self) -> Option<Reason> {
+        let (config, is_read) = (&self.caller.gateway.config, self.purpose == Purpose::Read);
+        let elapsed = self.started_at.elapsed();
+        if self.purpose == Purpose::Tail {
+            None
+        } else if self.ends.is_empty() {
+            Some(Reason::End)
+        } else if self.is_full() && self.progress.matched_records >= self.limit {
+            Some(Reason::Limit)
+        } else if (is_read && self.is_full())
+            || self.progress.scanned_bytes >= config.max_scan_bytes
+        {
+            Some(Reason::Bytes)
+        } else if elapsed >= config.scan_timeout || (is_read && elapsed >= READ_TIMEOUT) {
+            Some(Reason::Time)
+        } else {
+            None
+        }
+    }
+}
+
+impl Drop for Scan {
+    fn drop(&mut self) {
+        // A tail leaves a long poll on its connections, which would delay the next scan.
+        if self.purpose != Purpose::Tail {
+            self.caller.session.return_fetch_client(self.client.clone());
+        }
+    }
+}

@@ -1,0 +1,114 @@
+//! Derives the rights on a subject from the caller's ACLs.
+//!
+//! | Subject | Reading | Writing |
+//! |---|---|---|
+//! | `T-key` or `T-value` | Describe on topic `T` | Write on `T`, which must exist |
+//! | any other | any authenticated caller | Alter on the cluster |
+//!
+//! Alter on the cluster allows everything, since it allows creating any ACL.
+
+use super::model::{Command, Mode, Registration};
+use crate::auth::Caller;
+use crate::error::{ApiError, Result};
+use millrace_client::admin::AclOperation;
+use millrace_client::wire::ErrorCode;
+use std::collections::BTreeSet;
+
+const MAX_TOPIC_NAME_BYTES: usize = 249;
+const TOPICS_PER_REQUEST: usize = 1000;
+
+fn topic_of(subject: &str) -> Option<&str> {
+    let topic = subject
+        .strip_suffix("-value")
+        .or(subject.strip_suffix("-key"))?;
+    let is_legal = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    ((1..=MAX_TOPIC_NAME_BYTES).contains(&topic.len()) && topic.bytes().all(is_legal))
+        .then_some(topic)
+}
+
+async fn is_administrator(caller: &Caller) -> Result<bool> {
+    caller.session.may_on_cluster(AclOperation::Alter).await
+}
+
+pub async fn require_read(caller: &Caller, subject: &str) -> Result<()> {
+    let Some(topic) = topic_of(subject) else {
+        return Ok(());
+    };
+    let may_describe = caller
+        .session
+        .may_on_topic(topic, AclOperation::Describe)
+        .await?;
+    if may_describe != Some(false) || is_administrator(caller).await? {
+        return Ok(());
+    }
+    Err(ApiError::new(
+        40301,
+        format!("reading {subject} needs the permission DESCRIBE on topic {topic}"),
+    ))
+}
+
+/// A reference reveals its subject's schema, and keeps it from being deleted.
+pub async fn require_references(caller: &Caller, registration: &Registration) -> Result<()> {
+    let references = registration.definition.references.iter();
+    // A schema with more references is rejected later.
+    for reference in references.take(millrace_schema::MAX_DEPENDENCIES) {
+        require_read(caller, &reference.subject).await?;
+    }
+    Ok(())
+}
+
+pub async fn require_write(caller: &Caller, command: &Command) -> Result<()> {
+    if let Command::Register(registration) = command {
+        require_references(caller, registration).await?;
+    }
+    // Choosing ids affects all subjects.
+    let chooses_ids = match command {
+        Command::Register(registration) => registration.id.is_some(),
+        Command::SetMode { mode, .. } => *mode == Some(Mode::Import),
+        Command::Delete { .. } | Command::Configure { .. } => false,
+    };
+    let topic = command
+        .subject()
+        .and_then(topic_of)
+        .filter(|_| !chooses_ids);
+    if let Some(topic) = topic
+        && caller
+            .session
+            .may_on_topic(topic, AclOperation::Write)
+            .await?
+            == Some(true)
+    {
+        return Ok(());
+    }
+    if is_administrator(caller).await? {
+        return Ok(());
+    }
+    let alternative = topic.map(|topic| format!(", or WRITE on the existing topic {topic}"));
+    let alternative = alternative.unwrap_or_default();
+    Err(ApiError::new(
+        40301,
+        format!("this change needs the permission ALTER on the cluster{alternative}"),
+    ))
+}
+
+/// Removes the items whose subject the caller may not read.
+pub async fn retain_readable<T>(
+    caller: &Caller,
+    items: &mut Vec<T>,
+    subject: fn(&T) -> &str,
+) -> Result<()> {
+    if items.is_empty() || is_administrator(caller).await? {
+        return Ok(());
+    }
+    let topics = BTreeSet::from_iter(items.iter().filter_map(|item| topic_of(subject(item))));
+    let (topics, mut hidden) = (Vec::from_iter(topics), BTreeSet::new());
+    for topics in topics.chunks(TOPICS_PER_REQUEST) {
+        for (topic, result) in caller.kafka().authorized_topic_operations(topics).await? {
+            if result.is_err_and(|it| it.code() == Some(ErrorCode::TopicAuthorizationFailed)) {
+                hidden.insert(topic);
+            }
+        }
+    }
+    items.retain(|item| topic_of(subject(item)).is_none_or(|topic| !hidden.contains(topic)));
+    Ok(())
+}

@@ -1,0 +1,162 @@
+//! A schema registry with Confluent's API. `docs/design/schema-registry.md` explains the design.
+//!
+//! - `model`: the state, the topic's records, and the decision for each change. It has no I/O.
+//! - `store`: follows the topic, and appends to it in transactions.
+//! - `writer`: carries out a change, here or on the replica that is the writer.
+//! - `access`: who may read and write a subject.
+//! - `http`: the routes.
+//!
+//! **Invariant:** a change is decided on a state that includes every committed change, and it is
+//! committed only if no other replica has become the writer since. Ids are therefore unique.
+
+mod access;
+mod http;
+mod model;
+mod store;
+mod writer;
+
+pub use http::add_routes;
+pub use model::{Definition, Level};
+pub use store::StoreConfig;
+pub use writer::execute_forwarded;
+
+use crate::auth::Caller;
+use crate::error::{ApiError, Result};
+use millrace_schema::Schema;
+use model::{Command, Compiler, Registration, State, VersionRef};
+use std::sync::Arc;
+use store::Store;
+use tokio::sync::Semaphore;
+
+/// Parsing and comparing large schemas takes much CPU time and memory.
+const MAX_CONCURRENT_ANALYSES: usize = 4;
+
+pub struct Registry {
+    store: Arc<Store>,
+    compiler: Arc<Compiler>,
+    writer: writer::Writer,
+    analyses: Arc<Semaphore>,
+}
+
+impl Registry {
+    pub fn start(config: StoreConfig) -> Arc<Registry> {
+        Arc::new(Registry {
+            store: Store::start(config),
+            compiler: Arc::default(),
+            writer: writer::Writer::default(),
+            analyses: Arc::new(Semaphore::new(MAX_CONCURRENT_ANALYSES)),
+        })
+    }
+
+    pub fn of(caller: &Caller) -> Result<&Arc<Registry>> {
+        let message = "the schema registry is disabled; see schema.registry.listeners";
+        let registry = caller.gateway.registry.as_ref();
+        registry.ok_or_else(|| ApiError::new(404, message))
+    }
+
+    /// Returns the state as far as this replica has read it.
+    pub fn local_state(&self) -> Result<Arc<State>> {
+        self.store.state()
+    }
+
+    /// Returns a state that includes every acknowledged change, on whichever replica it was made.
+    pub async fn current_state(&self) -> Result<Arc<State>> {
+        self.store.catch_up(0).await
+    }
+
+    /// Like [`Registry::current_state`], but falls back to the local state during an outage.
+    ///
+    /// An error of `read` on that state is reported as an outage, too. Clients treat a missing
+    /// schema as permanent, and may discard records because of it.
+    async fn read<T>(&self, read: impl FnOnce(&Arc<State>) -> Result<T>) -> Result<T> {
+        match self.current_state().await {
+            Ok(state) => read(&state),
+            Err(outage) => read(&self.local_state()?).map_err(|_| outage),
+        }
+    }
+
+    /// Returns a state that has the id. An id never changes its schema, so the local one may do.
+    async fn state_with(&self, id: i32) -> Result<Arc<State>> {
+        let mut state = self.local_state()?;
+        if state.by_id(id).is_err() {
+            state = self.current_state().await?;
+        }
+        state.by_id(id)?;
+        Ok(state)
+    }
+
+    pub fn local_schema(&self, id: i32) -> Option<Result<Arc<Schema>>> {
+        let state = self.local_state().ok()?;
+        let version = state.versions_of_id(id).next()?;
+        Some(self.compiler.stored(&state, version))
+    }
+
+    pub async fn schema(&self, id: i32) -> Result<Arc<Schema>> {
+        let state = self.state_with(id).await?;
+        self.compiler.stored(&state, state.by_id(id)?)
+    }
+
+    /// Runs CPU-bound work outside the runtime's threads.
+    async fn analyze<T: Send + 'static>(
+        &self,
+        state: Arc<State>,
+        work: impl FnOnce(&State, &Compiler) -> Result<T> + Send + 'static,
+    ) -> Result<T> {
+        let (permit, compiler) = (
+            self.analyses.clone().acquire_owned().await,
+            self.compiler.clone(),
+        );
+        let work = move || {
+            let _permit = permit;
+            work(&state, &compiler)
+        };
+        tokio::task::spawn_blocking(work).await?
+    }
+
+    /// Returns the id and the number of a subject's version, by default the latest.
+    pub async fn find_version(
+        &self,
+        caller: &Caller,
+        subject: &str,
+        version: Option<i32>,
+    ) -> Result<(i32, i32)> {
+        access::require_read(caller, subject).await?;
+        let wanted = version
+            .filter(|it| *it != -1)
+            .map_or(VersionRef::Latest, VersionRef::Number);
+        self.read(|state| {
+            state
+                .version(subject, wanted, false)
+                .map(|it| (it.id, it.version))
+        })
+        .await
+    }
+
+    /// Returns the version under which a subject has a schema, if it does.
+    pub async fn version_of(&self, caller: &Caller, subject: &str, id: i32) -> Result<Option<i32>> {
+        let state = self.state_with(id).await?;
+        let version = state
+            .versions_of_id(id)
+            .find(|it| it.subject == subject)
+            .map(|it| it.version);
+        let is_readable = crate::error::unless_denied(access::require_read(caller, subject).await)?;
+        Ok(is_readable.and(version))
+    }
+
+    /// Returns the id and the version of a schema, and registers it first if it is new.
+    pub async fn find_or_register(
+        self: &Arc<Self>,
+        caller: &Caller,
+        subject: &str,
+        definition: Definition,
+    ) -> Result<(i32, i32)> {
+        let registration = Registration::new(subject, definition);
+        let outcome = self
+            .execute(caller, Command::Register(registration))
+            .await?;
+        Ok((
+            outcome.id,
+            outcome.versions.first().copied().unwrap_or_default(),
+        ))
+    }
+}

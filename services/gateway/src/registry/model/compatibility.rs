@@ -1,0 +1,99 @@
+//! The compatibility levels.
+
+use super::{Compiler, State, SubjectVersion};
+use crate::error::{ApiError, Result};
+use millrace_schema::Schema;
+use schemars::JsonSchema;
+use serde::de::IntoDeserializer as _;
+use serde::{Deserialize, Serialize};
+
+const MAX_REPORTED_VIOLATIONS: usize = 20;
+
+/// `BACKWARD`: the new schema can read what the latest version wrote. `FORWARD`: the reverse.
+/// `FULL`: both. `TRANSITIVE` extends a level to all versions.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "SCREAMING_SNAKE_CASE")]
+pub enum Level {
+    None,
+    #[default]
+    Backward,
+    BackwardTransitive,
+    Forward,
+    ForwardTransitive,
+    Full,
+    FullTransitive,
+}
+
+impl Level {
+    pub fn parse(text: &str) -> Result<Level> {
+        let level: Result<_, serde::de::value::Error> =
+            Level::deserialize(text.to_ascii_uppercase().into_deserializer());
+        level.map_err(|error| ApiError::new(42203, format!("compatibility: {error}")))
+    }
+
+    fn is_transitive(self) -> bool {
+        matches!(
+            self,
+            Level::BackwardTransitive | Level::ForwardTransitive | Level::FullTransitive
+        )
+    }
+
+    fn is_backward(self) -> bool {
+        !matches!(
+            self,
+            Level::None | Level::Forward | Level::ForwardTransitive
+        )
+    }
+
+    fn is_forward(self) -> bool {
+        !matches!(
+            self,
+            Level::None | Level::Backward | Level::BackwardTransitive
+        )
+    }
+}
+
+/// Checks a new schema against `only`, or against the versions that the subject's level selects.
+/// Reports the violations for the newest version that has any.
+pub fn violations(
+    state: &State,
+    compiler: &Compiler,
+    subject: &str,
+    new: &Schema,
+    only: Option<&SubjectVersion>,
+) -> Result<Vec<String>> {
+    let level = state.config(Some(subject)).level.unwrap_or_default();
+    let count = if level.is_transitive() { usize::MAX } else { 1 };
+    let versions = match only {
+        _ if level == Level::None => Vec::new(),
+        Some(version) => vec![version],
+        None => state.versions(subject, false).rev().take(count).collect(),
+    };
+    for version in versions {
+        let (old, mut found) = (compiler.stored(state, version)?, Vec::new());
+        let old_name = format!("version {}", version.version);
+        for (is_checked, reader, writer, reader_name, writer_name) in [
+            (
+                level.is_backward(),
+                new,
+                &*old,
+                "the new schema",
+                &*old_name,
+            ),
+            (level.is_forward(), &*old, new, &*old_name, "the new schema"),
+        ] {
+            let problems = if is_checked {
+                reader.check_reads(writer)
+            } else {
+                Vec::new()
+            };
+            let describe =
+                |problem| format!("{reader_name} cannot read records of {writer_name}: {problem}");
+            found.extend(problems.iter().take(MAX_REPORTED_VIOLATIONS).map(describe));
+        }
+        if !found.is_empty() {
+            return Ok(found);
+        }
+    }
+    Ok(Vec::new())
+}

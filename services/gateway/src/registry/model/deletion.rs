@@ -1,0 +1,99 @@
+//! Deleting versions and subjects. A soft deletion hides a version but keeps its id readable. Only
+//! a soft-deleted version can be deleted permanently.
+
+use super::{Change, Outcome, Plan, State, SubjectVersion, VersionRef, require_writable};
+use crate::error::{ApiError, Result};
+
+pub fn plan(
+    state: &State,
+    subject: &str,
+    version: Option<VersionRef>,
+    is_permanent: bool,
+) -> Result<Plan> {
+    state.require_subject(subject, true)?;
+    require_writable(state, Some(subject))?;
+    let targets = select(state, subject, version, is_permanent)?;
+    let is_target = |it: &SubjectVersion| {
+        it.subject == subject && targets.iter().any(|other| other.version == it.version)
+    };
+    for target in &targets {
+        // The id of a soft-deleted version must stay usable, and so must its references.
+        if let Some(other) = state
+            .referrers(target, is_permanent)
+            .find(|other| !is_target(other))
+        {
+            let (version, referrer) = (
+                target.version,
+                format!("{} of {}", other.version, other.subject),
+            );
+            return Err(ApiError::new(
+                42206,
+                format!("version {referrer} refers to version {version} of {subject}"),
+            ));
+        }
+    }
+    let mut changes = Vec::from_iter(targets.iter().map(|&target| match is_permanent {
+        true => Change::RemoveVersion(subject.to_owned(), target.version),
+        false => Change::Version(SubjectVersion {
+            deleted: true,
+            ..target.clone()
+        }),
+    }));
+    if is_permanent {
+        changes.push(Change::MaxId(state.max_id));
+    }
+    // The subject's settings go with its last version, except in the middle of an import.
+    let is_import = state.mode(Some(subject)) == super::Mode::Import;
+    if state
+        .versions(subject, is_permanent || is_import)
+        .all(is_target)
+        && (is_permanent || !is_import)
+    {
+        let (name, owned) = (Some(subject), || Some(subject.to_owned()));
+        changes.extend(
+            state
+                .own_config(name)
+                .map(|_| Change::Config(owned(), None)),
+        );
+        changes.extend(state.own_mode(name).map(|_| Change::Mode(owned(), None)));
+    }
+    let versions = targets.iter().map(|it| it.version).collect();
+    Ok(Plan {
+        changes,
+        outcome: Outcome { id: 0, versions },
+    })
+}
+
+fn select<'a>(
+    state: &'a State,
+    subject: &str,
+    version: Option<VersionRef>,
+    is_permanent: bool,
+) -> Result<Vec<&'a SubjectVersion>> {
+    let (targets, name, codes) = match version {
+        None => {
+            let targets = Vec::from_iter(state.versions(subject, is_permanent));
+            (targets, format!("subject {subject}"), (40404, 40405))
+        }
+        Some(wanted) => {
+            let with_deleted = is_permanent || wanted != VersionRef::Latest;
+            let target = state.version(subject, wanted, with_deleted)?;
+            (
+                vec![target],
+                format!("version {} of {subject}", target.version),
+                (40406, 40407),
+            )
+        }
+    };
+    match (is_permanent, targets.iter().all(|it| it.deleted)) {
+        (false, true) => Err(ApiError::new(
+            codes.0,
+            format!("{name} is soft-deleted; add permanent=true to remove it"),
+        )),
+        (true, false) => Err(ApiError::new(
+            codes.1,
+            format!("{name} must be soft-deleted first"),
+        )),
+        _ => Ok(targets),
+    }
+}

@@ -1,0 +1,228 @@
+//! The registry's data and rules, without I/O.
+
+mod compatibility;
+mod compiler;
+mod deletion;
+mod record;
+mod registration;
+mod state;
+#[cfg(test)]
+mod tests;
+
+pub use compatibility::{Level, violations};
+pub use compiler::Compiler;
+pub use record::Change;
+pub use registration::Registration;
+pub use state::{State, VersionRef};
+
+use crate::error::{ApiError, Result};
+use millrace_schema::Format;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+const MAX_SUBJECT_BYTES: usize = 1024;
+
+/// A schema as clients send it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Definition {
+    /// `AVRO`, `PROTOBUF` or `JSON`. The default is `AVRO`.
+    #[serde(rename = "schemaType", default, deserialize_with = "format_or_default")]
+    #[schemars(with = "String", default = "String::new")]
+    pub format: Format,
+    #[serde(
+        default,
+        deserialize_with = "null_as_empty",
+        skip_serializing_if = "Vec::is_empty"
+    )]
+    pub references: Vec<Reference>,
+    #[serde(rename = "schema")]
+    pub text: String,
+}
+
+impl Definition {
+    pub fn new(format: Format, text: &str) -> Definition {
+        Definition {
+            format,
+            references: Vec::new(),
+            text: text.to_owned(),
+        }
+    }
+}
+
+fn format_or_default<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Format, D::Error> {
+    match Option::<String>::deserialize(deserializer)?.as_deref() {
+        None | Some("" | "AVRO") => Ok(Format::Avro),
+        Some("PROTOBUF") => Ok(Format::Protobuf),
+        Some("JSON") => Ok(Format::Json),
+        Some(_) => Err(serde::de::Error::custom(
+            "schemaType must be AVRO, PROTOBUF or JSON",
+        )),
+    }
+}
+
+fn null_as_empty<'de, D: serde::Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<Reference>, D::Error> {
+    Option::deserialize(deserializer).map(Option::unwrap_or_default)
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
+pub struct Reference {
+    /// The type name, import path or `$ref` by which the schema refers to the other one.
+    pub name: String,
+    pub subject: String,
+    /// In a request, -1 stands for the latest version.
+    pub version: i32,
+}
+
+/// One version of a subject.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SubjectVersion {
+    pub subject: String,
+    pub version: i32,
+    pub id: i32,
+    #[serde(flatten)]
+    pub definition: Definition,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub deleted: bool,
+    /// The offset of the record that stored it.
+    #[serde(skip)]
+    pub offset: i64,
+}
+
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "UPPERCASE")]
+pub enum Mode {
+    #[default]
+    ReadWrite,
+    ReadOnly,
+    /// As the global mode, makes subjects read-only even if they have a mode of their own.
+    #[serde(rename = "READONLY_OVERRIDE")]
+    ReadOnlyOverride,
+    Import,
+}
+
+/// A subject's settings, or the global ones.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SubjectConfig {
+    #[serde(rename = "compatibilityLevel", skip_serializing_if = "Option::is_none")]
+    pub level: Option<Level>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub normalize: Option<bool>,
+}
+
+/// A change that a client asks for. Without a subject, a setting is global.
+///
+/// Replicas send commands to each other, so their JSON form must stay compatible.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub enum Command {
+    Register(Registration),
+    /// Without a version, deletes the whole subject.
+    Delete {
+        subject: String,
+        version: Option<VersionRef>,
+        is_permanent: bool,
+    },
+    /// `None` removes the settings. Otherwise, absent fields keep their values.
+    Configure {
+        subject: Option<String>,
+        config: Option<SubjectConfig>,
+    },
+    SetMode {
+        subject: Option<String>,
+        mode: Option<Mode>,
+        is_forced: bool,
+    },
+}
+
+/// The id and the versions that a command registered or deleted.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Outcome {
+    pub id: i32,
+    pub versions: Vec<i32>,
+}
+
+/// What a command does. Its changes must be stored atomically.
+#[derive(Debug, Default)]
+pub struct Plan {
+    pub changes: Vec<Change>,
+    pub outcome: Outcome,
+}
+
+impl Command {
+    pub fn subject(&self) -> Option<&str> {
+        match self {
+            Command::Register(Registration { subject, .. }) | Command::Delete { subject, .. } => {
+                Some(subject)
+            }
+            Command::Configure { subject, .. } | Command::SetMode { subject, .. } => {
+                subject.as_deref()
+            }
+        }
+    }
+
+    pub fn plan(&self, state: &State, compiler: &Compiler) -> Result<Plan> {
+        if let Some(subject) = self.subject()
+            && (subject.len() > MAX_SUBJECT_BYTES || subject.contains(char::is_control))
+        {
+            let rule = format!("at most {MAX_SUBJECT_BYTES} bytes, without control characters");
+            return Err(ApiError::new(42208, format!("subject: expected {rule}")));
+        }
+        let change = match self {
+            Command::Register(registration) => return registration.plan(state, compiler),
+            Command::Delete {
+                subject,
+                version,
+                is_permanent,
+            } => {
+                return deletion::plan(state, subject, *version, *is_permanent);
+            }
+            Command::Configure { subject, config } => {
+                require_writable(state, subject.as_deref())?;
+                let old = state.own_config(subject.as_deref()).unwrap_or_default();
+                let merged = config.map(|new| SubjectConfig {
+                    level: new.level.or(old.level),
+                    normalize: new.normalize.or(old.normalize),
+                });
+                Change::Config(subject.clone(), merged)
+            }
+            Command::SetMode {
+                subject,
+                mode,
+                is_forced,
+            } => {
+                let is_in_scope = |it: &str| subject.as_deref().is_none_or(|subject| subject == it);
+                if *mode == Some(Mode::Import)
+                    && !is_forced
+                    && state.mode(subject.as_deref()) != Mode::Import
+                    && state.all(false).any(|it| is_in_scope(&it.subject))
+                {
+                    return Err(not_permitted(
+                        "schemas exist already; add force=true to import",
+                    ));
+                }
+                Change::Mode(subject.clone(), *mode)
+            }
+        };
+        Ok(Plan {
+            changes: vec![change],
+            ..Plan::default()
+        })
+    }
+}
+
+fn not_permitted(message: impl std::fmt::Display) -> ApiError {
+    ApiError::new(42205, message)
+}
+
+fn require_writable(state: &State, subject: Option<&str>) -> Result<()> {
+    match state.mode(subject) {
+        Mode::ReadWrite | Mode::Import => Ok(()),
+        Mode::ReadOnly | Mode::ReadOnlyOverride => Err(not_permitted(format!(
+            "{} is read-only",
+            subject.unwrap_or("the registry")
+        ))),
+    }
+}

@@ -1,0 +1,212 @@
+//! Registering a schema, and finding one that is registered.
+
+use super::compiler::{self, invalid};
+use super::{
+    Change, Compiler, Definition, Mode, Outcome, Plan, State, SubjectVersion, not_permitted,
+    require_writable, violations,
+};
+use crate::error::{ApiError, Result};
+use millrace_schema::{MAX_DEPENDENCIES, Schema};
+use serde::{Deserialize, Serialize};
+
+/// How many of a subject's versions are parsed to find one that is spelled differently.
+const MAX_PARSED_VERSIONS: usize = 50;
+
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Registration {
+    pub subject: String,
+    pub definition: Definition,
+    /// The default is the subject's setting.
+    pub normalize: Option<bool>,
+    /// Only for the mode IMPORT.
+    pub id: Option<i32>,
+    pub version: Option<i32>,
+}
+
+/// A valid schema, in the form in which it would be stored.
+pub struct Candidate {
+    pub schema: Schema,
+    definition: Definition,
+    is_normalized: bool,
+}
+
+impl Registration {
+    pub fn new(subject: &str, definition: Definition) -> Registration {
+        Registration {
+            subject: subject.to_owned(),
+            definition,
+            normalize: None,
+            id: None,
+            version: None,
+        }
+    }
+
+    pub fn candidate(&self, state: &State) -> Result<Candidate> {
+        if [self.id, self.version]
+            .into_iter()
+            .flatten()
+            .any(|number| number < 1)
+        {
+            return Err(invalid("its id and version must be positive"));
+        }
+        let mut definition = self.definition.clone();
+        if definition.references.len() > MAX_DEPENDENCIES {
+            return Err(invalid(format!(
+                "it has more than {MAX_DEPENDENCIES} references"
+            )));
+        }
+        for reference in &mut definition.references {
+            // An import includes soft-deleted versions, which other ones may refer to.
+            let with_deleted = self.id.is_some() && reference.version > 0;
+            reference.version = compiler::resolve(state, reference, with_deleted)?.version;
+        }
+        let schema = compiler::parse(state, &definition)?;
+        let is_normalized = self
+            .normalize
+            .or(state.config(Some(&self.subject)).normalize)
+            == Some(true);
+        definition.text = spelling(&schema, is_normalized);
+        if is_normalized {
+            definition.references.sort();
+        }
+        Ok(Candidate {
+            schema,
+            definition,
+            is_normalized,
+        })
+    }
+
+    /// Returns the newest version of the subject that has the candidate's schema.
+    pub fn find<'a>(
+        &self,
+        state: &'a State,
+        compiler: &Compiler,
+        candidate: &Candidate,
+        with_deleted: bool,
+    ) -> Option<&'a SubjectVersion> {
+        let versions = || state.versions(&self.subject, with_deleted).rev();
+        let identical = versions().find(|it| it.definition == candidate.definition);
+        let is_equivalent = |it: &&SubjectVersion| candidate.is_equivalent(state, compiler, it);
+        identical.or_else(|| versions().take(MAX_PARSED_VERSIONS).find(is_equivalent))
+    }
+
+    /// Returns the outcome if the registration would change nothing.
+    pub fn existing(
+        &self,
+        state: &State,
+        compiler: &Compiler,
+        candidate: &Candidate,
+    ) -> Option<Outcome> {
+        let known = self.find(state, compiler, candidate, false)?;
+        let is_same = self.id.is_none_or(|id| id == known.id)
+            && self.version.is_none_or(|version| version == known.version);
+        is_same.then(|| Outcome {
+            id: known.id,
+            versions: vec![known.version],
+        })
+    }
+
+    pub fn plan(&self, state: &State, compiler: &Compiler) -> Result<Plan> {
+        let (subject, candidate) = (&self.subject, self.candidate(state)?);
+        if let Some(outcome) = self.existing(state, compiler, &candidate) {
+            return Ok(Plan {
+                changes: Vec::new(),
+                outcome,
+            });
+        }
+        require_writable(state, Some(subject))?;
+        let last = state
+            .versions(subject, true)
+            .next_back()
+            .map_or(0, |it| it.version);
+        let exhausted = || not_permitted("no higher id or version is available");
+        let version = self.version.or(last.checked_add(1)).ok_or_else(exhausted)?;
+        let id = match (state.mode(Some(subject)), self.id) {
+            (Mode::Import, Some(id)) => self
+                .check_import(state, compiler, &candidate, id)
+                .map(|()| id)?,
+            (Mode::Import, None) => return Err(not_permitted("id: required in the mode IMPORT")),
+            (_, Some(_)) => return Err(not_permitted("id: allowed only in the mode IMPORT")),
+            (_, None) if version - 1 != last => {
+                return Err(invalid(format!("its version must follow version {last}")));
+            }
+            (_, None) => {
+                let violations = violations(state, compiler, subject, &candidate.schema, None)?;
+                if !violations.is_empty() {
+                    let message = format!("the schema is incompatible with subject {subject}");
+                    return Err(ApiError::new(
+                        409,
+                        format!("{message}: {}", violations.join("; ")),
+                    ));
+                }
+                let same = state
+                    .all(true)
+                    .find(|it| it.definition == candidate.definition);
+                same.map(|it| it.id)
+                    .or(state.max_id.checked_add(1))
+                    .ok_or_else(exhausted)?
+            }
+        };
+        let change = Change::Version(SubjectVersion {
+            subject: subject.clone(),
+            version,
+            id,
+            definition: candidate.definition,
+            deleted: false,
+            offset: 0,
+        });
+        Ok(Plan {
+            changes: vec![change],
+            outcome: Outcome {
+                id,
+                versions: vec![version],
+            },
+        })
+    }
+
+    /// An import must not change what an id or a version stands for.
+    fn check_import(
+        &self,
+        state: &State,
+        compiler: &Compiler,
+        candidate: &Candidate,
+        id: i32,
+    ) -> Result<()> {
+        if state
+            .by_id(id)
+            .is_ok_and(|it| !candidate.is_equivalent(state, compiler, it))
+        {
+            return Err(not_permitted(format!("id: {id} belongs to another schema")));
+        }
+        let mut versions = state.versions(&self.subject, true);
+        match versions.find(|it| Some(it.version) == self.version && it.id != id) {
+            Some(it) => Err(not_permitted(format!(
+                "version: {} has the id {}",
+                it.version, it.id
+            ))),
+            None => Ok(()),
+        }
+    }
+}
+
+impl Candidate {
+    fn is_equivalent(&self, state: &State, compiler: &Compiler, stored: &SubjectVersion) -> bool {
+        let mut references = stored.definition.references.clone();
+        if self.is_normalized {
+            references.sort();
+        }
+        let is_same = |schema: std::sync::Arc<Schema>| {
+            spelling(&schema, self.is_normalized) == self.definition.text
+        };
+        stored.definition.format == self.definition.format
+            && references == self.definition.references
+            && compiler.stored(state, stored).is_ok_and(is_same)
+    }
+}
+
+fn spelling(schema: &Schema, is_normalized: bool) -> String {
+    match is_normalized {
+        true => schema.normalized(),
+        false => schema.canonical().to_owned(),
+    }
+}

@@ -1,0 +1,205 @@
+use super::*;
+use std::collections::BTreeMap;
+
+/// A registry whose topic is a list.
+#[derive(Default)]
+struct Fixture {
+    log: Vec<(Vec<u8>, Option<Vec<u8>>)>,
+}
+
+impl Fixture {
+    fn state(&self) -> State {
+        let mut state = State::new(Level::Backward);
+        for (offset, (key, value)) in self.log.iter().enumerate() {
+            let change = Change::decode(key, value.as_deref()).expect("a valid record");
+            change
+                .into_iter()
+                .for_each(|change| state.apply(change, offset as i64));
+        }
+        state
+    }
+
+    fn run(&mut self, command: Command) -> Result<Outcome, u32> {
+        let plan = command.plan(&self.state(), &Compiler::default());
+        let plan = plan.map_err(|error| error.error_code)?;
+        self.log
+            .extend(plan.changes.iter().map(|it| it.encode().expect("JSON")));
+        Ok(plan.outcome)
+    }
+
+    fn register(&mut self, subject: &str, text: &str) -> Result<(i32, i32), u32> {
+        let registration = Registration::new(subject, Definition::new(Format::Avro, text));
+        self.run(Command::Register(registration))
+            .map(|it| (it.id, it.versions[0]))
+    }
+
+    fn delete(&mut self, subject: &str, is_permanent: bool) -> Result<Vec<i32>, u32> {
+        let subject = subject.to_owned();
+        self.run(Command::Delete {
+            subject,
+            version: None,
+            is_permanent,
+        })
+        .map(|it| it.versions)
+    }
+
+    fn set_level(&mut self, level: Level) {
+        let config = Some(SubjectConfig {
+            level: Some(level),
+            normalize: None,
+        });
+        self.run(Command::Configure {
+            subject: None,
+            config,
+        })
+        .expect("writable");
+    }
+
+    fn compact(&mut self) {
+        let latest = BTreeMap::from_iter(self.log.drain(..));
+        self.log
+            .extend(latest.into_iter().filter(|(_, value)| value.is_some()));
+    }
+}
+
+const INT: &str = r#""int""#;
+const LONG: &str = r#""long""#;
+
+#[test]
+fn same_schema_has_one_id_in_all_subjects() {
+    let mut registry = Fixture::default();
+    assert_eq!(registry.register("a", INT), Ok((1, 1)));
+    assert_eq!(registry.register("a", r#" {"type": "int"} "#), Ok((1, 1)));
+    assert_eq!(registry.register("a", LONG), Ok((2, 2)));
+    assert_eq!(registry.register("b", LONG), Ok((2, 1)));
+    assert_eq!(registry.log.len(), 3);
+}
+
+#[test]
+fn each_level_checks_its_directions_and_versions() {
+    use Level::*;
+    // Each new schema against the versions: string, then [int, null].
+    let cases = [
+        (r#"["long", "null"]"#, &[None, Backward][..]),
+        (
+            r#"["long", "null", "string"]"#,
+            &[None, Backward, BackwardTransitive],
+        ),
+        (INT, &[None, Forward]),
+        (r#"["null", "int"]"#, &[None, Backward, Forward, Full]),
+    ];
+    for (schema, accepting) in cases {
+        for level in [
+            None,
+            Backward,
+            BackwardTransitive,
+            Forward,
+            ForwardTransitive,
+            Full,
+            FullTransitive,
+        ] {
+            let mut registry = Fixture::default();
+            registry.set_level(None);
+            registry.register("a", r#""string""#).expect("unchecked");
+            registry
+                .register("a", r#"["int", "null"]"#)
+                .expect("unchecked");
+            registry.set_level(level);
+            let expected = if accepting.contains(&level) {
+                Ok((3, 3))
+            } else {
+                Err(409)
+            };
+            assert_eq!(
+                registry.register("a", schema),
+                expected,
+                "{schema} {level:?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn id_is_not_reused_after_deletion_and_compaction() {
+    let mut registry = Fixture::default();
+    registry.register("a", INT).expect("valid");
+    assert_eq!(registry.delete("a", true), Err(40405));
+    assert_eq!(registry.delete("a", false), Ok(vec![1]));
+    assert!(registry.state().by_id(1).is_ok());
+    assert_eq!(registry.delete("a", false), Err(40404));
+    assert_eq!(registry.delete("a", true), Ok(vec![1]));
+    registry.compact();
+    assert!(registry.state().by_id(1).is_err());
+    assert_eq!(registry.register("a", LONG), Ok((2, 1)));
+}
+
+#[test]
+fn referenced_version_cannot_be_deleted() {
+    let mut registry = Fixture::default();
+    registry
+        .register("id", r#"{"type": "fixed", "name": "Id", "size": 4}"#)
+        .expect("valid");
+    let mut definition = Definition::new(Format::Avro, r#"{"type": "array", "items": "Id"}"#);
+    let (name, subject) = ("Id".to_owned(), "id".to_owned());
+    definition.references.push(Reference {
+        name,
+        subject,
+        version: -1,
+    });
+    registry
+        .run(Command::Register(Registration::new("ids", definition)))
+        .expect("valid");
+    assert_eq!(registry.delete("id", false), Err(42206));
+    registry.delete("ids", false).expect("not referenced");
+    assert_eq!(registry.delete("id", false), Ok(vec![1]));
+    assert_eq!(registry.delete("id", true), Err(42206));
+}
+
+#[test]
+fn import_keeps_ids_and_cannot_overwrite_them() {
+    let mut registry = Fixture::default();
+    let import = |text, id, version| {
+        let registration = Registration::new("a", Definition::new(Format::Avro, text));
+        Command::Register(Registration {
+            id: Some(id),
+            version: Some(version),
+            ..registration
+        })
+    };
+    let mode = |mode| Command::SetMode {
+        subject: None,
+        mode: Some(mode),
+        is_forced: false,
+    };
+    assert_eq!(registry.run(import(INT, 70, 3)), Err(42205));
+    registry.run(mode(Mode::Import)).expect("empty");
+    assert_eq!(registry.run(import(INT, 70, 3)).map(|it| it.id), Ok(70));
+    assert_eq!(registry.run(import(LONG, 70, 4)), Err(42205));
+    assert_eq!(registry.run(import(LONG, 71, 3)), Err(42205));
+    registry.run(mode(Mode::ReadWrite)).expect("always allowed");
+    assert_eq!(registry.register("a", LONG), Ok((71, 4)));
+    assert_eq!(registry.run(mode(Mode::Import)), Err(42205));
+}
+
+#[test]
+fn records_of_other_registries_are_understood() {
+    let records = [
+        (r#"{"keytype":"NOOP","magic":0}"#, None),
+        (
+            r#"{"keytype":"CONTEXT","tenant":"default","magic":0}"#,
+            Some("{}"),
+        ),
+        (
+            r#"{"keytype":"SCHEMA","subject":"a","version":1,"magic":1}"#,
+            Some(r#"{"subject":"a","version":1,"id":9,"schema":"\"int\"","deleted":false}"#),
+        ),
+        (
+            r#"{"keytype":"DELETE_SUBJECT","subject":"a","magic":0}"#,
+            Some(r#"{"subject":"a","version":1}"#),
+        ),
+    ];
+    let log = records.map(|(key, value)| (key.into(), value.map(Into::into)));
+    let mut registry = Fixture { log: log.to_vec() };
+    assert_eq!(registry.delete("a", true), Ok(vec![1]));
+    assert_eq!(registry.log[4], (log[2].0.clone(), None));
+}

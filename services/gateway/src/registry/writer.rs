@@ -1,0 +1,283 @@
+//! Carries out changes.
+//!
+//! All replicas use the same transactional id, so only the one that initialized it last can commit.
+//! That replica is the writer. Another replica forwards a change to it, and takes the id over only
+//! if no peer claims to be the writer. Correctness depends on the fencing alone; forwarding just
+//! keeps the replicas from fencing each other on every change.
+
+use super::model::{Change, Command, Outcome};
+use super::store::{MAX_RECORD_BYTES, unavailable};
+use super::{Registry, access};
+use crate::auth::Caller;
+use crate::error::{ApiError, Result};
+use crate::http::{Body, read_response};
+use crate::peers;
+use axum::Json;
+use axum::http::header::CONTENT_TYPE;
+use axum::http::{Method, StatusCode};
+use millrace_client::Client;
+use millrace_client::producer::{
+    ProducerConfig, ProducerRecord, TransactionError, TransactionalProducer,
+};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
+use tokio::sync::Mutex;
+
+/// A change is retried for this long.
+const RETRY_PERIOD: Duration = Duration::from_secs(20);
+const MAX_BACKOFF_MS: u64 = 200;
+
+/// A transaction of a writer that has died holds up readers for this long, unless another replica
+/// takes over first.
+const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
+
+const MAX_RESPONSE_BYTES: usize = 1 << 20;
+
+#[derive(Default)]
+pub struct Writer {
+    /// Locked from the decision on a change until its commit.
+    producer: Arc<Mutex<Option<FencedProducer>>>,
+    is_active: AtomicBool,
+}
+
+struct FencedProducer {
+    producer: TransactionalProducer,
+    /// The offset after its last record. Unless it is fenced, no committed change follows.
+    end_offset: i64,
+}
+
+/// Why an attempt failed.
+enum Failure {
+    Rejected(ApiError),
+    /// Nothing was changed, and another attempt may succeed.
+    NotCommitted(ApiError),
+    OutcomeUnknown(ApiError),
+}
+
+/// The response to a forwarded change that the receiver has certainly not committed.
+const NOT_COMMITTED: u32 = 42101;
+
+impl Registry {
+    pub fn is_writer(&self) -> bool {
+        self.writer.is_active.load(Ordering::Relaxed)
+    }
+
+    pub(super) async fn execute(
+        self: &Arc<Self>,
+        caller: &Caller,
+        command: Command,
+    ) -> Result<Outcome> {
+        caller.check_writable()?;
+        let command = Arc::new(command);
+        // Serializers register their schema at every start. That needs neither the writer nor the
+        // permission to change anything.
+        if let Command::Register(registration) = &*command {
+            access::require_read(caller, &registration.subject).await?;
+            access::require_references(caller, registration).await?;
+            if let Some(outcome) = self.find_registered(&command).await {
+                return Ok(outcome);
+            }
+        }
+        access::require_write(caller, &command).await?;
+        let deadline = Instant::now() + RETRY_PERIOD;
+        loop {
+            let owner = match self.is_writer() {
+                true => None,
+                false => peers::find_owner(&caller.gateway, peers::REGISTRY_WRITER).await,
+            };
+            let attempt = match owner {
+                Some(owner) => forward(caller, &owner, &command).await,
+                None => self.execute_here(command.clone()).await,
+            };
+            let error = match attempt {
+                Ok(outcome) => return Ok(outcome),
+                Err(Failure::Rejected(error)) => return Err(error),
+                // Repeating a deletion would report an error, or delete another "latest" version.
+                Err(Failure::OutcomeUnknown(error))
+                    if matches!(*command, Command::Delete { .. }) =>
+                {
+                    return Err(error);
+                }
+                Err(Failure::NotCommitted(error) | Failure::OutcomeUnknown(error)) => error,
+            };
+            if Instant::now() >= deadline {
+                return Err(unavailable(error));
+            }
+            tracing::debug!("retrying a change to the registry: {error}");
+            // Jitter ends a series of takeovers between two replicas.
+            let backoff_ms = rand::random_range(10..MAX_BACKOFF_MS);
+            tokio::time::sleep(Duration::from_millis(backoff_ms)).await;
+        }
+    }
+
+    async fn find_registered(&self, command: &Arc<Command>) -> Option<Outcome> {
+        let (state, command) = (
+            self.read(|state| Ok(state.clone())).await.ok()?,
+            command.clone(),
+        );
+        let find = self.analyze(state, move |state, compiler| match &*command {
+            Command::Register(it) => Ok(it.existing(state, compiler, &it.candidate(state)?)),
+            _ => Ok(None),
+        });
+        find.await.ok()?
+    }
+
+    /// Runs in its own task, so that a client's disconnect cannot leave a transaction open.
+    async fn execute_here(self: &Arc<Self>, command: Arc<Command>) -> Result<Outcome, Failure> {
+        let producer =
+            tokio::time::timeout(RETRY_PERIOD, self.writer.producer.clone().lock_owned());
+        let busy = |_| Failure::NotCommitted(unavailable("too many changes are waiting"));
+        let (mut producer, registry) = (producer.await.map_err(busy)?, self.clone());
+        let task = tokio::spawn(async move {
+            let result = registry.decide_and_commit(&mut producer, command).await;
+            if let Err(Failure::NotCommitted(_) | Failure::OutcomeUnknown(_)) = result {
+                // The next initialization, here or elsewhere, completes an open transaction.
+                *producer = None;
+                registry.writer.is_active.store(false, Ordering::Relaxed);
+            }
+            result
+        });
+        task.await
+            .map_err(|error| Failure::OutcomeUnknown(error.into()))?
+    }
+
+    async fn decide_and_commit(
+        &self,
+        producer: &mut Option<FencedProducer>,
+        command: Arc<Command>,
+    ) -> Result<Outcome, Failure> {
+        self.local_state().map_err(Failure::Rejected)?;
+        let producer = match producer {
+            Some(producer) => producer,
+            None => producer.insert(self.take_over().await?),
+        };
+        let state = self.store.catch_up(producer.end_offset).await;
+        let state = state.map_err(Failure::NotCommitted)?;
+        let plan = self.analyze(state, move |state, compiler| command.plan(state, compiler));
+        let plan = plan.await.map_err(Failure::Rejected)?;
+        if !plan.changes.is_empty() {
+            let topic = &self.store.config.topic;
+            producer.end_offset = commit(&mut producer.producer, topic, &plan.changes).await?;
+        }
+        Ok(plan.outcome)
+    }
+
+    async fn take_over(&self) -> Result<FencedProducer, Failure> {
+        let store = &self.store.config;
+        let config = ProducerConfig {
+            transactional_id: Some(format!("millrace-schema-registry-{}", store.topic)),
+            transaction_timeout: TRANSACTION_TIMEOUT,
+            linger: Duration::ZERO,
+            max_request_bytes: MAX_RECORD_BYTES,
+            max_block: TRANSACTION_TIMEOUT,
+            delivery_timeout: TRANSACTION_TIMEOUT,
+            ack_timeout: TRANSACTION_TIMEOUT / 2,
+            ..ProducerConfig::default()
+        };
+        let producer = TransactionalProducer::init(Client::new(store.kafka.clone()), config).await;
+        let mut producer = producer.map_err(|error| Failure::NotCommitted(unavailable(error)))?;
+        let end_offset = match commit(&mut producer, &store.topic, &[Change::Barrier]).await {
+            Err(Failure::OutcomeUnknown(error)) => return Err(Failure::NotCommitted(error)),
+            result => result?,
+        };
+        self.writer.is_active.store(true, Ordering::Relaxed);
+        tracing::info!("this replica is now the schema registry's writer");
+        Ok(FencedProducer {
+            producer,
+            end_offset,
+        })
+    }
+}
+
+/// Returns the offset after the last record.
+async fn commit(
+    producer: &mut TransactionalProducer,
+    topic: &str,
+    changes: &[Change],
+) -> Result<i64, Failure> {
+    let mut records = Vec::new();
+    for change in changes {
+        let (key, value) = change
+            .encode()
+            .map_err(|it| Failure::Rejected(ApiError::new(500, it)))?;
+        if value
+            .as_ref()
+            .is_some_and(|it| it.len() > MAX_RECORD_BYTES / 2)
+        {
+            return Err(Failure::Rejected(ApiError::new(
+                42201,
+                "invalid schema: it is too large",
+            )));
+        }
+        let record = ProducerRecord::new(topic, "").with_key(key);
+        records.push(ProducerRecord {
+            partition: Some(0),
+            value: value.map(Into::into),
+            ..record
+        });
+    }
+    let committed = async {
+        producer.begin()?;
+        let (mut deliveries, mut end_offset) = (Vec::new(), 0);
+        producer.send_all(records, &mut deliveries).await?;
+        for delivery in deliveries {
+            end_offset = delivery
+                .wait()
+                .await
+                .map_err(TransactionError::Abortable)?
+                .offset
+                + 1;
+        }
+        producer.commit().await.map(|()| end_offset)
+    };
+    committed.await.map_err(|error| match error {
+        TransactionError::OutcomeUnknown { .. } => Failure::OutcomeUnknown(unavailable(error)),
+        _ => Failure::NotCommitted(unavailable(error)),
+    })
+}
+
+async fn forward(
+    caller: &Caller,
+    owner: &crate::http::Endpoint,
+    command: &Command,
+) -> Result<Outcome, Failure> {
+    let exchange = async {
+        let request = peers::forward(caller, owner, Method::POST, peers::REGISTRY_PATH);
+        let request = request.header(CONTENT_TYPE, "application/json");
+        let response = request.body(serde_json::to_vec(command)?).send().await?;
+        let is_success = response.status().is_success();
+        let body = read_response(response, MAX_RESPONSE_BYTES).await?;
+        anyhow::Ok(match is_success {
+            true => Ok(serde_json::from_slice(&body)?),
+            false => Err(serde_json::from_slice::<ApiError>(&body)?),
+        })
+    };
+    let failure =
+        |error| Failure::OutcomeUnknown(unavailable(format!("its writer failed: {error:#}")));
+    exchange
+        .await
+        .map_err(failure)?
+        .map_err(|error| match error.status() {
+            StatusCode::MISDIRECTED_REQUEST => Failure::NotCommitted(error),
+            status if status.is_server_error() => Failure::OutcomeUnknown(error),
+            _ => Failure::Rejected(error),
+        })
+}
+
+/// Handles a change from another replica, which does the retrying.
+pub async fn execute_forwarded(
+    caller: Caller,
+    Body(command): Body<Command>,
+) -> Result<Json<Outcome>> {
+    let registry = Registry::of(&caller)?;
+    access::require_write(&caller, &command).await?;
+    if !registry.is_writer() {
+        return Err(ApiError::new(NOT_COMMITTED, "the writer has changed"));
+    }
+    match registry.execute_here(Arc::new(command)).await {
+        Ok(outcome) => Ok(Json(outcome)),
+        Err(Failure::NotCommitted(error)) => Err(ApiError::new(NOT_COMMITTED, error)),
+        Err(Failure::Rejected(error) | Failure::OutcomeUnknown(error)) => Err(error),
+    }
+}

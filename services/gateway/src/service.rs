@@ -1,0 +1,127 @@
+//! Assembles the routes, starts the listeners and background tasks, and shuts them down.
+
+use crate::config::Config;
+
+use crate::http::{self, Listener, Outbound, Routes};
+use crate::{Gateway, api, auth, console, history, metrics, peers, registry, v2, v3};
+use anyhow::Context as _;
+use axum::Router;
+use axum::extract::State;
+use axum::http::header::CONTENT_TYPE;
+use axum::routing::get;
+use millrace_http::HttpServer;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// The memory for all request bodies, unless `request.max.bytes` is larger.
+const BODY_MEMORY_BYTES: usize = 128 << 20;
+
+/// How long shutdown waits for requests in progress, and then for consumers to leave their groups.
+const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(10);
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Serves until `stop` is cancelled. The brokers need not be reachable yet.
+pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<()> {
+    let body_memory = BODY_MEMORY_BYTES.max(config.max_request_bytes);
+    let gateway = Arc::new(Gateway {
+        sessions: auth::Sessions::default(),
+        cookies: auth::CookieCipher::new(config.session_secret.as_ref())?,
+        outbound: Outbound::new(&config.tls)?,
+        consumers: v2::Instances::default(),
+        registry: config.store.take().map(registry::Registry::start),
+        history: Default::default(),
+        metrics: Default::default(),
+        scans: Arc::new(Semaphore::new(config.max_scans)),
+        body_memory: Arc::new(Semaphore::new(body_memory.div_ceil(1024))),
+        stop: stop.clone(),
+        config,
+    });
+    let (config, connections) = (&gateway.config, TaskTracker::new());
+    let certificates = http::load_certificates(&gateway)?;
+    for (name, urls, router) in [
+        ("REST API and console", &config.listeners, rest_router()),
+        (
+            "schema registry",
+            &config.registry_listeners,
+            registry_router(),
+        ),
+    ] {
+        for url in urls {
+            let listener = Listener::bind(url, certificates.as_ref()).await?;
+            listener.spawn(&gateway, router.clone(), &connections);
+            tracing::info!(%url, "serving the {name}");
+        }
+    }
+    let _metrics_server = serve_metrics(&gateway).await?;
+    tokio::spawn(history::scrape_loop(gateway.clone()));
+    while stop
+        .run_until_cancelled(tokio::time::sleep(SWEEP_INTERVAL))
+        .await
+        .is_some()
+    {
+        gateway.sessions.sweep();
+        gateway.consumers.sweep(config.instance_timeout);
+    }
+    connections.close();
+    let _ = tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, connections.wait()).await;
+    let _ = tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, gateway.consumers.close_all()).await;
+    Ok(())
+}
+
+fn rest_router() -> Router<Arc<Gateway>> {
+    let mut routes = Routes::default();
+    v2::add_routes(&mut routes);
+    v3::add_routes(&mut routes);
+    api::add_routes(&mut routes);
+    registry::add_routes(routes.section("Schemas", "/api/registry"));
+    let router = routes.with_document().merge(probes());
+    let router = router.merge(console::router()).merge(auth::oidc::router());
+    router.merge(peers::router())
+}
+
+fn registry_router() -> Router<Arc<Gateway>> {
+    let mut routes = Routes::default();
+    registry::add_routes(routes.section("Schemas", ""));
+    let router = routes.with_document().merge(probes());
+    // Clients request the root to test their connection.
+    router.route("/", get(async || axum::Json(serde_json::json!({}))))
+}
+
+fn probes() -> Router<Arc<Gateway>> {
+    let ready = async |State(gateway): State<Arc<Gateway>>| match gateway
+        .registry
+        .as_ref()
+        .map(|it| it.local_state())
+    {
+        Some(Err(error)) => (error.status(), error.message + "\n"),
+        _ => (axum::http::StatusCode::OK, "ready\n".to_owned()),
+    };
+    Router::new()
+        .route("/healthz", get(async || "ok\n"))
+        .route("/readyz", get(ready))
+}
+
+async fn serve_metrics(gateway: &Arc<Gateway>) -> anyhow::Result<Option<HttpServer>> {
+    const OPENMETRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
+    let Some(address) = &gateway.config.metrics_listener else {
+        return Ok(None);
+    };
+    let host = if address.starts_with(':') {
+        "0.0.0.0"
+    } else {
+        ""
+    };
+    let listener = TcpListener::bind(format!("{host}{address}")).await;
+    let listener = listener.with_context(|| format!("cannot listen on {address}"))?;
+    let scrape = async |State(gateway): State<Arc<Gateway>>| {
+        ([(CONTENT_TYPE, OPENMETRICS)], metrics::scrape(&gateway))
+    };
+    let router = probes().route("/metrics", get(scrape));
+    let router = router.with_state(gateway.clone());
+    Ok(Some(HttpServer::spawn("metrics", listener, router)?))
+}

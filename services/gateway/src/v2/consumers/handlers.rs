@@ -1,0 +1,337 @@
+//! The lifecycle, subscription, positions and offsets of an instance.
+
+use super::instance::Instance;
+use super::name_is_taken;
+use super::routing::{InstanceRequest, instance_key};
+use crate::auth::{Caller, random_text};
+use crate::error::{ApiError, Result};
+use crate::http::{Body, Name, NoContent, PathParams, escape};
+use crate::peers;
+use crate::records::{consumer_config, list_all_offsets};
+use crate::registry::Registry;
+use crate::v2::{EmbeddedFormat, V2};
+use millrace_client::TopicPartition;
+use millrace_client::admin::{CommittedOffset, OffsetSpec};
+use millrace_client::consumer::{GroupConfig, TopicSubscription};
+use millrace_client::properties::Properties;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use std::time::Duration;
+
+const DEFAULT_POLL_TIMEOUT_MS: u32 = 1000;
+
+/// How long the partitions of a dead replica's instances stay unconsumed.
+const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
+
+const MAX_PATTERN_BYTES: usize = 1 << 20;
+
+/// The settings may be strings, as in Kafka's properties, or have their natural JSON type.
+#[derive(Deserialize, JsonSchema)]
+pub struct CreateInstance {
+    #[serde(alias = "id")]
+    name: Option<Name>,
+    format: Option<EmbeddedFormat>,
+    #[serde(rename = "auto.offset.reset")]
+    auto_offset_reset: Option<String>,
+    #[serde(rename = "auto.commit.enable", alias = "enable.auto.commit")]
+    auto_commit: Option<Value>,
+    #[serde(rename = "fetch.min.bytes")]
+    fetch_min_bytes: Option<Value>,
+    #[serde(rename = "isolation.level")]
+    isolation_level: Option<String>,
+    #[serde(rename = "consumer.request.timeout.ms")]
+    request_timeout_ms: Option<Value>,
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct CreatedInstance {
+    instance_id: String,
+    base_uri: String,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Subscription {
+    topics: Option<Vec<Name>>,
+    /// A regular expression that matches whole topic names.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    topic_pattern: Option<Name>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Partitions {
+    #[serde(default)]
+    partitions: Vec<PartitionName>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct PartitionName {
+    topic: Name,
+    partition: i32,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+pub struct Offsets {
+    #[serde(default)]
+    offsets: Vec<PartitionOffset>,
+}
+
+#[derive(Serialize, Deserialize, JsonSchema)]
+struct PartitionOffset {
+    topic: Name,
+    partition: i32,
+    offset: i64,
+    metadata: Option<Name>,
+}
+
+impl Partitions {
+    fn list(&self) -> Vec<TopicPartition> {
+        let partitions = self.partitions.iter();
+        partitions
+            .map(|it| TopicPartition::new(&*it.topic.0, it.partition))
+            .collect()
+    }
+}
+
+impl Offsets {
+    fn partitions(&self) -> Result<Vec<TopicPartition>> {
+        let partitions = self
+            .offsets
+            .iter()
+            .enumerate()
+            .map(|(index, it)| match it.offset {
+                0.. if it.offset != i64::MAX => Ok(TopicPartition::new(&*it.topic.0, it.partition)),
+                _ => Err(ApiError::invalid(
+                    format!("offsets[{index}].offset"),
+                    "out of range",
+                )),
+            });
+        partitions.collect()
+    }
+}
+
+impl CreateInstance {
+    fn properties(&self) -> Properties {
+        let reset = self.auto_offset_reset.as_deref().map(|name| match name {
+            "smallest" => "earliest",
+            "largest" => "latest",
+            name => name,
+        });
+        let mut properties = Properties::default();
+        for (name, value) in [
+            ("auto.offset.reset", reset.map(Value::from)),
+            ("auto.commit.enable", self.auto_commit.clone()),
+            // The REST Proxy's default of -1 means that any amount is enough.
+            (
+                "fetch.min.bytes",
+                self.fetch_min_bytes
+                    .clone()
+                    .filter(|it| *it != -1 && *it != "-1"),
+            ),
+            (
+                "isolation.level",
+                self.isolation_level.clone().map(Value::from),
+            ),
+            (
+                "consumer.request.timeout.ms",
+                self.request_timeout_ms.clone(),
+            ),
+        ] {
+            match value {
+                Some(Value::String(text)) => properties.set(name, text),
+                Some(other) => properties.set(name, other.to_string()),
+                None => {}
+            }
+        }
+        properties
+    }
+}
+
+pub async fn create(
+    caller: Caller,
+    path: PathParams,
+    Body(request): Body<CreateInstance>,
+) -> Result<V2<CreatedInstance>> {
+    let (properties, invalid) = (request.properties(), |error| ApiError::new(42204, error));
+    let (mut config, mut group) = (consumer_config(), GroupConfig::new(path.text("group")));
+    config.apply(&properties).map_err(invalid)?;
+    group.session_timeout = SESSION_TIMEOUT;
+    group.heartbeat_interval = SESSION_TIMEOUT / 5;
+    if properties.boolean("auto.commit.enable").map_err(invalid)? == Some(false) {
+        group.auto_commit = None;
+    }
+    let timeout_ms = properties
+        .number("consumer.request.timeout.ms")
+        .map_err(invalid)?;
+    let timeout = Duration::from_millis(timeout_ms.unwrap_or(DEFAULT_POLL_TIMEOUT_MS).into());
+    let format = request.format.unwrap_or_default();
+    if format.schema_format().is_some() {
+        Registry::of(&caller)?;
+    }
+    let name = match request.name {
+        Some(Name(name)) if matches!(&*name, "" | "." | "..") => {
+            return Err(ApiError::invalid("name", "it cannot be part of a URL"));
+        }
+        Some(Name(name)) => name,
+        None => format!("rest-consumer-{}", &random_text()?[..22]),
+    };
+    let (gateway, key) = (&caller.gateway, instance_key(&caller, &group.group, &name));
+    if peers::find_owner(gateway, &key).await.is_some() {
+        return Err(name_is_taken());
+    }
+    let base_url = &caller.context.base_url;
+    let base_uri = format!(
+        "{base_url}/consumers/{}/instances/{}",
+        escape(&group.group),
+        escape(&name)
+    );
+    let instance = Instance::new(&caller, format, timeout, group, config)?;
+    gateway
+        .consumers
+        .insert(key, instance, gateway.config.max_instances)?;
+    Ok(V2(CreatedInstance {
+        instance_id: name,
+        base_uri,
+    }))
+}
+
+pub async fn delete(mut request: InstanceRequest) -> Result<NoContent> {
+    request.caller.gateway.consumers.remove(&request.key);
+    request.instance.unsubscribe().await;
+    Ok(NoContent)
+}
+
+pub async fn subscribe(mut request: InstanceRequest<Subscription>) -> Result<NoContent> {
+    let subscription = match (request.body.topics, request.body.topic_pattern) {
+        (Some(topics), None) if topics.is_empty() => {
+            request.instance.unsubscribe().await;
+            return Ok(NoContent);
+        }
+        (Some(topics), None) => {
+            TopicSubscription::Named(topics.into_iter().map(|it| it.0).collect())
+        }
+        (None, Some(Name(pattern))) => {
+            let mut builder = regex::RegexBuilder::new(&format!("^(?:{pattern})$"));
+            let regex = builder.size_limit(MAX_PATTERN_BYTES).build();
+            let regex = regex.map_err(|error| ApiError::invalid("topic_pattern", error))?;
+            TopicSubscription::Matching(Box::new(move |topic| regex.is_match(topic)))
+        }
+        (Some(_), Some(_)) => {
+            return Err(ApiError::new(
+                40903,
+                "give only one of topics and topic_pattern",
+            ));
+        }
+        (None, None) => return Err(ApiError::invalid("topics", "give topics or topic_pattern")),
+    };
+    request.instance.subscribe(subscription).await?;
+    Ok(NoContent)
+}
+
+pub async fn get_subscription(request: InstanceRequest) -> Result<V2<Subscription>> {
+    let mut topics = request.instance.topics.clone();
+    if topics.is_empty() && request.instance.is_subscribed() {
+        topics.extend(
+            request
+                .instance
+                .assignment()
+                .iter()
+                .map(|it| it.topic.to_string()),
+        );
+        topics.dedup();
+    }
+    Ok(V2(Subscription {
+        topics: Some(topics.into_iter().map(Name).collect()),
+        topic_pattern: None,
+    }))
+}
+
+pub async fn unsubscribe(mut request: InstanceRequest) -> Result<NoContent> {
+    request.instance.unsubscribe().await;
+    Ok(NoContent)
+}
+
+pub async fn assign(mut request: InstanceRequest<Partitions>) -> Result<NoContent> {
+    request.instance.assign(request.body.list()).await?;
+    Ok(NoContent)
+}
+
+pub async fn get_assignments(request: InstanceRequest) -> Result<V2<Partitions>> {
+    let partitions = request
+        .instance
+        .assignment()
+        .into_iter()
+        .map(|it| PartitionName {
+            topic: Name(it.topic.to_string()),
+            partition: it.partition,
+        });
+    Ok(V2(Partitions {
+        partitions: partitions.collect(),
+    }))
+}
+
+pub async fn seek(mut request: InstanceRequest<Offsets>) -> Result<NoContent> {
+    let partitions = request.body.partitions()?;
+    request.instance.check_assigned(&partitions)?;
+    for (partition, target) in partitions.iter().zip(&request.body.offsets) {
+        request.instance.seek(partition, target.offset);
+    }
+    Ok(NoContent)
+}
+
+pub async fn seek_to_beginning(request: InstanceRequest<Partitions>) -> Result<NoContent> {
+    seek_to(request, OffsetSpec::Earliest).await
+}
+
+pub async fn seek_to_end(request: InstanceRequest<Partitions>) -> Result<NoContent> {
+    seek_to(request, OffsetSpec::Latest).await
+}
+
+/// An empty list selects all assigned partitions, as in Kafka's consumer.
+async fn seek_to(mut request: InstanceRequest<Partitions>, spec: OffsetSpec) -> Result<NoContent> {
+    let mut partitions = request.body.list();
+    request.instance.check_assigned(&partitions)?;
+    if partitions.is_empty() {
+        partitions.extend(request.instance.assignment());
+    }
+    let isolation = request.instance.isolation();
+    let offsets = list_all_offsets(request.caller.kafka(), &partitions, spec, isolation).await?;
+    for (partition, offset) in offsets {
+        request.instance.seek(&partition, offset);
+    }
+    Ok(NoContent)
+}
+
+/// A request names the last processed record, so the committed offset is one higher.
+pub async fn commit(mut request: InstanceRequest<Offsets>) -> Result<NoContent<200>> {
+    let partitions = request.body.partitions()?.into_iter();
+    let offsets = partitions.zip(request.body.offsets).map(|(tp, processed)| {
+        let mut next = CommittedOffset::at(processed.offset + 1);
+        next.metadata = processed.metadata.map(|it| it.0).unwrap_or_default();
+        (tp, next)
+    });
+    request.instance.commit(offsets.collect()).await?;
+    Ok(NoContent)
+}
+
+/// Without partitions, returns all offsets of the group. Many clients cannot send a body with GET.
+pub async fn get_offsets(request: InstanceRequest<Partitions>) -> Result<V2<Offsets>> {
+    let (partitions, group) = (request.body.list(), &request.instance.group.group);
+    let partitions = Some(&*partitions).filter(|it| !it.is_empty());
+    let committed = request
+        .caller
+        .kafka()
+        .list_group_offsets(group, partitions)
+        .await?;
+    let offsets = committed
+        .into_iter()
+        .map(|(tp, committed)| PartitionOffset {
+            topic: Name(tp.topic.to_string()),
+            partition: tp.partition,
+            offset: committed.offset,
+            metadata: Some(Name(committed.metadata)),
+        });
+    Ok(V2(Offsets {
+        offsets: offsets.collect(),
+    }))
+}

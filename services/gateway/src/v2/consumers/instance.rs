@@ -1,0 +1,229 @@
+//! One consumer, which is a member of its group or has a manual assignment.
+
+use crate::auth::{Caller, Credentials};
+use crate::error::{ApiError, Result};
+use crate::v2::EmbeddedFormat;
+use millrace_client::admin::CommittedOffset;
+use millrace_client::consumer::{
+    Consumer, ConsumerConfig, ConsumerRecord, GroupConfig, GroupConsumer, Isolation, OffsetReset,
+    StartPosition, TopicSubscription,
+};
+use millrace_client::security::Password;
+use millrace_client::{Client, TopicPartition};
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+use tokio::sync::watch;
+
+/// How soon a subscription finds new topics and partitions.
+const METADATA_MAX_AGE: Duration = Duration::from_secs(30);
+
+pub struct Instance {
+    pub format: EmbeddedFormat,
+    pub poll_timeout: Duration,
+    pub group: GroupConfig,
+    /// The topics of a subscription by name.
+    pub topics: Vec<String>,
+    client: Client,
+    tokens: watch::Sender<Password>,
+    config: ConsumerConfig,
+    mode: Mode,
+    committed_at: Instant,
+}
+
+enum Mode {
+    Idle,
+    Subscribed(Box<GroupConsumer>),
+    Assigned(Box<Consumer>),
+}
+
+impl Instance {
+    pub fn new(
+        caller: &Caller,
+        format: EmbeddedFormat,
+        poll_timeout: Duration,
+        group: GroupConfig,
+        config: ConsumerConfig,
+    ) -> Result<Instance> {
+        let credentials = &caller.session.credentials;
+        let (mut kafka, tokens) = credentials.client_config(&caller.gateway.config)?;
+        kafka.metadata_max_age = METADATA_MAX_AGE;
+        Ok(Instance {
+            format,
+            poll_timeout,
+            group,
+            topics: Vec::new(),
+            client: Client::new(kafka),
+            tokens,
+            config,
+            mode: Mode::Idle,
+            committed_at: Instant::now(),
+        })
+    }
+
+    /// An instance outlives the token with which it was created.
+    pub fn update_token(&self, credentials: &Credentials) {
+        if let Credentials::Token(token) = credentials {
+            self.tokens.send_replace(Password(token.clone()));
+        }
+    }
+
+    pub async fn subscribe(&mut self, subscription: TopicSubscription) -> Result<()> {
+        if matches!(self.mode, Mode::Assigned(_)) {
+            return Err(illegal_state(
+                "the instance has a manual assignment; unsubscribe first",
+            ));
+        }
+        self.unsubscribe().await;
+        if let TopicSubscription::Named(topics) = &subscription {
+            self.topics = topics.clone();
+        }
+        let (client, config) = (self.client.clone(), self.config.clone());
+        let consumer = GroupConsumer::new(client, config, self.group.clone(), subscription);
+        self.mode = Mode::Subscribed(Box::new(consumer));
+        Ok(())
+    }
+
+    /// Each partition starts at its committed offset, or keeps its position if it was assigned.
+    pub async fn assign(&mut self, partitions: Vec<TopicPartition>) -> Result<()> {
+        let positions = match &self.mode {
+            Mode::Subscribed(_) => {
+                return Err(illegal_state(
+                    "the instance has a subscription; unsubscribe first",
+                ));
+            }
+            Mode::Assigned(consumer) => consumer.consumed_offsets(),
+            Mode::Idle => BTreeMap::new(),
+        };
+        let group = &self.group.group;
+        let committed = self
+            .client
+            .list_group_offsets(group, Some(&partitions))
+            .await?;
+        let starts = partitions.into_iter().map(|tp| {
+            let offset = positions
+                .get(&tp)
+                .or(committed.get(&tp).map(|it| &it.offset));
+            let start = match (offset, self.config.reset) {
+                (Some(offset), _) => StartPosition::Offset(*offset),
+                (None, OffsetReset::Earliest) => StartPosition::Earliest,
+                (None, OffsetReset::Latest) => StartPosition::Latest,
+                (None, OffsetReset::None) => {
+                    return Err(illegal_state(&format!("{tp} has no committed offset")));
+                }
+            };
+            Ok((tp, start))
+        });
+        let starts = starts.collect::<Result<Vec<_>>>()?;
+        self.unsubscribe().await;
+        if !starts.is_empty() {
+            let mut consumer = Consumer::new(self.client.clone(), self.config.clone());
+            consumer.assign(starts);
+            self.mode = Mode::Assigned(Box::new(consumer));
+        }
+        Ok(())
+    }
+
+    /// Commits if auto-commit is enabled, and leaves the group or drops the assignment.
+    pub async fn unsubscribe(&mut self) {
+        self.auto_commit(Duration::ZERO).await;
+        self.topics.clear();
+        if let Mode::Subscribed(consumer) = std::mem::replace(&mut self.mode, Mode::Idle)
+            && let Err(error) = consumer.close().await
+        {
+            tracing::warn!(group = self.group.group, "cannot leave the group: {error}");
+        }
+    }
+
+    pub fn is_subscribed(&self) -> bool {
+        matches!(self.mode, Mode::Subscribed(_))
+    }
+
+    pub fn isolation(&self) -> Isolation {
+        self.config.isolation
+    }
+
+    pub fn assignment(&self) -> BTreeSet<TopicPartition> {
+        match &self.mode {
+            Mode::Idle => BTreeSet::new(),
+            Mode::Subscribed(consumer) => consumer.assignment().cloned().collect(),
+            Mode::Assigned(consumer) => consumer.positions().map(|(tp, _)| tp.clone()).collect(),
+        }
+    }
+
+    pub fn check_assigned(&self, partitions: &[TopicPartition]) -> Result<()> {
+        let assignment = self.assignment();
+        match partitions.iter().find(|tp| !assignment.contains(tp)) {
+            Some(tp) => Err(illegal_state(&format!(
+                "{tp} is not assigned to the instance"
+            ))),
+            None => Ok(()),
+        }
+    }
+
+    pub fn seek(&mut self, partition: &TopicPartition, offset: i64) {
+        match &mut self.mode {
+            Mode::Idle => {}
+            Mode::Subscribed(consumer) => consumer.seek(partition, offset),
+            Mode::Assigned(consumer) => consumer.seek(partition, offset),
+        }
+    }
+
+    /// Auto-commit covers the records of earlier polls, so call this once for each response.
+    pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>> {
+        self.auto_commit(self.group.auto_commit.unwrap_or_default())
+            .await;
+        Ok(match &mut self.mode {
+            Mode::Idle => return Err(illegal_state("subscribe or assign partitions first")),
+            Mode::Subscribed(consumer) => consumer.poll(wait).await?,
+            Mode::Assigned(consumer) => consumer.poll(wait).await?,
+        })
+    }
+
+    pub fn unread(&mut self, records: Vec<ConsumerRecord>) {
+        match &mut self.mode {
+            Mode::Idle => {}
+            Mode::Subscribed(consumer) => consumer.unread(records),
+            Mode::Assigned(consumer) => consumer.unread(records),
+        }
+    }
+
+    /// Commits the given offsets or, if there are none, the current positions.
+    pub async fn commit(
+        &mut self,
+        mut offsets: BTreeMap<TopicPartition, CommittedOffset>,
+    ) -> Result<()> {
+        match &mut self.mode {
+            Mode::Subscribed(consumer) if offsets.is_empty() => {
+                return Ok(consumer.commit().await?);
+            }
+            Mode::Subscribed(consumer) if consumer.is_member() => {
+                return Ok(consumer.commit_offsets(&offsets).await?);
+            }
+            Mode::Assigned(consumer) if offsets.is_empty() => {
+                let positions = consumer.consumed_offsets().into_iter();
+                offsets.extend(positions.map(|(tp, offset)| (tp, CommittedOffset::at(offset))));
+            }
+            _ => {}
+        }
+        if !offsets.is_empty() {
+            let results = self.client.alter_group_offsets(&self.group.group, &offsets);
+            results.await?.into_values().try_for_each(|result| result)?;
+        }
+        Ok(())
+    }
+
+    /// Commits a manual assignment's positions. A group member does this itself.
+    async fn auto_commit(&mut self, interval: Duration) {
+        let is_enabled = self.group.auto_commit.is_some() && matches!(self.mode, Mode::Assigned(_));
+        if is_enabled && self.committed_at.elapsed() >= interval {
+            self.committed_at = Instant::now();
+            if let Err(error) = self.commit(BTreeMap::new()).await {
+                tracing::warn!(group = self.group.group, "cannot commit offsets: {error}");
+            }
+        }
+    }
+}
+
+fn illegal_state(message: &str) -> ApiError {
+    ApiError::new(40903, message)
+}

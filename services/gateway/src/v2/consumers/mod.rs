@@ -1,0 +1,133 @@
+//! Consumer instances. An instance lives in the replica that created it, and other replicas forward
+//! its requests there. If that replica dies, the client gets error 40403, creates the instance
+//! again, and resumes from the group's committed offsets.
+
+mod handlers;
+mod instance;
+mod records;
+mod routing;
+
+use crate::error::{ApiError, Result};
+use crate::http::Routes;
+use crate::lock;
+use instance::Instance;
+use std::collections::HashMap;
+use std::sync::{Arc, Mutex};
+use std::time::{Duration, Instant};
+
+pub fn add_routes(routes: &mut Routes) {
+    use handlers::*;
+    routes.section("REST Proxy v2: consumers", "/consumers/{group}");
+    routes.post("", create, "Create a consumer instance");
+    routes.section(
+        "REST Proxy v2: consumers",
+        "/consumers/{group}/instances/{instance}",
+    );
+    routes.delete("", delete, "Close an instance");
+    routes.get(
+        "/subscription",
+        get_subscription,
+        "List the subscribed topics",
+    );
+    routes.post(
+        "/subscription",
+        subscribe,
+        "Subscribe to topics or a pattern",
+    );
+    routes.delete("/subscription", unsubscribe, "Unsubscribe");
+    routes.get(
+        "/assignments",
+        get_assignments,
+        "List the assigned partitions",
+    );
+    routes.post(
+        "/assignments",
+        assign,
+        "Assign partitions without joining the group",
+    );
+    routes.post("/positions", seek, "Seek to offsets");
+    routes.post(
+        "/positions/beginning",
+        seek_to_beginning,
+        "Seek to the first offsets",
+    );
+    routes.post("/positions/end", seek_to_end, "Seek to the end offsets");
+    routes.get("/offsets", get_offsets, "Get the group's committed offsets");
+    routes.post(
+        "/offsets",
+        commit,
+        "Commit the given records, or all that were fetched",
+    );
+    routes.get("/records", records::fetch, "Fetch records");
+}
+
+type SharedInstance = Arc<tokio::sync::Mutex<Instance>>;
+
+/// This replica's instances and their last use. A key is a hash of the user, the group and the
+/// name, so a user cannot address the instances of another.
+#[derive(Default)]
+pub struct Instances(Mutex<HashMap<String, (Instant, SharedInstance)>>);
+
+impl Instances {
+    pub fn count(&self) -> usize {
+        lock(&self.0).len()
+    }
+
+    pub fn contains(&self, key: &str) -> bool {
+        lock(&self.0).contains_key(key)
+    }
+
+    fn get(&self, key: &str) -> Option<SharedInstance> {
+        let mut instances = lock(&self.0);
+        let (used_at, instance) = instances.get_mut(key)?;
+        *used_at = Instant::now();
+        Some(instance.clone())
+    }
+
+    fn insert(&self, key: String, instance: Instance, limit: usize) -> Result<()> {
+        let mut instances = lock(&self.0);
+        if instances.contains_key(&key) {
+            return Err(name_is_taken());
+        }
+        if instances.len() >= limit {
+            let message = format!("there are already {limit} instances (consumer.instances.max)");
+            return Err(ApiError::new(429, message));
+        }
+        instances.insert(key, (Instant::now(), Arc::new(instance.into())));
+        Ok(())
+    }
+
+    fn remove(&self, key: &str) {
+        lock(&self.0).remove(key);
+    }
+
+    /// Closes the instances that have been idle for `timeout`.
+    pub fn sweep(&self, timeout: Duration) {
+        lock(&self.0).retain(|_, (used_at, instance)| {
+            if Arc::strong_count(instance) > 1 {
+                *used_at = Instant::now();
+            }
+            let is_expired = used_at.elapsed() > timeout;
+            if is_expired {
+                tokio::spawn(close(instance.clone()));
+            }
+            !is_expired
+        });
+    }
+
+    pub async fn close_all(&self) {
+        let instances = std::mem::take(&mut *lock(&self.0)).into_values();
+        futures_util::future::join_all(instances.map(|(_, instance)| close(instance))).await;
+    }
+}
+
+async fn close(instance: SharedInstance) {
+    instance.lock().await.unsubscribe().await;
+}
+
+fn name_is_taken() -> ApiError {
+    ApiError::new(
+        40902,
+        "name: the group already has an instance of this name",
+    )
+}

@@ -1,0 +1,170 @@
+//! Fetching records from an instance.
+//!
+//! **Invariant:** a polled record is either in the response or put back, before the next `await`.
+//! A client that disconnects during a long poll therefore loses no record.
+
+use super::routing::InstanceRequest;
+use crate::error::{ApiError, Result};
+use crate::http::{Operation, Output, Query};
+use crate::registry::Registry;
+use crate::v2::EmbeddedFormat;
+use axum::Json;
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::response::{IntoResponse, Response};
+use base64::Engine as _;
+use base64::engine::general_purpose::STANDARD;
+use millrace_client::consumer::ConsumerRecord;
+use millrace_schema::framing;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// A shorter poll could never complete the requests that precede the first fetch.
+const MIN_TIMEOUT: Duration = Duration::from_millis(100);
+const MAX_TIMEOUT: Duration = Duration::from_secs(30);
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
+
+#[derive(Deserialize, JsonSchema)]
+pub struct FetchQuery {
+    /// How long to wait for records, in milliseconds. At most 30 seconds.
+    timeout: Option<i64>,
+    /// Limits the size of the keys and values. The first record is returned in any case.
+    max_bytes: Option<i64>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct FetchedRecord {
+    #[schemars(with = "String")]
+    topic: Arc<str>,
+    #[schemars(with = "Value")]
+    key: Option<Box<RawValue>>,
+    #[schemars(with = "Value")]
+    value: Option<Box<RawValue>>,
+    partition: i32,
+    offset: i64,
+}
+
+pub struct Fetched(EmbeddedFormat, Vec<FetchedRecord>);
+
+impl IntoResponse for Fetched {
+    fn into_response(self) -> Response {
+        ([(CONTENT_TYPE, self.0.media_type())], Json(self.1)).into_response()
+    }
+}
+
+impl Output for Fetched {
+    fn describe(operation: &mut Operation) {
+        let media_types = EmbeddedFormat::ALL.map(EmbeddedFormat::media_type);
+        operation.response::<Vec<FetchedRecord>>("200", &media_types);
+    }
+}
+
+pub async fn fetch(
+    Query(query): Query<FetchQuery>,
+    mut request: InstanceRequest,
+) -> Result<Fetched> {
+    let (instance, gateway) = (&mut request.instance, &request.caller.gateway);
+    if request.parts.method == axum::http::Method::HEAD {
+        return Err(ApiError::new(405, "HEAD would discard the fetched records"));
+    }
+    let format = instance.format;
+    let accepted = EmbeddedFormat::named_in(request.parts.headers.get(ACCEPT));
+    if !accepted.is_empty() && !accepted.contains(&format) {
+        let message = format!("Accept: the instance returns {}", format.media_type());
+        return Err(ApiError::new(40601, message));
+    }
+    let timeout_ms = query.timeout.and_then(|ms| u64::try_from(ms).ok());
+    let timeout = timeout_ms.map_or(instance.poll_timeout, Duration::from_millis);
+    let deadline = Instant::now() + timeout.clamp(MIN_TIMEOUT, MAX_TIMEOUT);
+    let max_bytes = query.max_bytes.filter(|bytes| *bytes > 0);
+    let max_bytes = max_bytes
+        .map_or(usize::MAX, |it| it as usize)
+        .min(MAX_RESPONSE_BYTES);
+    let (schemas, mut has_caught_up) = (gateway.registry.as_deref(), false);
+    loop {
+        let wait = deadline.saturating_duration_since(Instant::now());
+        let Some(polled) = gateway.stop.run_until_cancelled(instance.poll(wait)).await else {
+            return Ok(Fetched(format, Vec::new()));
+        };
+        let mut polled = polled?;
+        let (records, failure) = convert_some(&polled, format, schemas, max_bytes);
+        instance.unread(polled.split_off(records.len()));
+        match (failure.filter(|_| records.is_empty()), schemas) {
+            // The schema may have been registered a moment ago, on another replica.
+            (Some(_), Some(schemas)) if format.schema_format().is_some() && !has_caught_up => {
+                schemas.current_state().await?;
+                has_caught_up = true;
+            }
+            (Some(error), _) => return Err(error),
+            (None, _) if records.is_empty() && Instant::now() < deadline => {}
+            (None, _) => return Ok(Fetched(format, records)),
+        }
+    }
+}
+
+/// Converts the records up to the size limit, or up to the first one that has another format.
+fn convert_some(
+    polled: &[ConsumerRecord],
+    format: EmbeddedFormat,
+    schemas: Option<&Registry>,
+    max_bytes: usize,
+) -> (Vec<FetchedRecord>, Option<ApiError>) {
+    let (mut records, mut total_bytes, mut json_bytes) = (Vec::new(), 0, 0);
+    for record in polled {
+        total_bytes += record.payload_bytes();
+        if (total_bytes > max_bytes || json_bytes > MAX_RESPONSE_BYTES) && !records.is_empty() {
+            break;
+        }
+        let embed = |bytes: Option<&[u8]>| bytes.map(|it| embed(it, format, schemas)).transpose();
+        let (topic, partition, offset) = (record.topic.clone(), record.partition, record.offset);
+        match (embed(record.key.as_deref()), embed(record.value.as_deref())) {
+            (Ok(key), Ok(value)) => {
+                json_bytes += key
+                    .iter()
+                    .chain(&value)
+                    .map(|it| it.get().len())
+                    .sum::<usize>();
+                records.push(FetchedRecord {
+                    topic,
+                    key,
+                    value,
+                    partition,
+                    offset,
+                });
+            }
+            (key, value) => {
+                let field = if key.is_err() { "key" } else { "value" };
+                let problem = key.and(value).err().unwrap_or_default();
+                let place = format!("the {field} at offset {offset} of {topic}-{partition}");
+                let advice = "seek past the record, or use the binary format";
+                return (
+                    records,
+                    Some(ApiError::invalid(place, format!("{problem}; {advice}"))),
+                );
+            }
+        }
+    }
+    (records, None)
+}
+
+fn embed(
+    bytes: &[u8],
+    format: EmbeddedFormat,
+    schemas: Option<&Registry>,
+) -> Result<Box<RawValue>, String> {
+    let json = match format {
+        EmbeddedFormat::Binary => serde_json::value::to_raw_value(&STANDARD.encode(bytes)),
+        EmbeddedFormat::Json => serde_json::from_slice(bytes),
+        _ => {
+            let (id, payload) = framing::split(bytes).ok_or("it has no schema id")?;
+            let schema = schemas.and_then(|schemas| schemas.local_schema(id));
+            let schema = schema.ok_or_else(|| format!("schema {id} does not exist"))?;
+            let decoded = schema.map_err(|error| error.message)?.decode(payload);
+            RawValue::from_string(decoded.map_err(|error| error.0)?)
+        }
+    };
+    json.map_err(|error| format!("it is not JSON ({error})"))
+}

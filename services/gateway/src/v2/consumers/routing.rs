@@ -1,0 +1,147 @@
+//! Extracts the instance that a request addresses, or forwards the request to its replica.
+
+use super::SharedInstance;
+use super::instance::Instance;
+use crate::Gateway;
+use crate::auth::{Caller, digest};
+use crate::error::{ApiError, Result};
+use crate::http::{Input, Operation, PathParams, parse_json, read_body, require_json};
+use crate::peers;
+use axum::extract::{FromRequest, FromRequestParts as _, Request};
+use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::http::request::Parts;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use schemars::JsonSchema;
+use serde::de::DeserializeOwned;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::OwnedMutexGuard;
+
+/// How long a request waits for an earlier request to the same instance.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(35);
+
+/// Covers the wait for the instance and the longest poll.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(70);
+
+pub fn instance_key(caller: &Caller, group: &str, name: &str) -> String {
+    digest(&[&caller.session.credentials.identity(), group, name])
+}
+
+/// A request with the body `T` to an instance on this replica, which is locked.
+pub struct InstanceRequest<T = NoBody> {
+    pub caller: Caller,
+    pub key: String,
+    pub instance: OwnedMutexGuard<Instance>,
+    pub body: T,
+    pub parts: Parts,
+}
+
+#[derive(serde::Deserialize)]
+pub struct NoBody {}
+
+impl Input for InstanceRequest<NoBody> {}
+
+impl<T: JsonSchema + DeserializeOwned> Input for InstanceRequest<T> {
+    fn describe(operation: &mut Operation) {
+        operation.body::<T>(&[crate::v2::MEDIA_TYPE], parse_json::<T>(b"").is_err());
+    }
+}
+
+/// Ends a request before its handler runs.
+pub enum EarlyResponse {
+    Error(ApiError),
+    Forwarded(Box<Response>),
+}
+
+impl From<ApiError> for EarlyResponse {
+    fn from(error: ApiError) -> EarlyResponse {
+        EarlyResponse::Error(error)
+    }
+}
+
+impl IntoResponse for EarlyResponse {
+    fn into_response(self) -> Response {
+        match self {
+            EarlyResponse::Error(error) => error.into_response(),
+            EarlyResponse::Forwarded(response) => *response,
+        }
+    }
+}
+
+impl<T: DeserializeOwned + Send> FromRequest<Arc<Gateway>> for InstanceRequest<T> {
+    type Rejection = EarlyResponse;
+
+    async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<Self, EarlyResponse> {
+        let (mut parts, body) = request.into_parts();
+        let caller = Caller::from_request_parts(&mut parts, gateway).await?;
+        let path = PathParams::from_request_parts(&mut parts, gateway).await?;
+        let request = Request::from_parts(parts.clone(), body);
+        let bytes = read_body(request, gateway, gateway.config.max_request_bytes).await?;
+        if !bytes.is_empty() {
+            require_json(&parts.headers)?;
+        }
+        let body = parse_json(&bytes)?;
+        let key = instance_key(&caller, path.text("group"), path.text("instance"));
+        let Some(instance) = gateway.consumers.get(&key) else {
+            let response = forward(&caller, &key, &parts, bytes).await?;
+            return Err(EarlyResponse::Forwarded(Box::new(response)));
+        };
+        let instance = acquire(instance).await?;
+        if !gateway.consumers.contains(&key) {
+            return Err(not_found().into());
+        }
+        instance.update_token(&caller.session.credentials);
+        Ok(InstanceRequest {
+            caller,
+            key,
+            instance,
+            body,
+            parts,
+        })
+    }
+}
+
+async fn acquire(instance: SharedInstance) -> Result<OwnedMutexGuard<Instance>> {
+    let locked = tokio::time::timeout(LOCK_TIMEOUT, instance.lock_owned()).await;
+    locked.map_err(|_| ApiError::new(429, "the instance is busy with other requests"))
+}
+
+fn not_found() -> ApiError {
+    ApiError::new(
+        40403,
+        "the consumer instance does not exist; create it again",
+    )
+}
+
+async fn forward(caller: &Caller, key: &str, parts: &Parts, body: Bytes) -> Result<Response> {
+    if parts.headers.contains_key(peers::FORWARDED_HEADER) {
+        return Err(not_found());
+    }
+    let owner = peers::find_owner(&caller.gateway, key)
+        .await
+        .ok_or_else(not_found)?;
+    let path = parts.uri.path_and_query().map_or("/", |it| it.as_str());
+    let mut request = peers::forward(caller, &owner, parts.method.clone(), path);
+    for name in [ACCEPT, CONTENT_TYPE] {
+        if let Some(value) = parts.headers.get(&name) {
+            request = request.header(name, value);
+        }
+    }
+    let failure = |error| ApiError::new(50301, format!("the instance's replica failed: {error}"));
+    let response = request.body(body).timeout(FORWARD_TIMEOUT).send().await;
+    let response = response.map_err(failure)?;
+    let (status, content_type) = (
+        response.status(),
+        response.headers().get(CONTENT_TYPE).cloned(),
+    );
+    let mut response = (
+        status,
+        axum::body::Body::from(response.bytes().await.map_err(failure)?),
+    )
+        .into_response();
+    response
+        .headers_mut()
+        .extend(content_type.map(|it| (CONTENT_TYPE, it)));
+    Ok(response)
+}

@@ -1,0 +1,226 @@
+//! Producing a batch of records. If any record is invalid, none is sent.
+
+use super::{EmbeddedFormat, MEDIA_TYPE};
+use crate::Gateway;
+use crate::auth::Caller;
+use crate::error::{ApiError, Result};
+use crate::http::{Input, Operation, Output, PathParams, parse_json, read_body, require_json};
+use crate::records::{Destination, Encoder, SchemaChoice};
+use axum::extract::{FromRequest, Request};
+use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::sync::Arc;
+
+/// A record takes far more memory than the three bytes of its shortest JSON.
+const MAX_RECORDS: usize = 100_000;
+
+#[derive(Deserialize, JsonSchema)]
+struct ProduceRequest<'a> {
+    #[serde(borrow, deserialize_with = "bounded")]
+    records: Vec<EmbeddedRecord<'a>>,
+    key_schema: Option<String>,
+    key_schema_id: Option<i32>,
+    value_schema: Option<String>,
+    value_schema_id: Option<i32>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct EmbeddedRecord<'a> {
+    #[serde(borrow)]
+    #[schemars(with = "Option<Value>")]
+    key: Option<&'a RawValue>,
+    #[serde(borrow)]
+    #[schemars(with = "Option<Value>")]
+    value: Option<&'a RawValue>,
+    partition: Option<i32>,
+}
+
+/// Deserializes a list of 1 to [`MAX_RECORDS`] items.
+fn bounded<'de, D, T>(deserializer: D) -> Result<Vec<T>, D::Error>
+where
+    D: serde::Deserializer<'de>,
+    T: Deserialize<'de>,
+{
+    struct Items<T>(Vec<T>);
+    impl<'de, T: Deserialize<'de>> serde::de::Visitor<'de> for Items<T> {
+        type Value = Vec<T>;
+
+        fn expecting(&self, f: &mut std::fmt::Formatter) -> std::fmt::Result {
+            write!(f, "1 to {MAX_RECORDS} records")
+        }
+
+        fn visit_seq<A: serde::de::SeqAccess<'de>>(
+            mut self,
+            mut items: A,
+        ) -> Result<Vec<T>, A::Error> {
+            while self.0.len() <= MAX_RECORDS
+                && let Some(item) = items.next_element()?
+            {
+                self.0.push(item);
+            }
+            match self.0.len() {
+                1..=MAX_RECORDS => Ok(self.0),
+                count => Err(serde::de::Error::invalid_length(count, &self)),
+            }
+        }
+    }
+    deserializer.deserialize_seq(Items(Vec::new()))
+}
+
+pub struct Batch(EmbeddedFormat, Bytes);
+
+impl Input for Batch {
+    fn describe(operation: &mut Operation) {
+        let media_types = EmbeddedFormat::ALL.map(EmbeddedFormat::media_type);
+        operation.body::<ProduceRequest>(&media_types, true);
+    }
+}
+
+impl FromRequest<Arc<Gateway>> for Batch {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<Batch> {
+        require_json(request.headers())?;
+        let content_type = request.headers().get(CONTENT_TYPE);
+        let format = EmbeddedFormat::named_in(content_type).pop();
+        let text = content_type
+            .and_then(|it| it.to_str().ok())
+            .unwrap_or_default();
+        if format.is_none() && text.contains("vnd.") && !text.starts_with(MEDIA_TYPE) {
+            let formats = "json, binary, avro, protobuf or jsonschema";
+            let message = format!("Content-Type: expected the embedded format {formats}");
+            return Err(ApiError::new(415, message));
+        }
+        let body = read_body(request, gateway, gateway.config.max_request_bytes).await?;
+        Ok(Batch(format.unwrap_or_default(), body))
+    }
+}
+
+#[derive(Serialize, JsonSchema)]
+pub struct ProduceResponse {
+    /// One result for each record, in the request's order.
+    offsets: Vec<ProducedOffset>,
+    key_schema_id: Option<i32>,
+    value_schema_id: Option<i32>,
+}
+
+#[derive(Default, Serialize, JsonSchema)]
+struct ProducedOffset {
+    partition: Option<i32>,
+    offset: Option<i64>,
+    /// 2 if sending the record again may succeed, and otherwise 1.
+    error_code: Option<u8>,
+    error: Option<String>,
+}
+
+impl IntoResponse for ProduceResponse {
+    fn into_response(self) -> Response {
+        super::V2(self).into_response()
+    }
+}
+
+impl Output for ProduceResponse {
+    fn describe(operation: &mut Operation) {
+        operation.response::<ProduceResponse>("200", &[MEDIA_TYPE]);
+    }
+}
+
+pub async fn produce(caller: Caller, path: PathParams, batch: Batch) -> Result<ProduceResponse> {
+    let Batch(format, body) = batch;
+    let request: ProduceRequest = parse_json(&body)?;
+    let partition = path.optional("partition").map(|_| path.number("partition"));
+    let partition = partition.transpose()?;
+    let destination = Destination::open(caller, path.text("topic")).await?;
+    let has_keys = request.records.iter().any(|record| record.key.is_some());
+    let has_values = request.records.iter().any(|record| record.value.is_some());
+    let schema = (request.key_schema_id, request.key_schema.as_deref());
+    let keys = encoder(&destination, format, "key", schema, has_keys).await?;
+    let schema = (request.value_schema_id, request.value_schema.as_deref());
+    let values = encoder(&destination, format, "value", schema, has_values).await?;
+
+    // Default values can make a record far larger than its JSON.
+    let mut budget = 2 * destination.caller.gateway.config.max_request_bytes;
+    let records = request.records.iter().enumerate().map(|(index, embedded)| {
+        let encode = |encoder: &Encoder, field: &str, json| {
+            let code = if encoder.schema_id().is_some() {
+                42203
+            } else {
+                422
+            };
+            let error =
+                |problem| ApiError::new(code, format!("records[{index}].{field}: {problem}"));
+            encoder.encode(json).map_err(error)
+        };
+        let mut record = destination.record(partition.or(embedded.partition))?;
+        record.key = encode(&keys, "key", embedded.key)?;
+        record.value = encode(&values, "value", embedded.value)?;
+        let size: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();
+        let too_large = || ApiError::new(413, "records: they are too large once encoded");
+        budget = budget.checked_sub(size).ok_or_else(too_large)?;
+        Ok(record)
+    });
+    let records = records.collect::<Result<Vec<_>>>()?;
+    let mut offsets = Vec::with_capacity(records.len());
+    for delivery in destination.send(records).await {
+        offsets.push(match destination.wait(delivery).await {
+            Ok(metadata) => ProducedOffset {
+                partition: Some(metadata.partition.partition),
+                offset: Some(metadata.offset),
+                ..ProducedOffset::default()
+            },
+            Err(error) => ProducedOffset {
+                error_code: Some(1 + u8::from(error.status() == StatusCode::SERVICE_UNAVAILABLE)),
+                error: Some(error.message),
+                ..ProducedOffset::default()
+            },
+        });
+    }
+    Ok(ProduceResponse {
+        offsets,
+        key_schema_id: keys.schema_id(),
+        value_schema_id: values.schema_id(),
+    })
+}
+
+/// `field` is `key` or `value`.
+async fn encoder(
+    destination: &Destination,
+    format: EmbeddedFormat,
+    field: &str,
+    (id, text): (Option<i32>, Option<&str>),
+    is_used: bool,
+) -> Result<Encoder> {
+    match (format.schema_format(), id.is_some() || text.is_some()) {
+        (None, _) if format == EmbeddedFormat::Json => Ok(Encoder::Json),
+        (Some(_), false) if is_used => Err(ApiError::new(
+            if field == "key" { 42201 } else { 42202 },
+            format!(
+                "{field}_schema: give a schema or {field}_schema_id, as the records have {field}s"
+            ),
+        )),
+        (None, _) | (Some(_), false) => Ok(Encoder::Binary),
+        (format, true) => {
+            let subject = format!("{}-{field}", destination.topic);
+            let choice = SchemaChoice {
+                format,
+                subject,
+                id,
+                version: None,
+                text,
+            };
+            let encoder = Encoder::with_schema(&destination.caller, choice).await;
+            encoder.map_err(|error| match error.error_code {
+                42201 => ApiError::new(42205, format!("{field}_schema: {error}")),
+                40403 => ApiError::new(42207, format!("{field}_schema_id: {error}")),
+                _ => error,
+            })
+        }
+    }
+}

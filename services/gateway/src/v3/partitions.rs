@@ -1,0 +1,194 @@
+//! Partitions, their replicas and their reassignments.
+
+use super::clusters::find_broker;
+use super::{Cluster, Kind, Link, List, Resource, not_found};
+use crate::error::Result;
+use crate::http::Routes;
+use crate::records::find_partition;
+use axum::Json;
+use millrace_client::Partition;
+use schemars::JsonSchema;
+use serde::Serialize;
+
+pub fn add_routes(routes: &mut Routes) {
+    let below = |path| format!("/topics/{{topic}}/partitions{path}");
+    routes.get(&below(""), list_partitions, "List a topic's partitions");
+    routes.get(
+        &below("/{partition}"),
+        get_partition,
+        "Describe a partition",
+    );
+    routes.get(
+        &below("/{partition}/replicas"),
+        list_replicas,
+        "List a partition's replicas",
+    );
+    routes.get(
+        &below("/{partition}/replicas/{broker}"),
+        get_replica,
+        "Describe a replica",
+    );
+    routes.get(
+        &below("/{partition}/reassignment"),
+        get_reassignment,
+        "Describe a reassignment",
+    );
+    let summary = "List the reassignments of a topic, or of all topics if it is `-`";
+    routes.get(&below("/-/reassignment"), list_reassignments, summary);
+    let path = "/brokers/{broker}/partition-replicas";
+    routes.get(path, list_broker_replicas, "List a broker's replicas");
+}
+
+#[derive(Serialize, JsonSchema)]
+struct KafkaPartition {
+    topic_name: String,
+    partition_id: i32,
+    leader: Option<Link>,
+    replicas: Link,
+    reassignment: Link,
+}
+
+impl Kind for KafkaPartition {
+    const KIND: &'static str = "KafkaPartition";
+}
+
+#[derive(Serialize, JsonSchema)]
+struct KafkaReplica {
+    topic_name: String,
+    partition_id: i32,
+    broker_id: i32,
+    is_leader: bool,
+    is_in_sync: bool,
+    broker: Link,
+}
+
+impl Kind for KafkaReplica {
+    const KIND: &'static str = "KafkaReplica";
+}
+
+#[derive(Serialize, JsonSchema)]
+struct KafkaReassignment {
+    topic_name: String,
+    partition_id: i32,
+    adding_replicas: Vec<i32>,
+    removing_replicas: Vec<i32>,
+    replicas: Link,
+}
+
+impl Kind for KafkaReassignment {
+    const KIND: &'static str = "KafkaReassignment";
+}
+
+fn partition_resource(
+    cluster: &Cluster,
+    topic: &str,
+    partition: &Partition,
+) -> Resource<KafkaPartition> {
+    let path = format!("/topics/{topic}/partitions/{}", partition.id);
+    let fields = KafkaPartition {
+        topic_name: topic.to_owned(),
+        partition_id: partition.id,
+        leader: (partition.leader).map(|id| cluster.link(format!("{path}/replicas/{id}"))),
+        replicas: cluster.link(format!("{path}/replicas")),
+        reassignment: cluster.link(format!("{path}/reassignment")),
+    };
+    cluster.resource(&path, fields)
+}
+
+fn replica_resource(
+    cluster: &Cluster,
+    topic: &str,
+    partition: &Partition,
+    broker: i32,
+) -> Resource<KafkaReplica> {
+    let path = format!(
+        "/topics/{topic}/partitions/{}/replicas/{broker}",
+        partition.id
+    );
+    let fields = KafkaReplica {
+        topic_name: topic.to_owned(),
+        partition_id: partition.id,
+        broker_id: broker,
+        is_leader: partition.leader == Some(broker),
+        is_in_sync: partition.in_sync.contains(&broker),
+        broker: cluster.link(format!("/brokers/{broker}")),
+    };
+    cluster.resource(&path, fields)
+}
+
+async fn list_partitions(cluster: Cluster) -> Result<Json<List<KafkaPartition>>> {
+    let topic = cluster.topic().await?;
+    let partitions = topic.partitions.iter();
+    Ok(cluster.list(partitions.map(|it| partition_resource(&cluster, &topic.name, it))))
+}
+
+async fn get_partition(cluster: Cluster) -> Result<Json<Resource<KafkaPartition>>> {
+    let topic = cluster.topic().await?;
+    let partition = find_partition(&topic, cluster.path.number("partition")?)?;
+    Ok(Json(partition_resource(&cluster, &topic.name, partition)))
+}
+
+async fn replicas(cluster: &Cluster) -> Result<Vec<Resource<KafkaReplica>>> {
+    let topic = cluster.topic().await?;
+    let partition = find_partition(&topic, cluster.path.number("partition")?)?;
+    let brokers = partition.replicas.iter();
+    Ok(brokers
+        .map(|id| replica_resource(cluster, &topic.name, partition, *id))
+        .collect())
+}
+
+async fn list_replicas(cluster: Cluster) -> Result<Json<List<KafkaReplica>>> {
+    Ok(cluster.list(replicas(&cluster).await?))
+}
+
+async fn get_replica(cluster: Cluster) -> Result<Json<Resource<KafkaReplica>>> {
+    let broker = cluster.path.number("broker")?;
+    let mut replicas = replicas(&cluster).await?.into_iter();
+    let replica = replicas.find(|replica| replica.fields.broker_id == broker);
+    replica
+        .map(Json)
+        .ok_or_else(|| not_found("a replica on broker", broker))
+}
+
+async fn list_broker_replicas(cluster: Cluster) -> Result<Json<List<KafkaReplica>>> {
+    let (broker, mut replicas) = (find_broker(&cluster).await?.id, Vec::new());
+    for topic in cluster.kafka().list_topics().await? {
+        let hosted = topic
+            .partitions
+            .iter()
+            .filter(|it| it.replicas.contains(&broker));
+        replicas.extend(hosted.map(|it| replica_resource(&cluster, &topic.name, it, broker)));
+    }
+    Ok(cluster.list(replicas))
+}
+
+async fn reassignments(cluster: &Cluster) -> Result<Vec<Resource<KafkaReassignment>>> {
+    let topic = cluster.path.text("topic");
+    let all = cluster.kafka().list_reassignments().await?.into_iter();
+    let selected = all.filter(|(tp, _)| topic == "-" || *tp.topic == *topic);
+    let resources = selected.map(|(tp, reassignment)| {
+        let path = format!("/topics/{}/partitions/{}", tp.topic, tp.partition);
+        let fields = KafkaReassignment {
+            topic_name: tp.topic.to_string(),
+            partition_id: tp.partition,
+            adding_replicas: reassignment.adding,
+            removing_replicas: reassignment.removing,
+            replicas: cluster.link(format!("{path}/replicas")),
+        };
+        cluster.resource(&format!("{path}/reassignment"), fields)
+    });
+    Ok(resources.collect())
+}
+
+async fn list_reassignments(cluster: Cluster) -> Result<Json<List<KafkaReassignment>>> {
+    Ok(cluster.list(reassignments(&cluster).await?))
+}
+
+async fn get_reassignment(cluster: Cluster) -> Result<Json<Resource<KafkaReassignment>>> {
+    let id = cluster.path.number("partition")?;
+    let mut all = reassignments(&cluster).await?.into_iter();
+    let found = all.find(|reassignment| reassignment.fields.partition_id == id);
+    found
+        .map(Json)
+        .ok_or_else(|| not_found("a reassignment of partition", id))
+}

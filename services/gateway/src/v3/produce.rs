@@ -1,0 +1,385 @@
+//! Producing records. A request is one JSON object for each record, and so is the response.
+//!
+//! The response starts with the first record's result, and later results follow in order while the
+//! request is still being sent. Its status is therefore 200 even if a record fails; each result has
+//! its own `error_code`.
+
+use super::Cluster;
+use super::splitter::ObjectSplitter;
+use crate::Gateway;
+use crate::error::{ApiError, Result};
+use crate::http::{Input, Name, Operation, Output, parse_json, require_json};
+use crate::records::{Destination, Encoder, SchemaChoice};
+use axum::body::BodyDataStream;
+use axum::extract::{FromRequest, Request};
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
+use bytes::Bytes;
+use futures_util::{StreamExt as _, stream};
+use millrace_client::producer::Delivery;
+use millrace_schema::Format;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use serde_json::value::RawValue;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::mpsc;
+
+/// Many clients read the response only after sending the whole request, so many results must fit.
+const MAX_PENDING_RESULTS: usize = 65_536;
+
+const MAX_MESSAGE_BYTES: usize = 512;
+
+/// The longest pause in a request.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct RecordRequest {
+    partition_id: Option<i32>,
+    headers: Option<Vec<RecordHeader>>,
+    key: Option<RecordData>,
+    value: Option<RecordData>,
+    /// In RFC 3339 format. The default is the current time.
+    #[schemars(extend("format" = "date-time"))]
+    timestamp: Option<String>,
+}
+
+#[derive(Deserialize, JsonSchema)]
+struct RecordHeader {
+    name: String,
+    /// In base64.
+    #[schemars(with = "Option<String>")]
+    value: Option<Box<RawValue>>,
+}
+
+/// Without a type or a schema, the data is encoded with the subject's latest schema.
+#[derive(Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+struct RecordData {
+    #[serde(rename = "type")]
+    data_type: Option<DataType>,
+    /// The default is the topic's name followed by `-key` or `-value`.
+    subject: Option<Name>,
+    /// Only `TOPIC_NAME` is supported. For other strategies, give the subject.
+    subject_name_strategy: Option<String>,
+    schema_id: Option<i32>,
+    schema_version: Option<i32>,
+    schema: Option<String>,
+    #[schemars(with = "Option<Value>")]
+    data: Option<Box<RawValue>>,
+}
+
+#[derive(Clone, Copy, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "UPPERCASE")]
+enum DataType {
+    Binary,
+    Json,
+    String,
+    Avro,
+    Protobuf,
+    JsonSchema,
+}
+
+#[derive(Default, Serialize, JsonSchema)]
+struct RecordResult {
+    /// 200 if the record was written.
+    error_code: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    message: Option<String>,
+    #[serde(flatten)]
+    written: Option<WrittenRecord>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct WrittenRecord {
+    cluster_id: String,
+    topic_name: String,
+    partition_id: i32,
+    offset: i64,
+    timestamp: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    key: Option<WrittenData>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    value: Option<WrittenData>,
+}
+
+#[derive(Serialize, JsonSchema)]
+struct WrittenData {
+    #[serde(rename = "type")]
+    data_type: DataType,
+    size: usize,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    subject: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_id: Option<i32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    schema_version: Option<i32>,
+}
+
+struct Pending {
+    delivery: Result<Delivery>,
+    timestamp_ms: i64,
+    key: Option<WrittenData>,
+    value: Option<WrittenData>,
+}
+
+pub struct Records {
+    chunks: BodyDataStream,
+    splitter: ObjectSplitter,
+    gateway: Arc<Gateway>,
+    /// The reservation for the largest record so far, in KiB.
+    memory: Option<tokio::sync::OwnedSemaphorePermit>,
+}
+
+impl Input for Records {
+    fn describe(operation: &mut Operation) {
+        operation.body::<RecordRequest>(&["application/json"], true);
+    }
+}
+
+impl FromRequest<Arc<Gateway>> for Records {
+    type Rejection = ApiError;
+
+    async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<Records> {
+        require_json(request.headers())?;
+        Ok(Records {
+            chunks: request.into_body().into_data_stream(),
+            splitter: ObjectSplitter::default(),
+            gateway: gateway.clone(),
+            memory: None,
+        })
+    }
+}
+
+impl Records {
+    async fn next(&mut self) -> Result<Option<Bytes>> {
+        let limit = self.gateway.config.max_request_bytes;
+        loop {
+            let object = self.splitter.next_object()?;
+            let size = object
+                .as_ref()
+                .map_or(self.splitter.pending_bytes(), Bytes::len);
+            if size > limit {
+                return Err(ApiError::new(413, "a record exceeds request.max.bytes"));
+            }
+            if object.is_some() {
+                return Ok(object);
+            }
+            self.reserve(size)?;
+            let chunk = tokio::time::timeout(IDLE_TIMEOUT, self.chunks.next());
+            match self.gateway.stop.run_until_cancelled(chunk).await {
+                Some(Ok(Some(Ok(chunk)))) => self.splitter.push(&chunk),
+                Some(Ok(None)) if size == 0 => return Ok(None),
+                Some(Ok(_)) => {
+                    return Err(ApiError::new(400, "body: the last record is incomplete"));
+                }
+                Some(Err(_)) => return Err(ApiError::new(408, "the body did not arrive in time")),
+                None => return Err(ApiError::new(503, "the gateway is shutting down")),
+            }
+        }
+    }
+
+    /// Does not wait, because streams that hold a reservation could deadlock.
+    fn reserve(&mut self, bytes: usize) -> Result<()> {
+        let (memory, kib) = (self.gateway.body_memory.clone(), (bytes / 1024) as u32);
+        self.memory = None;
+        let permit = memory.try_acquire_many_owned(kib.saturating_sub(32));
+        let busy = |_| ApiError::new(429, "too many large requests; retry later");
+        self.memory = Some(permit.map_err(busy)?);
+        Ok(())
+    }
+}
+
+pub struct Results(axum::body::Body);
+
+impl IntoResponse for Results {
+    fn into_response(self) -> Response {
+        ([(CONTENT_TYPE, "application/json")], self.0).into_response()
+    }
+}
+
+impl Output for Results {
+    fn describe(operation: &mut Operation) {
+        operation.response::<RecordResult>("200", &["application/json"]);
+    }
+}
+
+pub async fn produce(cluster: Cluster, mut records: Records) -> Result<Results> {
+    let empty = || ApiError::invalid("body", "expected a record");
+    let first = parse_json(&records.next().await?.ok_or_else(empty)?)?;
+    let destination = Destination::open(cluster.caller, cluster.path.text("topic")).await;
+    let destination = Arc::new(destination.map_err(super::renumber_missing_topic)?);
+    let (pending, results) = mpsc::channel(MAX_PENDING_RESULTS);
+    tokio::spawn(send_all(destination.clone(), first, records, pending));
+    let lines = stream::unfold((results, destination), |(mut results, destination)| async {
+        let result = finish(&destination, results.recv().await?).await;
+        let line = serde_json::to_string(&result).map(|json| json + "\r\n");
+        Some((line, (results, destination)))
+    });
+    Ok(Results(axum::body::Body::from_stream(lines)))
+}
+
+async fn send_all(
+    destination: Arc<Destination>,
+    first: RecordRequest,
+    mut records: Records,
+    pending: mpsc::Sender<Result<Pending>>,
+) {
+    let mut result = send(&destination, first).await;
+    while pending.send(result.map_err(shorten)).await.is_ok() {
+        let next = async {
+            let record = records.next().await?;
+            destination.caller.check_login().await.map(|()| record)
+        };
+        result = match next.await {
+            Ok(Some(json)) => match parse_json(&json) {
+                Ok(request) => send(&destination, request).await,
+                Err(error) => Err(error),
+            },
+            Ok(None) => return,
+            Err(error) => return drop(pending.send(Err(error)).await),
+        };
+    }
+}
+
+/// An error may quote the request, and many results can be pending.
+fn shorten(error: ApiError) -> ApiError {
+    let end = error.message.floor_char_boundary(MAX_MESSAGE_BYTES);
+    ApiError::new(error.error_code, &error.message[..end])
+}
+
+async fn send(destination: &Destination, request: RecordRequest) -> Result<Pending> {
+    let mut record = destination.record(request.partition_id)?;
+    let timestamp = request
+        .timestamp
+        .map(|text| text.parse::<jiff::Timestamp>())
+        .transpose();
+    let timestamp = timestamp.map_err(|error| ApiError::invalid("timestamp", error))?;
+    let timestamp_ms = timestamp.map_or_else(crate::now_ms, |it| it.as_millisecond());
+    if timestamp_ms < 0 {
+        return Err(ApiError::invalid("timestamp", "expected a time after 1970"));
+    }
+    let headers = request
+        .headers
+        .into_iter()
+        .flatten()
+        .enumerate()
+        .map(|(index, header)| {
+            let invalid = |problem| ApiError::invalid(format!("headers[{index}].value"), problem);
+            let value = Encoder::Binary
+                .encode(header.value.as_deref())
+                .map_err(invalid)?;
+            Ok((Bytes::from(header.name), value))
+        });
+    record.headers = headers.collect::<Result<_>>()?;
+    record.timestamp_ms = Some(timestamp_ms);
+    let (key, value);
+    (record.key, key) = encode(destination, "key", request.key).await?.unzip();
+    (record.value, value) = encode(destination, "value", request.value).await?.unzip();
+    let delivery = destination.send(vec![record]).await.swap_remove(0);
+    Ok(Pending {
+        delivery,
+        timestamp_ms,
+        key,
+        value,
+    })
+}
+
+/// `field` is `key` or `value`.
+async fn encode(
+    destination: &Destination,
+    field: &str,
+    request: Option<RecordData>,
+) -> Result<Option<(Bytes, WrittenData)>> {
+    let Some(request) = request.filter(|request| request.data.is_some()) else {
+        return Ok(None);
+    };
+    let strategy = request.subject_name_strategy.as_deref();
+    if request.subject.is_none() && strategy.is_some_and(|name| name != "TOPIC_NAME") {
+        let problem = "only TOPIC_NAME is supported; give the subject instead";
+        return Err(ApiError::invalid(
+            format!("{field}.subject_name_strategy"),
+            problem,
+        ));
+    }
+    let encoder = match request.data_type {
+        Some(DataType::Binary) => Encoder::Binary,
+        Some(DataType::Json) => Encoder::Json,
+        Some(DataType::String) => Encoder::Text,
+        data_type => {
+            let subject = request.subject.map(|it| it.0);
+            let choice = SchemaChoice {
+                format: data_type.map(|data_type| match data_type {
+                    DataType::Protobuf => Format::Protobuf,
+                    DataType::JsonSchema => Format::Json,
+                    _ => Format::Avro,
+                }),
+                subject: subject.unwrap_or_else(|| format!("{}-{field}", destination.topic)),
+                id: request.schema_id,
+                version: request.schema_version,
+                text: request.schema.as_deref(),
+            };
+            let encoder = Encoder::with_schema(&destination.caller, choice).await;
+            encoder.map_err(|error| ApiError::new(error.error_code, format!("{field}: {error}")))?
+        }
+    };
+    let invalid = |problem| ApiError::invalid(format!("{field}.data"), problem);
+    let bytes = encoder
+        .encode(request.data.as_deref())
+        .map_err(invalid)?
+        .unwrap_or_default();
+    let mut written = WrittenData {
+        data_type: request.data_type.unwrap_or(DataType::Avro),
+        size: bytes.len(),
+        subject: None,
+        schema_id: encoder.schema_id(),
+        schema_version: None,
+    };
+    if let Encoder::Schema {
+        subject,
+        version,
+        schema,
+        ..
+    } = encoder
+    {
+        (written.subject, written.schema_version) = (Some(subject), version);
+        written.data_type = match schema.format() {
+            Format::Avro => DataType::Avro,
+            Format::Protobuf => DataType::Protobuf,
+            Format::Json => DataType::JsonSchema,
+        };
+    }
+    Ok(Some((bytes, written)))
+}
+
+async fn finish(destination: &Destination, pending: Result<Pending>) -> RecordResult {
+    let written = async {
+        let pending = pending?;
+        let metadata = destination.wait(pending.delivery).await?;
+        let timestamp_ms = metadata.log_append_time_ms.unwrap_or(pending.timestamp_ms);
+        let timestamp = jiff::Timestamp::from_millisecond(timestamp_ms).unwrap_or_default();
+        Ok::<_, ApiError>(WrittenRecord {
+            cluster_id: destination.caller.session.cluster_id.clone(),
+            topic_name: destination.topic.to_string(),
+            partition_id: metadata.partition.partition,
+            offset: metadata.offset,
+            timestamp: timestamp.to_string(),
+            key: pending.key,
+            value: pending.value,
+        })
+    };
+    match written.await {
+        Ok(written) => RecordResult {
+            error_code: 200,
+            message: None,
+            written: Some(written),
+        },
+        Err(error) => RecordResult {
+            error_code: error.error_code,
+            message: Some(error.message),
+            written: None,
+        },
+    }
+}

@@ -1,0 +1,82 @@
+//! Splits a byte stream into JSON objects, in linear time however it is divided into chunks.
+
+use crate::error::{ApiError, Result};
+use bytes::{Buf as _, Bytes, BytesMut};
+
+#[derive(Default)]
+pub struct ObjectSplitter {
+    buffer: BytesMut,
+    /// The length of the buffer's prefix that the other fields describe.
+    scanned: usize,
+    depth: usize,
+    is_in_string: bool,
+    is_escaped: bool,
+}
+
+impl ObjectSplitter {
+    pub fn push(&mut self, chunk: &[u8]) {
+        self.buffer.extend_from_slice(chunk);
+    }
+
+    /// The size of the incomplete object, after `next_object` has returned `None`.
+    pub fn pending_bytes(&self) -> usize {
+        self.buffer.len()
+    }
+
+    /// Returns text with balanced braces. It may still be invalid JSON.
+    pub fn next_object(&mut self) -> Result<Option<Bytes>> {
+        if self.scanned == 0 {
+            let spaces = self.buffer.len() - self.buffer.trim_ascii_start().len();
+            self.buffer.advance(spaces);
+            if self.buffer.first().is_some_and(|byte| *byte != b'{') {
+                return Err(ApiError::new(400, "body: expected a JSON object"));
+            }
+        }
+        while let Some(&byte) = self.buffer.get(self.scanned) {
+            self.scanned += 1;
+            match byte {
+                _ if self.is_escaped => self.is_escaped = false,
+                b'"' => self.is_in_string = !self.is_in_string,
+                _ if self.is_in_string => self.is_escaped = byte == b'\\',
+                b'{' => self.depth += 1,
+                b'}' => self.depth -= 1,
+                _ => {}
+            }
+            if self.depth == 0 {
+                let length = std::mem::take(&mut self.scanned);
+                return Ok(Some(self.buffer.split_to(length).freeze()));
+            }
+        }
+        Ok(None)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn objects_do_not_depend_on_chunk_boundaries() -> Result<()> {
+        let objects = [r#"{"a":{"b":"}\"{\\"}}"#, "{}", r#"{"c":[{}]}"#];
+        let stream = format!(" {}\r\n{}{}\n", objects[0], objects[1], objects[2]);
+        for size in 1..=stream.len() {
+            let (mut splitter, mut found) = (ObjectSplitter::default(), Vec::new());
+            for chunk in stream.as_bytes().chunks(size) {
+                splitter.push(chunk);
+                while let Some(object) = splitter.next_object()? {
+                    found.push(object);
+                }
+            }
+            assert_eq!(found, objects);
+            assert_eq!(splitter.pending_bytes(), 0);
+        }
+        Ok(())
+    }
+
+    #[test]
+    fn other_values_are_rejected() {
+        let mut splitter = ObjectSplitter::default();
+        splitter.push(b"}");
+        assert!(splitter.next_object().is_err());
+    }
+}
