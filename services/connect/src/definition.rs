@@ -24,7 +24,8 @@ pub const COMMON_SETTINGS: &[Setting] = &[
         "key.converter",
         Kind::Text,
         "",
-        "`JsonConverter`, `StringConverter` or `ByteArrayConverter`. Defaults to the worker's.",
+        "`JsonConverter`, `StringConverter`, `ByteArrayConverter`, `AvroConverter`, \
+         `ProtobufConverter` or `JsonSchemaConverter`. Defaults to the worker's.",
     ),
     Setting::optional("value.converter", Kind::Text, "", "The same for values."),
     Setting::optional(

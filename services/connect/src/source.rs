@@ -1,16 +1,19 @@
 //! Sources, which copy records from another system to topics, at least once.
 
 use crate::connectors::Description;
-use crate::data::Record;
-use crate::error::Result;
+use crate::converter::{ConvertError, Converter};
+use crate::data::{Data, Record};
+use crate::error::{Error, Result};
 use crate::offsets::{SourceOffset, SourceOffsetStore};
 use crate::settings::{Config, SettingError};
 use crate::task::{self, TaskContext, bounded};
 use async_trait::async_trait;
+use bytes::Bytes;
 use millrace_client::admin::NewTopic;
 use millrace_client::producer::ProducerRecord;
 use millrace_client::wire::ErrorCode;
 use std::collections::HashSet;
+use std::time::Duration;
 
 pub struct SourceRecord {
     /// Why the input could not be read, otherwise.
@@ -63,6 +66,10 @@ pub async fn run(context: &TaskContext, mut source: Box<dyn Source>) -> Result<(
         Vec::new()
     };
     bounded(source.open(offsets)).await?;
+    let mut converters = (
+        definition.key_converter.clone(),
+        definition.value_converter.clone(),
+    );
     let mut topics = HashSet::new();
     while !context.stop.is_cancelled() {
         let polled = bounded(source.poll()).await?;
@@ -73,10 +80,12 @@ pub async fn run(context: &TaskContext, mut source: Box<dyn Source>) -> Result<(
         context.metrics.read.inc_by(polled.len() as u64);
         let mut deliveries = Vec::new();
         for SourceRecord { record, origin } in polled {
-            let record = match record.and_then(|record| encode(context, record)) {
+            let record = match encode(context, &mut converters, record).await {
                 Ok(Some(record)) => record,
                 Ok(None) => continue,
-                Err(reason) => {
+                Err(ConvertError::Task(error)) => return Err(error),
+                Err(ConvertError::NotFound(reason)) => return Err(Error::Fatal(reason)),
+                Err(ConvertError::Record(reason)) => {
                     context.reject(&origin, &reason)?;
                     continue;
                 }
@@ -102,25 +111,45 @@ pub async fn run(context: &TaskContext, mut source: Box<dyn Source>) -> Result<(
     Ok(())
 }
 
-fn encode(context: &TaskContext, record: Record) -> Result<Option<ProducerRecord>, String> {
-    let definition = &context.definition;
-    let Some(record) = definition.transforms.apply(record)? else {
+async fn encode(
+    context: &TaskContext,
+    (keys, values): &mut (Converter, Converter),
+    record: Result<Record, String>,
+) -> Result<Option<ProducerRecord>, ConvertError> {
+    let Some(record) = context.definition.transforms.apply(record?)? else {
         return Ok(None);
     };
+    let key = convert(context, keys, &record.topic, &record.key).await;
+    let key = key.map_err(|error| error.within("key.converter"))?;
+    let value = convert(context, values, &record.topic, &record.value).await;
     Ok(Some(ProducerRecord {
-        key: definition
-            .key_converter
-            .encode(&record.key)
-            .map_err(|error| format!("key.converter: {error}"))?,
-        value: definition
-            .value_converter
-            .encode(&record.value)
-            .map_err(|error| format!("value.converter: {error}"))?,
+        key,
+        value: value.map_err(|error| error.within("value.converter"))?,
         topic: record.topic,
         partition: None,
         timestamp_ms: record.timestamp_ms,
         headers: record.headers,
     }))
+}
+
+/// Waits for a schema registry in place, because a source such as standard input cannot repeat the
+/// records that it has returned.
+async fn convert(
+    context: &TaskContext,
+    converter: &mut Converter,
+    topic: &str,
+    data: &Data,
+) -> Result<Option<Bytes>, ConvertError> {
+    let mut backoff = Duration::ZERO;
+    loop {
+        let result = converter.encode(topic, data).await;
+        let Err(ConvertError::Task(Error::Retriable(cause))) = &result else {
+            return result;
+        };
+        if !context.back_off(cause, &mut backoff).await {
+            return result;
+        }
+    }
 }
 
 /// Follows `topic.creation.default.*` (KIP-158), where -1 means the brokers' default.

@@ -195,30 +195,32 @@ impl TaskContext {
             let Err(Error::Retriable(cause)) = result else {
                 return result;
             };
-            let continues_outage = self.metrics.retrying.set(1) == 1;
-            backoff = if continues_outage {
-                MAX_BACKOFF.min(backoff * 2)
-            } else {
-                MIN_BACKOFF
-            };
-            self.metrics.retries.inc();
-            tracing::warn!(
-                connector = self.definition.name,
-                task = self.id,
-                ?backoff,
-                cause,
-                "the task will reconnect"
-            );
-            *lock(&self.problem) = Some(format!("retrying after: {cause}"));
-            if self
-                .stop
-                .run_until_cancelled(tokio::time::sleep(backoff))
-                .await
-                .is_none()
-            {
+            if !self.back_off(&cause, &mut backoff).await {
                 return Ok(());
             }
         }
+    }
+
+    /// Reports an outage and waits, for twice as long as last time if the outage continues. Returns
+    /// false if the task is stopped meanwhile.
+    pub async fn back_off(&self, cause: &str, backoff: &mut Duration) -> bool {
+        let continues_outage = self.metrics.retrying.set(1) == 1;
+        *backoff = if continues_outage {
+            (*backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF)
+        } else {
+            MIN_BACKOFF
+        };
+        self.metrics.retries.inc();
+        tracing::warn!(
+            connector = self.definition.name,
+            task = self.id,
+            ?backoff,
+            cause,
+            "the task will reconnect"
+        );
+        *lock(&self.problem) = Some(format!("retrying after: {cause}"));
+        let wait = tokio::time::sleep(*backoff);
+        self.stop.run_until_cancelled(wait).await.is_some()
     }
 
     fn fail(&self, error: &Error) {

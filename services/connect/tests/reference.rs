@@ -2,6 +2,7 @@
 //! `UPDATE_EXPECT=1 cargo test -p millrace-connect --test reference`.
 
 use millrace_connect::connectors::PLUGINS;
+use millrace_connect::converter::REGISTRY_SETTINGS;
 use millrace_connect::definition::{COMMON_SETTINGS, SINK_SETTINGS};
 use millrace_connect::settings::{Kind, Setting};
 
@@ -38,6 +39,8 @@ fn reference_matches_the_settings() {
         .to_owned();
     page += &section("All connectors", COMMON_SETTINGS);
     page += &section("All sinks", SINK_SETTINGS);
+    page += &section("Schema registry converters", REGISTRY_SETTINGS);
+    page += "\nPrefix these names with `key.converter.` or `value.converter.`.\n";
     for plugin in PLUGINS.iter() {
         page += &section(plugin.short_name(), plugin.description.settings);
     }

@@ -112,7 +112,7 @@ pub fn find(class: &str) -> Result<&'static Plugin, SettingError> {
 }
 
 /// Returns TLS settings that trust the CAs in a PEM, PKCS#12 or JKS file, or else the system's.
-fn tls_config(
+pub(crate) fn tls_config(
     truststore: Option<&str>,
     password: Option<&str>,
     verifies_hostnames: bool,

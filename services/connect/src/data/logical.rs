@@ -64,16 +64,19 @@ impl Logical {
 /// Replaces encoded decimals, dates and times with their standard text, and base64 with bytes.
 pub fn decode(schema: &Schema, value: &mut Value) -> Result<(), String> {
     match (Logical::of(schema), &mut *value) {
-        (Some(Logical::Decimal), Value::Text(encoded)) => {
+        // The text of an unsigned 64-bit integer is not encoded.
+        (Some(Logical::Decimal), Value::Text(_) | Value::Bytes(_))
+            if schema.kind != Type::Int64 =>
+        {
             let scale = schema
                 .parameters
                 .as_ref()
                 .and_then(|it| it.get("scale")?.parse().ok());
-            *value = Value::Text(decimal(encoded, scale.unwrap_or(0))?);
+            *value = Value::Text(decimal(value, scale.unwrap_or(0))?);
         }
         (Some(Logical::Decimal), Value::Object(_)) => {
             match (value.get("value"), value.get("scale")) {
-                (Some(Value::Text(encoded)), Some(Value::Integer(scale))) => {
+                (Some(encoded), Some(Value::Integer(scale))) => {
                     *value = Value::Text(decimal(encoded, *scale)?)
                 }
                 _ => return Err("a decimal lacks its value or its scale".to_owned()),
@@ -132,8 +135,12 @@ fn temporal(logical: Logical, count: i64) -> Result<String, String> {
 }
 
 /// Formats a big-endian two's complement integer that is multiplied by 10 to the power of `-scale`.
-fn decimal(encoded: &str, scale: i64) -> Result<String, String> {
-    let bytes = from_base64(encoded)?;
+fn decimal(encoded: &Value, scale: i64) -> Result<String, String> {
+    let bytes = match encoded {
+        Value::Text(text) => from_base64(text)?,
+        Value::Bytes(bytes) => bytes.clone(),
+        other => return Err(format!("a decimal is {}", other.type_name())),
+    };
     if bytes.len() > MAX_DECIMAL_BYTES {
         return Err(format!("a decimal has more than {MAX_DECIMAL_BYTES} bytes"));
     }
@@ -175,7 +182,11 @@ mod tests {
     #[test]
     fn decimals_keep_their_sign_and_all_digits() {
         let format = |number: i128, scale| {
-            decimal(&BASE64_STANDARD.encode(number.to_be_bytes()), scale).expect("valid")
+            decimal(
+                &Value::Text(BASE64_STANDARD.encode(number.to_be_bytes())),
+                scale,
+            )
+            .expect("valid")
         };
         for number in [0, 1, -1, 255, -256, i128::MAX, i128::MIN] {
             assert_eq!(format(number, 0), number.to_string());

@@ -49,6 +49,17 @@ impl<'a> Pipeline<'a> {
         })
     }
 
+    /// Fetches the schemas that the records need, so that converting them needs no I/O.
+    pub async fn prepare(&mut self, ranges: &[Range]) -> Result<()> {
+        let records = || ranges.iter().flat_map(|range| &range.records);
+        let (keys, values) = self.converters.get_mut();
+        keys.prepare(records().filter_map(|it| it.key.as_ref()))
+            .await?;
+        values
+            .prepare(records().filter_map(|it| it.value.as_ref()))
+            .await
+    }
+
     fn convert(&self, origin: &ConsumerRecord) -> Result<Option<Record>, String> {
         let (keys, values) = &mut *self.converters.borrow_mut();
         self.context.definition.transforms.apply(Record {

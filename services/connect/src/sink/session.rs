@@ -158,6 +158,7 @@ impl Session<'_> {
     }
 
     async fn write(&mut self, ranges: &[Range]) -> Result<()> {
+        self.pipeline.prepare(ranges).await?;
         self.check_topics(ranges.iter().map(|range| &range.partition))
             .await?;
         // The coordinator rejects this commit from a member that has lost the partitions, so all

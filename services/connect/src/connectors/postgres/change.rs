@@ -265,6 +265,7 @@ fn debezium_operation(value: &Value) -> Option<&str> {
 fn is_unavailable(value: &Value) -> bool {
     match value {
         Value::Text(text) => UNAVAILABLE_TEXTS.contains(&text.as_str()),
+        Value::Bytes(bytes) => bytes == UNAVAILABLE.as_bytes(),
         Value::Array(items) if items.len() == 1 => is_unavailable(&items[0]),
         // An array of integers holds the placeholder's bytes.
         Value::Array(items) => items

@@ -1,17 +1,34 @@
 //! Converts between the bytes in Kafka and [`Data`].
 
+mod avro;
+mod client;
+mod json_schema;
+mod mapping;
+mod protobuf;
+mod registry;
+mod settings;
+
+pub use settings::REGISTRY_SETTINGS;
+
 use crate::data::{Data, Schema, Type, Value, logical};
+use crate::error::Error;
 use crate::settings::{Config, Kind, RawConfig, Setting, SettingError, simple_name};
 use bytes::Bytes;
+use millrace_schema::Format;
+use registry::RegistryConverter;
 use serde::{Deserialize, Serialize};
 use serde_json::value::RawValue;
+use settings::RegistrySettings;
 use std::collections::HashMap;
 use std::sync::Arc;
 
-pub const CLASSES: [&str; 3] = [
+pub const CLASSES: [&str; 6] = [
     "org.apache.kafka.connect.json.JsonConverter",
     "org.apache.kafka.connect.storage.StringConverter",
     "org.apache.kafka.connect.converters.ByteArrayConverter",
+    "io.confluent.connect.avro.AvroConverter",
+    "io.confluent.connect.protobuf.ProtobufConverter",
+    "io.confluent.connect.json.JsonSchemaConverter",
 ];
 
 const SETTINGS: &[Setting] = &[Setting::optional(
@@ -31,6 +48,36 @@ pub enum Converter {
     Text(Arc<Schema>),
     Json,
     JsonWithSchema(HashMap<Box<str>, Arc<Schema>>),
+    Registry(Box<RegistryConverter>),
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum ConvertError {
+    /// The record is bad, and `errors.tolerance` applies.
+    #[error("{0}")]
+    Record(String),
+    /// The registry lacks the schema. For a sink the record is bad, and for a source the settings.
+    #[error("{0}")]
+    NotFound(String),
+    /// The record is not at fault, and must not be skipped.
+    #[error(transparent)]
+    Task(#[from] Error),
+}
+
+impl From<String> for ConvertError {
+    fn from(reason: String) -> ConvertError {
+        ConvertError::Record(reason)
+    }
+}
+
+impl ConvertError {
+    pub fn within(mut self, context: &str) -> ConvertError {
+        let (ConvertError::Record(message)
+        | ConvertError::NotFound(message)
+        | ConvertError::Task(Error::Retriable(message) | Error::Fatal(message))) = &mut self;
+        *message = format!("{context}: {message}");
+        self
+    }
 }
 
 #[derive(Deserialize)]
@@ -81,7 +128,14 @@ impl Converter {
                 ..Schema::new(kind)
             })
         };
+        let registry = |format| {
+            let settings = RegistrySettings::new(setting, &raw, worker).map(Arc::new);
+            settings.map(|it| Converter::Registry(Box::new(RegistryConverter::new(format, it))))
+        };
         Ok(match simple_name(class) {
+            "AvroConverter" => registry(Format::Avro)?,
+            "ProtobufConverter" => registry(Format::Protobuf)?,
+            "JsonSchemaConverter" => registry(Format::Json)?,
             "StringConverter" => Converter::Text(optional(Type::String)),
             "ByteArrayConverter" => Converter::Bytes(optional(Type::Bytes)),
             _ if Config::parse(SETTINGS, &raw, &format!("{setting}."))?
@@ -93,11 +147,20 @@ impl Converter {
         })
     }
 
+    /// Must precede [`Converter::decode`] for the keys or the values of each batch.
+    pub async fn prepare(&mut self, batch: impl Iterator<Item = &Bytes>) -> Result<(), Error> {
+        match self {
+            Converter::Registry(converter) => converter.load_schemas(batch).await,
+            _ => Ok(()),
+        }
+    }
+
     pub fn decode(&mut self, bytes: Option<&Bytes>) -> Result<Data, String> {
         let Some(bytes) = bytes else {
             return Ok(Data::default());
         };
         let (schema, value) = match self {
+            Converter::Registry(converter) => return converter.decode(bytes),
             Converter::Bytes(schema) => (Some(schema.clone()), Value::Bytes(bytes.clone())),
             Converter::Text(schema) => (
                 Some(schema.clone()),
@@ -124,20 +187,27 @@ impl Converter {
         Ok(Data { schema, value })
     }
 
-    pub fn encode(&self, data: &Data) -> Result<Option<Bytes>, String> {
+    pub async fn encode(
+        &mut self,
+        topic: &str,
+        data: &Data,
+    ) -> Result<Option<Bytes>, ConvertError> {
         if data.is_null()
             && (data.schema.is_none() || !matches!(self, Converter::JsonWithSchema(_)))
         {
             return Ok(None);
         }
         let json = match (self, &data.value) {
+            (Converter::Registry(converter), _) => {
+                return converter.encode(topic, data).await.map(Some);
+            }
             (Converter::Bytes(_), Value::Text(text))
                 if data
                     .schema
                     .as_ref()
                     .is_some_and(|it| it.kind == Type::Bytes) =>
             {
-                return logical::from_base64(text).map(Some);
+                return Ok(Some(logical::from_base64(text)?));
             }
             (Converter::Bytes(_) | Converter::Text(_), value) => {
                 return Ok(Some(value.to_bytes().into_owned().into()));
@@ -152,7 +222,7 @@ impl Converter {
             }
         };
         json.map(|json| Some(json.into()))
-            .map_err(|error| error.to_string())
+            .map_err(|error| error.to_string().into())
     }
 }
 
@@ -175,18 +245,23 @@ fn parse_schema(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use futures_util::FutureExt as _;
 
     fn with_schema() -> Converter {
         Converter::new("value.converter", &RawConfig::new(), &RawConfig::new())
             .expect("the default")
     }
 
+    fn encode(data: &Data) -> Option<Bytes> {
+        let encoded = with_schema().encode("topic", data).now_or_never();
+        encoded.expect("no I/O").expect("valid")
+    }
+
     #[test]
     fn string_is_written_as_kafka_connect_writes_it() {
-        let encoded =
-            with_schema().encode(&Data::typed(Type::String, Value::Text("foo".to_owned())));
+        let encoded = encode(&Data::typed(Type::String, Value::Text("foo".to_owned())));
         let expected = r#"{"schema":{"type":"string","optional":false},"payload":"foo"}"#;
-        assert_eq!(encoded, Ok(Some(Bytes::from(expected))));
+        assert_eq!(encoded, Some(Bytes::from(expected)));
     }
 
     #[test]
@@ -195,7 +270,7 @@ mod tests {
             r#"{"schema":{"type":"struct","fields":[{"type":"int64","optional":false,"field":"z"},{"type":"string","optional":true,"field":"a"}],"optional":false},"payload":{"z":9223372036854775807,"a":null}}"#,
         );
         let data = with_schema().decode(Some(&text)).expect("valid");
-        assert_eq!(with_schema().encode(&data), Ok(Some(text)));
+        assert_eq!(encode(&data), Some(text));
     }
 
     #[test]

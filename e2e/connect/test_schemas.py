@@ -1,0 +1,190 @@
+"""The Avro, Protobuf and JSON Schema converters, with the gateway's schema registry."""
+
+import json
+from pathlib import Path
+
+import pytest
+from harness.clients import create_topic
+from harness.gateway import Gateway
+from harness.installed import python_environment
+from harness.postgres import PASSWORD, USER, PostgresServer
+from harness.security import SecuredCluster, password
+from harness.tools import run
+from records import TOLERANT, read_dead_letters, read_messages, send, wait_for_commit
+
+HERE = Path(__file__).parent
+CONVERTERS = {
+    "avro": "io.confluent.connect.avro.AvroConverter",
+    "protobuf": "io.confluent.connect.protobuf.ProtobufConverter",
+    "json": "io.confluent.connect.json.JsonSchemaConverter",
+}
+COLUMNS = {
+    "id": "bigint",
+    "status": "text",
+    "customer": "jsonb",
+    "tags": "ARRAY",
+    "counts": "jsonb",
+    "placed": "timestamp without time zone",
+    "price": "double precision",
+    "note": "text",
+}
+COLUMNS_OF_FORMAT = {
+    "avro": {"price": "numeric"},
+    "protobuf": {},
+    "json": {"placed": "timestamp with time zone"},
+}
+pytestmark = pytest.mark.timeout(900)
+
+
+@pytest.fixture
+def cluster(start_cluster):
+    cluster = start_cluster()
+    create_topic(cluster, "orders")
+    create_topic(cluster, "lines")
+    return cluster
+
+
+@pytest.fixture
+def gateway(cluster, tmp_path):
+    with Gateway(cluster, tmp_path / "gateway") as gateway:
+        yield gateway
+
+
+def serdes(gateway, *arguments):
+    python = python_environment(HERE.parent / "registry" / "clients" / "python") / "python"
+    return json.loads(run([python, HERE / "serdes.py", gateway.registry_url, *arguments]).stdout)
+
+
+def converter(gateway, data_format, settings=None, part="value"):
+    settings = {"schema.registry.url": gateway.registry_url} | (settings or {})
+    prefixed = {f"{part}.converter.{name}": value for name, value in settings.items()}
+    return {f"{part}.converter": CONVERTERS[data_format]} | prefixed
+
+
+def file_sink(path, name="sink"):
+    return {"name": name, "connector.class": "FileStreamSink", "topics": "orders", "file": path}
+
+
+def file_source(path):
+    return {"name": "source", "connector.class": "FileStreamSource", "topic": "lines", "file": path}
+
+
+def framed(schema_id, payload):
+    return b"\0" + schema_id.to_bytes(4) + payload
+
+
+def avro_text(gateway, subject, text):
+    """Registers the schema of a string, and returns a record with a short one."""
+    body = gateway.registry.call("POST", f"/subjects/{subject}/versions", {"schema": '"string"'})
+    return framed(body["id"], bytes([2 * len(text)]) + text.encode())
+
+
+@pytest.mark.parametrize("data_format", CONVERTERS)
+def test_serialized_orders_become_typed_rows(
+    cluster, gateway, connect_worker, tmp_path, data_format
+):
+    send(cluster, "orders", list(map(bytes.fromhex, serdes(gateway, data_format, "write"))))
+    with PostgresServer(tmp_path / "postgres") as postgres:
+        sink = converter(gateway, data_format) | {
+            "name": "sink",
+            "connector.class": "PostgresSink",
+            "topics": "orders",
+            "connection.url": postgres.jdbc_url,
+            "connection.user": USER,
+            "connection.password": PASSWORD,
+        }
+        wait_for_commit(connect_worker(cluster, [sink]), "sink", 2)
+        columns = postgres.rows(
+            "SELECT * FROM information_schema.columns WHERE table_name='orders'"
+        )
+        types = {it["column_name"]: it["data_type"] for it in columns}
+        assert types == COLUMNS | COLUMNS_OF_FORMAT[data_format]
+        others = ", ".join(name for name in COLUMNS if name != "placed")
+        rows = postgres.rows(f"SELECT extract(epoch FROM placed), {others} FROM orders ORDER BY id")
+    order = {"status": "PAID", "customer": {"name": "Ada"}, "tags": ["a", "b"], "counts": {"x": 1}}
+    order |= {"extract": 1700000000.123456, "price": -12.5}
+    assert rows == [order | {"id": 1, "note": None}, order | {"id": 2, "note": "by noon"}]
+
+
+@pytest.mark.parametrize("data_format", CONVERTERS)
+def test_deserializers_read_what_a_source_registers_and_writes(
+    cluster, gateway, connect_worker, tmp_path, data_format
+):
+    (tmp_path / "input").write_text("één\ntwo\n")
+    transforms = {
+        "transforms": "hoist,insert,key",
+        "transforms.hoist.type": "HoistField$Value",
+        "transforms.hoist.field": "line",
+        "transforms.insert.type": "InsertField$Value",
+        "transforms.insert.topic.field": "topic",
+        "transforms.key.type": "ValueToKey",
+        "transforms.key.fields": "line",
+    }
+    converters = converter(gateway, data_format) | converter(gateway, "avro", part="key")
+    connect_worker(cluster, [file_source(tmp_path / "input") | transforms | converters])
+    messages = read_messages(cluster, "lines", 2)
+    values = serdes(gateway, data_format, "read", *(it.value().hex() for it in messages))
+    assert values == [{"line": "één", "topic": "lines"}, {"line": "two", "topic": "lines"}]
+    assert serdes(gateway, "avro", "read", messages[1].key().hex()) == [{"line": "two"}]
+    assert gateway.registry.get("/subjects") == ["lines-key", "lines-value"]
+
+
+def test_source_writes_with_the_latest_version(cluster, gateway, connect_worker, tmp_path):
+    (tmp_path / "input").write_text("a\n")
+    settings = {"auto.register.schemas": False, "use.latest.version": True}
+    source = file_source(tmp_path / "input") | converter(gateway, "avro", settings)
+    worker = connect_worker(cluster, [source | {"errors.tolerance": "all"}])
+    assert "lines-value" in worker.wait_for_failure("source")
+    schema = {"schema": '["null", "string"]'}
+    schema_id = gateway.registry.call("POST", "/subjects/lines-value/versions", schema)["id"]
+    worker.call("POST", "/connectors/source/tasks/0/restart")
+    assert read_messages(cluster, "lines", 1)[0].value() == framed(schema_id, b"\x02\x02a")
+
+
+def test_registry_outage_skips_no_record(cluster, gateway, connect_worker, tmp_path):
+    unknown = framed(999, b"\x02x")
+    send(cluster, "orders", [avro_text(gateway, "orders-value", "a"), unknown, b"plain"])
+    (tmp_path / "input").write_text("b\n")
+    gateway.kill()
+    avro = converter(gateway, "avro")
+    sink = file_sink(tmp_path / "output") | avro | TOLERANT
+    source = file_source(tmp_path / "input") | avro | {"errors.tolerance": "all"}
+    worker = connect_worker(cluster, [sink, source])
+    for name in ("sink", "source"):
+        worker.wait_until(f"{name} retries", lambda: worker.metric("retries_total", name) >= 2)
+        assert "schema registry" in worker.tasks(name)[0]["trace"]
+        assert worker.metric("records_rejected_total", name) == 0
+
+    gateway.start()
+    wait_for_commit(worker, "sink", 3)
+    assert (tmp_path / "output").read_text() == "a\n"
+    assert [value for value, _ in read_dead_letters(cluster, 2)] == [unknown, b"plain"]
+    assert read_messages(cluster, "lines", 1)[0].value() == avro_text(gateway, "lines-value", "b")
+    assert worker.metric("records_read_total", "source") == 1, "the source keeps what it has read"
+
+
+def test_secured_registry_needs_the_right_password(start_cluster, connect_worker, tmp_path):
+    cluster = start_cluster(SecuredCluster)
+    create_topic(cluster, "orders")
+    with Gateway(cluster, tmp_path / "gateway", tls=True) as gateway:
+
+        def sink(name, secret):
+            settings = {
+                "basic.auth.credentials.source": "USER_INFO",
+                "basic.auth.user.info": f"admin:{secret}",
+                "schema.registry.ssl.truststore.type": "PEM",
+                "schema.registry.ssl.truststore.location": gateway.ca.certificate,
+            }
+            return (
+                file_sink(tmp_path / name, name) | converter(gateway, "avro", settings) | TOLERANT
+            )
+
+        send(cluster, "orders", [avro_text(gateway, "orders-value", "a")])
+        worker = connect_worker(cluster, [sink("right", password("admin"))])
+        wait_for_commit(worker, "right", 1)
+        assert (tmp_path / "right").read_text() == "a\n"
+
+        settings = {name: str(it) for name, it in sink("wrong", "a-wrong-secret").items()}
+        worker.call("PUT", "/connectors/wrong/config", settings)
+        assert "401" in worker.wait_for_failure("wrong")
+        assert "a-wrong-secret" not in worker.log()

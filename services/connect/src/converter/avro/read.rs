@@ -1,0 +1,147 @@
+//! From Avro to Connect. A union of null and one type is that type, and any other union is a struct
+//! with a field for each branch.
+
+use crate::converter::mapping::{self, Expansion};
+use crate::data::{Schema, Type, Value};
+use bytes::Bytes;
+use millrace_schema::avro::{self, AvroSchema, Kind, Logical, Reader, Token, TypeId, Types};
+
+pub fn schema(avro: &AvroSchema) -> Schema {
+    convert(avro.types(), avro.root(), &mut Expansion::new())
+}
+
+fn without_null<'a>(types: &'a Types, branches: &'a [TypeId]) -> impl Iterator<Item = TypeId> {
+    let branches = branches.iter().copied();
+    branches.filter(|id| !matches!(types[*id].kind, Kind::Null))
+}
+
+fn convert(types: &Types, id: TypeId, expansion: &mut Expansion<TypeId>) -> Schema {
+    let this = &types[id];
+    let members: Vec<(&str, TypeId)> = match &this.kind {
+        Kind::Array(inner) | Kind::Map(inner) => vec![("", *inner)],
+        Kind::Union(branches) => {
+            let branches = without_null(types, branches);
+            branches.map(|id| (types[id].simple_name(), id)).collect()
+        }
+        Kind::Record { fields, .. } => fields.iter().map(|it| (&*it.name, it.type_id)).collect(),
+        _ => return scalar(this),
+    };
+    if !expansion.enter(id, members.iter().map(|it| it.0)) {
+        return mapping::untyped();
+    }
+    let schemas = members
+        .iter()
+        .map(|it| (it.0, convert(types, it.1, expansion)));
+    let mut schemas = Vec::from_iter(schemas);
+    expansion.leave();
+    let schema = match (&this.kind, schemas.len()) {
+        (Kind::Array(_), _) => mapping::array(schemas.remove(0).1),
+        (Kind::Map(_), _) => mapping::map(schemas.remove(0).1),
+        (Kind::Union(_), 1) => schemas.remove(0).1,
+        (Kind::Union(_), _) => mapping::structure(
+            schemas
+                .into_iter()
+                .map(|it| (it.0, mapping::optional(it.1))),
+        ),
+        _ => mapping::named(this.full_name(), mapping::structure(schemas.into_iter())),
+    };
+    match &this.kind {
+        Kind::Union(branches) if branches.len() > members.len() => mapping::optional(schema),
+        _ => schema,
+    }
+}
+
+fn scalar(this: &avro::Type) -> Schema {
+    // Confluent's converter keeps in properties what Avro cannot express, such as Debezium's types.
+    let property = |name| this.properties.get(name).and_then(|it| it.as_str());
+    let kind = match (&this.kind, property("connect.type")) {
+        (Kind::Null, _) => return mapping::optional(Schema::new(Type::String)),
+        (Kind::Boolean, _) => Type::Boolean,
+        (Kind::Int, Some("int8")) => Type::Int8,
+        (Kind::Int, Some("int16")) => Type::Int16,
+        (Kind::Int, _) => Type::Int32,
+        (Kind::Long, _) => Type::Int64,
+        (Kind::Float, _) => Type::Float,
+        (Kind::Double, _) => Type::Double,
+        (Kind::Bytes | Kind::Fixed(_), _) => Type::Bytes,
+        _ => Type::String,
+    };
+    match (this.logical, property("connect.name")) {
+        (Some(Logical::Decimal { scale, .. }), _) => mapping::decimal(scale as i64),
+        (Some(Logical::Uuid), _) => mapping::logical(mapping::UUID, Type::String),
+        (Some(Logical::Date), _) => mapping::logical(mapping::DATE, kind),
+        (Some(Logical::Time { digits }), _) => mapping::temporal("Time", digits, kind),
+        (Some(Logical::Timestamp { digits, .. }), _) => {
+            mapping::temporal("Timestamp", digits, kind)
+        }
+        (None, Some(mapping::DECIMAL)) if kind == Type::Bytes => mapping::decimal(
+            mapping::scale_parameter(this.properties.get("connect.parameters")),
+        ),
+        (None, Some(name)) => mapping::logical(name, kind),
+        (None, None) => Schema::new(kind),
+    }
+}
+
+pub fn value(avro: &AvroSchema, payload: &[u8]) -> Result<Value, String> {
+    let mut reader = Reader::new(avro.types(), payload);
+    let value = read(avro.types(), &mut reader, avro.root(), 0);
+    let value = value.and_then(|value| reader.finish().map(|()| value));
+    // Only the library's own decoder knows the field in which a record is malformed.
+    value.map_err(|error| avro.decode(payload).err().unwrap_or(error).0)
+}
+
+fn read(
+    types: &Types,
+    reader: &mut Reader<'_>,
+    id: TypeId,
+    depth: usize,
+) -> Result<Value, millrace_schema::Error> {
+    let (token, depth) = (reader.read(id, depth)?, depth + 1);
+    let uuid = types[id].logical.filter(|it| *it == Logical::Uuid);
+    if let Some(text) = uuid.and_then(|it| it.to_text(&token)) {
+        return Ok(Value::Text(text));
+    }
+    Ok(match token {
+        Token::Null => Value::Null,
+        Token::Boolean(value) => Value::Boolean(value),
+        Token::Integer(number) => Value::Integer(number),
+        Token::Float(number) => mapping::from_float(number),
+        Token::Double(number) => mapping::from_double(number),
+        Token::Bytes(bytes) => Value::Bytes(Bytes::copy_from_slice(bytes)),
+        Token::Text(text) => Value::Text(text.to_owned()),
+        Token::Branch(branch) => match (read(types, reader, branch, depth)?, &types[id].kind) {
+            (Value::Null, _) => Value::Null,
+            (value, Kind::Union(all)) if without_null(types, all).nth(1).is_some() => {
+                Value::Object(vec![(types[branch].simple_name().to_owned(), value)])
+            }
+            (value, _) => value,
+        },
+        Token::Record(fields) => {
+            let mut values = Vec::with_capacity(fields.len());
+            for field in fields {
+                values.push((
+                    field.name.clone(),
+                    read(types, reader, field.type_id, depth)?,
+                ));
+            }
+            Value::Object(values)
+        }
+        Token::Array(item) => {
+            let (mut items, mut left_in_block) = (Vec::new(), 0);
+            while reader.has_item(&mut left_in_block)? {
+                items.push(read(types, reader, item, depth)?);
+            }
+            Value::Array(items)
+        }
+        Token::Map(value) => {
+            let (mut entries, mut left_in_block) = (Vec::new(), 0);
+            while reader.has_item(&mut left_in_block)? {
+                entries.push((
+                    reader.text()?.to_owned(),
+                    read(types, reader, value, depth)?,
+                ));
+            }
+            Value::Object(entries)
+        }
+    })
+}

@@ -1,0 +1,170 @@
+//! From Connect to Avro.
+
+use crate::converter::mapping::{self, Input, StructNames};
+use crate::data::logical::Logical;
+use crate::data::{Schema, Type, Value};
+use millrace_schema::avro::{self, Kind, TypeId, Types};
+use serde_json::{Value as Json, json};
+
+/// The namespace of Confluent's converter for structs without a name.
+const DEFAULT_NAME: &str = "io.confluent.connect.avro.ConnectDefault";
+/// Avro requires a precision, which Connect's decimals need not have.
+const DEFAULT_PRECISION: i64 = 64;
+
+pub fn to_schema_text(schema: &Schema) -> Result<String, String> {
+    Ok(convert(schema, &mut StructNames::default())?.to_string())
+}
+
+fn convert(schema: &Schema, names: &mut StructNames) -> Result<Json, String> {
+    let mut avro = match schema.kind {
+        Type::Int8 => json!({"type": "int", "connect.type": "int8"}),
+        Type::Int16 => json!({"type": "int", "connect.type": "int16"}),
+        Type::Int32 => json!({"type": "int"}),
+        Type::Int64 => json!({"type": "long"}),
+        Type::Float | Type::Double | Type::Boolean | Type::String | Type::Bytes => {
+            json!({"type": schema.kind})
+        }
+        Type::Array => {
+            json!({"type": "array", "items": convert(mapping::contents(schema)?, names)?})
+        }
+        Type::Map => json!({"type": "map", "values": convert(mapping::contents(schema)?, names)?}),
+        Type::Struct => {
+            let name = names.next(schema.name.as_deref().unwrap_or(DEFAULT_NAME));
+            let mut fields = Vec::new();
+            for (name, field) in mapping::fields(schema) {
+                let avro = convert(field, names)?;
+                fields.push(match field.optional {
+                    true => json!({"name": name, "type": avro, "default": null}),
+                    false => json!({"name": name, "type": avro}),
+                });
+            }
+            json!({"type": "record", "name": name, "fields": fields})
+        }
+    };
+    if let Some(name) = schema.name.as_ref().filter(|_| schema.kind != Type::Struct) {
+        avro["connect.name"] = json!(name);
+    }
+    if let Some(logical) = logical_type(schema) {
+        avro["logicalType"] = json!(logical);
+        if logical == "decimal" {
+            let scale = mapping::scale(schema);
+            (avro["scale"], avro["precision"]) =
+                (json!(scale), json!(scale.max(DEFAULT_PRECISION)));
+        }
+    }
+    Ok(if schema.optional {
+        json!(["null", avro])
+    } else {
+        avro
+    })
+}
+
+fn logical_type(schema: &Schema) -> Option<&'static str> {
+    Some(match (Logical::of(schema)?, schema.kind) {
+        (Logical::Decimal, Type::Bytes) => "decimal",
+        (Logical::Uuid, Type::String) => "uuid",
+        (Logical::Date, Type::Int32) => "date",
+        (Logical::Time(1_000_000), Type::Int32) => "time-millis",
+        (Logical::Time(1000), Type::Int64) => "time-micros",
+        (Logical::Timestamp(1_000_000), Type::Int64) => "timestamp-millis",
+        (Logical::Timestamp(1000), Type::Int64) => "timestamp-micros",
+        (Logical::Timestamp(1), Type::Int64) => "timestamp-nanos",
+        _ => return None,
+    })
+}
+
+/// Returns a value in the JSON encoding of the type `id`. The encoder checks what this leaves open.
+pub fn to_json(types: &Types, id: TypeId, input: Input<'_>) -> Result<Json, String> {
+    let this = &types[id];
+    if let Kind::Union(branches) = &this.kind {
+        let mut others = Vec::from_iter(branches.iter().copied());
+        others.retain(|it| !matches!(types[*it].kind, Kind::Null));
+        if others.len() > 1 {
+            others.retain(|it| has_shape(&types[*it].kind, input));
+        }
+        return match others[..] {
+            [only] if *input.value != Value::Null => {
+                Ok(json!({types[only].full_name(): to_json(types, only, input)?}))
+            }
+            // The encoder takes the first branch that fits.
+            _ => untyped(input),
+        };
+    }
+    match (&this.kind, input.items(), input.entries()) {
+        (Kind::Array(id), Some(items), _) => items.map(|it| to_json(types, *id, it)).collect(),
+        (Kind::Map(id), _, Some(entries)) => entries
+            .map(|(key, it)| Ok((key, to_json(types, *id, it)?)))
+            .collect(),
+        (Kind::Record { .. }, _, Some(entries)) => {
+            let fields = entries.map(|(name, input)| {
+                let json = match this.field(name) {
+                    Some(field) => to_json(types, field.type_id, input),
+                    None => untyped(input),
+                };
+                Ok((
+                    name,
+                    json.map_err(|error| format!("field {name}: {error}"))?,
+                ))
+            });
+            fields.collect()
+        }
+        _ => scalar(this, input),
+    }
+}
+
+fn has_shape(kind: &Kind, input: Input<'_>) -> bool {
+    match kind {
+        Kind::Null | Kind::Union(_) => false,
+        Kind::Boolean => matches!(input.value, Value::Boolean(_)),
+        Kind::Int | Kind::Long => matches!(input.value, Value::Integer(_)),
+        Kind::Float | Kind::Double => matches!(input.value, Value::Integer(_) | Value::Float(_)),
+        Kind::Bytes | Kind::Fixed(_) => input.bytes().is_some(),
+        Kind::String | Kind::Enum { .. } => {
+            matches!(input.value, Value::Text(_)) && input.bytes().is_none()
+        }
+        Kind::Array(_) => matches!(input.value, Value::Array(_)),
+        Kind::Map(_) | Kind::Record { .. } => matches!(input.value, Value::Object(_)),
+    }
+}
+
+fn scalar(this: &avro::Type, input: Input<'_>) -> Result<Json, String> {
+    match this.logical {
+        Some(avro::Logical::Time { digits } | avro::Logical::Timestamp { digits, .. }) => {
+            let time = input.time(digits).and_then(|it| i64::try_from(it).ok());
+            time.map(Json::from)
+                .ok_or_else(|| input.mismatch("a time that fits its unit"))
+        }
+        // Text or a number would be taken for the bytes of another value.
+        Some(avro::Logical::Decimal { scale, .. })
+            if input.bytes().is_none()
+                || input.schema.map(mapping::scale) != Some(scale as i64) =>
+        {
+            Err(input.mismatch(&format!("a Connect decimal with the scale {scale}")))
+        }
+        _ => match (&this.kind, input.value, input.bytes()) {
+            (Kind::Bytes, Value::Text(text), None) => Ok(code_points(text.as_bytes())),
+            (Kind::String, _, Some(bytes)) => {
+                let text = str::from_utf8(&bytes).map_err(|_| input.mismatch("UTF-8 text"));
+                text.map(Json::from)
+            }
+            _ => untyped(input),
+        },
+    }
+}
+
+fn untyped(input: Input<'_>) -> Result<Json, String> {
+    match (input.bytes(), input.items(), input.entries()) {
+        (Some(bytes), _, _) => Ok(code_points(&bytes)),
+        (_, Some(items), _) => items.map(untyped).collect(),
+        (_, _, Some(entries)) => entries.map(|(key, it)| Ok((key, untyped(it)?))).collect(),
+        _ => match *input.value {
+            Value::Float(number) => serde_json::to_value(mapping::from_double(number)),
+            ref other => serde_json::to_value(other),
+        }
+        .map_err(|error| error.to_string()),
+    }
+}
+
+fn code_points(bytes: &[u8]) -> Json {
+    Json::String(bytes.iter().copied().map(char::from).collect())
+}

@@ -1,0 +1,236 @@
+//! What the mappings between the three formats and Connect's schemas have in common.
+
+use crate::data::logical::{self, Logical};
+use crate::data::{Data, Schema, Type, Value};
+use bytes::Bytes;
+use std::collections::{BTreeMap, HashSet};
+use std::sync::Arc;
+
+pub const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
+pub const DATE: &str = "org.apache.kafka.connect.data.Date";
+pub const UUID: &str = "io.debezium.data.Uuid";
+
+const MAX_NAME_BYTES: usize = 256;
+const MAX_NESTING: usize = 32;
+/// Allows about 10,000 fields.
+const MAX_SCHEMA_BYTES: usize = 4 << 20;
+const BYTES_PER_FIELD: usize = 400;
+
+/// Connect's schemas are trees, so a type is copied to each place that uses it. A type inside
+/// itself, or beyond the bounds, becomes [`untyped`].
+pub struct Expansion<K> {
+    enclosing: Vec<K>,
+    bytes: usize,
+}
+
+impl<K: PartialEq> Expansion<K> {
+    pub fn new() -> Expansion<K> {
+        Expansion {
+            enclosing: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    /// Returns whether a type with these fields may be expanded. If so, `leave` must follow.
+    pub fn enter(&mut self, key: K, fields: impl Iterator<Item = impl AsRef<str>>) -> bool {
+        let is_allowed = self.bytes < MAX_SCHEMA_BYTES
+            && self.enclosing.len() < MAX_NESTING
+            && !self.enclosing.contains(&key);
+        if is_allowed {
+            let sizes = fields.map(|name| BYTES_PER_FIELD + name.as_ref().len());
+            self.bytes += BYTES_PER_FIELD + sizes.sum::<usize>();
+            self.enclosing.push(key);
+        }
+        is_allowed
+    }
+
+    pub fn leave(&mut self) {
+        self.enclosing.pop();
+    }
+}
+
+/// Stands for any value. Sinks treat it as JSON.
+pub fn untyped() -> Schema {
+    optional(Schema::new(Type::Struct))
+}
+
+pub fn optional(schema: Schema) -> Schema {
+    Schema {
+        optional: true,
+        ..schema
+    }
+}
+
+pub fn named(name: &str, schema: Schema) -> Schema {
+    Schema {
+        name: (name.len() <= MAX_NAME_BYTES).then(|| name.to_owned()),
+        ..schema
+    }
+}
+
+pub fn logical(name: &str, kind: Type) -> Schema {
+    named(name, Schema::new(kind))
+}
+
+/// `what` is `Time` or `Timestamp`, and `digits` is the precision of its unit.
+pub fn temporal(what: &str, digits: u32, kind: Type) -> Schema {
+    let name = match digits {
+        3 => format!("org.apache.kafka.connect.data.{what}"),
+        6 => format!("io.debezium.time.Micro{what}"),
+        _ => format!("io.debezium.time.Nano{what}"),
+    };
+    logical(&name, kind)
+}
+
+pub fn decimal(scale: i64) -> Schema {
+    Schema {
+        parameters: Some(BTreeMap::from([("scale".to_owned(), scale.to_string())])),
+        ..logical(DECIMAL, Type::Bytes)
+    }
+}
+
+pub fn scale(schema: &Schema) -> i64 {
+    let scale = schema.parameters.as_ref().and_then(|it| it.get("scale"));
+    scale.and_then(|it| it.parse().ok()).unwrap_or(0)
+}
+
+/// Reads the scale from the `connect.parameters` that Confluent's converters put in a schema.
+pub fn scale_parameter(parameters: Option<&serde_json::Value>) -> i64 {
+    let scale = parameters.and_then(|it| it["scale"].as_str()?.parse().ok());
+    scale.unwrap_or(0)
+}
+
+pub fn array(items: Schema) -> Schema {
+    Schema {
+        items: Some(Arc::new(items)),
+        ..Schema::new(Type::Array)
+    }
+}
+
+pub fn map(values: Schema) -> Schema {
+    Schema {
+        keys: Some(Arc::new(Schema::new(Type::String))),
+        values: Some(Arc::new(values)),
+        ..Schema::new(Type::Map)
+    }
+}
+
+pub fn structure(fields: impl Iterator<Item = (impl Into<String>, Schema)>) -> Schema {
+    let fields = fields.map(|(name, schema)| {
+        let field = Some(name.into());
+        Arc::new(Schema { field, ..schema })
+    });
+    Schema {
+        fields: Some(fields.collect()),
+        ..Schema::new(Type::Struct)
+    }
+}
+
+pub fn fields(schema: &Schema) -> impl Iterator<Item = (&str, &Schema)> {
+    let fields = schema.fields.iter().flatten();
+    fields.map(|it| (it.field.as_deref().unwrap_or_default(), &**it))
+}
+
+/// Returns the schema of an array's items or a map's values.
+pub fn contents(schema: &Schema) -> Result<&Schema, String> {
+    let contents = schema.items.as_deref().or(schema.values.as_deref());
+    contents.ok_or_else(|| "an array or a map has no schema for its contents".to_owned())
+}
+
+/// Names the structs of one schema. Those without a name are numbered as Confluent numbers them.
+#[derive(Default)]
+pub struct StructNames(HashSet<String>);
+
+impl StructNames {
+    pub fn next(&mut self, preferred: &str) -> String {
+        let numbered = (2..).map(|number| format!("{preferred}{number}"));
+        let mut names = [preferred.to_owned()].into_iter().chain(numbered);
+        names
+            .find(|name| self.0.insert(name.clone()))
+            .expect("there are infinitely many")
+    }
+}
+
+/// JSON has no numbers that are not finite, and would turn them into nulls.
+pub fn from_double(number: f64) -> Value {
+    match number {
+        f64::INFINITY => Value::Text("Infinity".to_owned()),
+        f64::NEG_INFINITY => Value::Text("-Infinity".to_owned()),
+        _ if number.is_nan() => Value::Text("NaN".to_owned()),
+        _ => Value::Float(number),
+    }
+}
+
+/// Goes through the shortest decimal form, so that 0.1 does not become 0.10000000149.
+pub fn from_float(number: f32) -> Value {
+    from_double(number.to_string().parse().unwrap_or(number.into()))
+}
+
+/// A value with its schema, if it has one.
+#[derive(Clone, Copy)]
+pub struct Input<'a> {
+    pub schema: Option<&'a Schema>,
+    pub value: &'a Value,
+}
+
+impl<'a> Input<'a> {
+    pub fn of(data: &'a Data) -> Input<'a> {
+        Input {
+            schema: data.schema.as_deref(),
+            value: &data.value,
+        }
+    }
+
+    pub fn mismatch(self, expected: &str) -> String {
+        format!("expected {expected}, but found {}", self.value.type_name())
+    }
+
+    pub fn items(self) -> Option<impl Iterator<Item = Input<'a>>> {
+        let Value::Array(items) = self.value else {
+            return None;
+        };
+        let schema = self.schema.and_then(|it| it.items.as_deref());
+        Some(items.iter().map(move |value| Input { schema, value }))
+    }
+
+    pub fn entries(self) -> Option<impl Iterator<Item = (&'a str, Input<'a>)>> {
+        let Value::Object(fields) = self.value else {
+            return None;
+        };
+        Some(
+            fields
+                .iter()
+                .enumerate()
+                .map(move |(index, (name, value))| {
+                    let schema = self
+                        .schema
+                        .and_then(|it| it.field(name, index))
+                        .map(|it| &**it);
+                    (name.as_str(), Input { schema, value })
+                }),
+        )
+    }
+
+    pub fn bytes(self) -> Option<Bytes> {
+        match (self.value, self.schema.map(|it| it.kind)) {
+            (Value::Bytes(bytes), _) => Some(bytes.clone()),
+            (Value::Text(text), Some(Type::Bytes)) => logical::from_base64(text).ok(),
+            _ => None,
+        }
+    }
+
+    /// Returns a time or a timestamp in the unit with `digits` decimal places. A plain integer is
+    /// taken to be in that unit already.
+    pub fn time(self, digits: u32) -> Option<i128> {
+        let Value::Integer(count) = *self.value else {
+            return None;
+        };
+        let unit = 10_i128.pow(9 - digits);
+        Some(match self.schema.and_then(Logical::of) {
+            Some(Logical::Time(own) | Logical::Timestamp(own)) => {
+                (i128::from(count) * own).div_euclid(unit)
+            }
+            _ => count.into(),
+        })
+    }
+}

@@ -1,0 +1,58 @@
+//! Protobuf records. A sink reads any message of a file, and a source writes the first one.
+
+mod read;
+mod well_known;
+mod write;
+
+pub use write::to_schema_text;
+
+use super::mapping::Input;
+use super::registry::Codec;
+use crate::data::{Data, Schema};
+use crate::task::lock;
+use millrace_schema::protobuf::ProtobufSchema;
+use prost_reflect::{MessageDescriptor, ReflectMessage};
+use std::sync::{Arc, Mutex};
+
+const MAX_CACHED_MESSAGE_TYPES: usize = 32;
+
+pub struct ProtobufCodec {
+    protobuf: ProtobufSchema,
+    schemas: Mutex<Vec<(MessageDescriptor, Arc<Schema>)>>,
+}
+
+impl ProtobufCodec {
+    pub fn new(protobuf: ProtobufSchema) -> ProtobufCodec {
+        let schemas = Mutex::default();
+        ProtobufCodec { protobuf, schemas }
+    }
+
+    fn schema(&self, message: MessageDescriptor) -> Arc<Schema> {
+        let mut schemas = lock(&self.schemas);
+        if let Some((_, schema)) = schemas.iter().find(|it| it.0 == message) {
+            return schema.clone();
+        }
+        let schema = Arc::new(read::schema(&message));
+        schemas.truncate(MAX_CACHED_MESSAGE_TYPES - 1);
+        schemas.insert(0, (message, schema.clone()));
+        schema
+    }
+}
+
+impl Codec for ProtobufCodec {
+    fn decode(&self, payload: &[u8]) -> Result<Data, String> {
+        let message = self.protobuf.message(payload).map_err(|error| error.0)?;
+        Ok(Data {
+            value: read::value(&message, payload.len())?,
+            schema: Some(self.schema(message.descriptor())),
+        })
+    }
+
+    fn encode(&self, data: &Data) -> Result<Vec<u8>, String> {
+        let first = self.protobuf.file().messages().next();
+        let json = write::to_json(&first.ok_or("it has no message")?, Input::of(data))?;
+        self.protobuf
+            .encode(&json.to_string())
+            .map_err(|error| error.0)
+    }
+}

@@ -1,0 +1,138 @@
+//! From Protobuf to Connect. A field that is not set is null if it tracks presence, and otherwise
+//! has its default. The members of a `oneof` are ordinary optional fields.
+
+use super::well_known::{WellKnown, is_wrapper};
+use crate::converter::mapping::{self, Expansion};
+use crate::data::{Schema, Type, Value};
+use prost_reflect::{
+    DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value as Proto,
+};
+
+/// Fields that are not set take no bytes, so a small record can stand for many values. It may
+/// expand to about this size, plus the factor below.
+const BASE_BUDGET_BYTES: usize = 4 << 20;
+const MAX_EXPANSION: usize = 128;
+const BYTES_PER_FIELD: usize = 8;
+
+pub fn schema(message: &MessageDescriptor) -> Schema {
+    message_schema(message, &mut Expansion::new())
+}
+
+fn message_schema(message: &MessageDescriptor, expansion: &mut Expansion<String>) -> Schema {
+    if let Some(known) = WellKnown::of_message(message) {
+        return known.schema();
+    }
+    let names = message.fields().map(|it| it.name().to_owned());
+    if !expansion.enter(message.full_name().to_owned(), names) {
+        return mapping::untyped();
+    }
+    let fields = message
+        .fields()
+        .map(|it| (it.name().to_owned(), field_schema(&it, expansion)));
+    let mut fields = Vec::from_iter(fields);
+    expansion.leave();
+    match fields.len() {
+        1 if is_wrapper(message) => fields.remove(0).1,
+        _ => mapping::named(message.full_name(), mapping::structure(fields.into_iter())),
+    }
+}
+
+fn field_schema(field: &FieldDescriptor, expansion: &mut Expansion<String>) -> Schema {
+    let schema = match field.kind() {
+        Kind::Message(entry) if field.is_map() => {
+            let values = field_schema(&entry.map_entry_value_field(), expansion);
+            return mapping::map(values);
+        }
+        Kind::Message(message) => message_schema(&message, expansion),
+        Kind::Double => Schema::new(Type::Double),
+        Kind::Float => Schema::new(Type::Float),
+        Kind::Int32 | Kind::Sint32 | Kind::Sfixed32 => Schema::new(Type::Int32),
+        Kind::Int64 | Kind::Sint64 | Kind::Sfixed64 | Kind::Uint32 | Kind::Fixed32 => {
+            Schema::new(Type::Int64)
+        }
+        // The upper half of the range needs a decimal column.
+        Kind::Uint64 | Kind::Fixed64 => mapping::logical(mapping::DECIMAL, Type::Int64),
+        Kind::Bool => Schema::new(Type::Boolean),
+        Kind::String | Kind::Enum(_) => Schema::new(Type::String),
+        Kind::Bytes => Schema::new(Type::Bytes),
+    };
+    match (field.is_list(), field.supports_presence()) {
+        (true, _) => mapping::array(schema),
+        (_, true) => mapping::optional(schema),
+        _ => schema,
+    }
+}
+
+/// The decoder has already bounded the depth.
+pub fn value(message: &DynamicMessage, payload_bytes: usize) -> Result<Value, String> {
+    read_message(
+        message,
+        &mut (BASE_BUDGET_BYTES + payload_bytes * MAX_EXPANSION),
+    )
+}
+
+fn spend(budget_bytes: &mut usize, name: &str) -> Result<String, String> {
+    *budget_bytes = budget_bytes
+        .checked_sub(BYTES_PER_FIELD + name.len())
+        .ok_or_else(|| format!("the record expands to over {MAX_EXPANSION} times its size"))?;
+    Ok(name.to_owned())
+}
+
+fn read_message(message: &DynamicMessage, budget_bytes: &mut usize) -> Result<Value, String> {
+    let descriptor = message.descriptor();
+    if let Some(known) = WellKnown::of_message(&descriptor) {
+        let value = known.read(message);
+        return value.ok_or_else(|| format!("the {} is out of range", descriptor.name()));
+    }
+    let mut fields = Vec::new();
+    for field in descriptor.fields() {
+        let name = spend(budget_bytes, field.name())?;
+        let value = match field.supports_presence() && !message.has_field(&field) {
+            true => Value::Null,
+            false => read(&message.get_field(&field), &field.kind(), budget_bytes)
+                .map_err(|error| format!("field {name}: {error}"))?,
+        };
+        fields.push((name, value));
+    }
+    Ok(match fields.len() {
+        1 if is_wrapper(&descriptor) => fields.remove(0).1,
+        _ => Value::Object(fields),
+    })
+}
+
+fn read(value: &Proto, kind: &Kind, budget_bytes: &mut usize) -> Result<Value, String> {
+    Ok(match value {
+        Proto::Bool(value) => Value::Boolean(*value),
+        Proto::I32(number) => Value::Integer((*number).into()),
+        Proto::I64(number) => Value::Integer(*number),
+        Proto::U32(number) => Value::Integer((*number).into()),
+        Proto::U64(number) => {
+            i64::try_from(*number).map_or_else(|_| Value::Text(number.to_string()), Value::Integer)
+        }
+        Proto::F32(number) => mapping::from_float(*number),
+        Proto::F64(number) => mapping::from_double(*number),
+        Proto::String(text) => Value::Text(text.clone()),
+        Proto::Bytes(bytes) => Value::Bytes(bytes.clone()),
+        Proto::EnumNumber(number) => match kind.as_enum().and_then(|it| it.get_value(*number)) {
+            Some(symbol) => Value::Text(spend(budget_bytes, symbol.name())?),
+            None => Value::Text(number.to_string()),
+        },
+        Proto::Message(message) => read_message(message, budget_bytes)?,
+        Proto::List(items) => {
+            let items = items.iter().map(|item| read(item, kind, budget_bytes));
+            Value::Array(items.collect::<Result<_, _>>()?)
+        }
+        Proto::Map(entries) => {
+            let entry = kind.as_message().ok_or("a map has no entry type")?;
+            let value_kind = entry.map_entry_value_field().kind();
+            let mut fields = Vec::new();
+            for (key, value) in entries {
+                let key = read(&key.clone().into(), kind, budget_bytes)?.to_text();
+                fields.push((key, read(value, &value_kind, budget_bytes)?));
+            }
+            // A sink that repeats a range must produce the same bytes.
+            fields.sort_by(|left, right| left.0.cmp(&right.0));
+            Value::Object(fields)
+        }
+    })
+}

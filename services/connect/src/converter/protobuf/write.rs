@@ -1,0 +1,152 @@
+//! From Connect to Protobuf. A value that is not a struct becomes the only field of a message.
+
+use super::well_known::{WellKnown, is_wrapper};
+use crate::converter::mapping::{self, Input, StructNames};
+use crate::data::{Schema, Type, Value};
+use crate::settings::simple_name;
+use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
+use serde_json::{Map, Value as Json, json};
+use std::collections::BTreeSet;
+
+/// The name that Confluent's converter gives to the first struct without one.
+const DEFAULT_NAME: &str = "ConnectDefault1";
+
+pub fn to_schema_text(schema: &Schema) -> Result<String, String> {
+    let mut file = ProtoFile::default();
+    match schema.kind {
+        Type::Struct => file.message(schema)?,
+        _ => file.message(&mapping::structure([("value", schema.clone())].into_iter()))?,
+    };
+    let imports = file
+        .imports
+        .iter()
+        .map(|it| format!("import \"{}\";\n", it.name_and_file().1));
+    let imports = String::from_iter(imports);
+    Ok(format!(
+        "syntax = \"proto3\";\n{imports}{}",
+        file.messages.concat()
+    ))
+}
+
+#[derive(Default)]
+struct ProtoFile {
+    imports: BTreeSet<WellKnown>,
+    messages: Vec<String>,
+    names: StructNames,
+}
+
+impl ProtoFile {
+    /// Adds a message before those that it uses, and returns its name.
+    fn message(&mut self, schema: &Schema) -> Result<String, String> {
+        let name = self
+            .names
+            .next(schema.name.as_deref().map_or(DEFAULT_NAME, simple_name));
+        let (position, mut body) = (self.messages.len(), String::new());
+        for (number, (name, field)) in (1..).zip(mapping::fields(schema)) {
+            let declared = match field.kind {
+                Type::Array => format!("repeated {}", self.type_name(mapping::contents(field)?)?),
+                Type::Map => format!(
+                    "map<string, {}>",
+                    self.type_name(mapping::contents(field)?)?
+                ),
+                _ if field.optional => format!("optional {}", self.type_name(field)?),
+                _ => self.type_name(field)?,
+            };
+            body += &format!("  {declared} {} = {number};\n", identifier(name)?);
+        }
+        let text = format!("message {} {{\n{body}}}\n", identifier(&name)?);
+        self.messages.insert(position, text);
+        Ok(name)
+    }
+
+    fn type_name(&mut self, schema: &Schema) -> Result<String, String> {
+        if let Some(known) = WellKnown::of_schema(schema) {
+            self.imports.insert(known);
+            return Ok(format!(".{}", known.name_and_file().0));
+        }
+        let name = match schema.kind {
+            Type::Int8 | Type::Int16 | Type::Int32 => "int32",
+            Type::Int64 => "int64",
+            Type::Float => "float",
+            Type::Double => "double",
+            Type::Boolean => "bool",
+            Type::String => "string",
+            Type::Bytes => "bytes",
+            Type::Struct => return self.message(schema),
+            Type::Array | Type::Map => {
+                return Err("Protobuf has no array or map directly inside another".to_owned());
+            }
+        };
+        Ok(name.to_owned())
+    }
+}
+
+fn identifier(name: &str) -> Result<&str, String> {
+    match name
+        .chars()
+        .all(|it| it.is_ascii_alphanumeric() || it == '_')
+    {
+        true => Ok(name),
+        false => Err(format!("\"{name}\" is not a valid name in Protobuf")),
+    }
+}
+
+/// Returns a record in the proto3 JSON mapping. The encoder checks what this leaves open.
+pub fn to_json(message: &MessageDescriptor, input: Input<'_>) -> Result<Json, String> {
+    let is_map = input.schema.is_some_and(|it| it.kind == Type::Map);
+    let is_struct = matches!(input.value, Value::Object(_)) && !is_map;
+    let mut fields = message.fields();
+    match (fields.next(), fields.next()) {
+        (Some(only), None) if !is_struct && !is_wrapper(message) => {
+            Ok(json!({only.name(): field_json(&only, input)?}))
+        }
+        _ => message_json(message, input),
+    }
+}
+
+fn message_json(message: &MessageDescriptor, input: Input<'_>) -> Result<Json, String> {
+    if let Some(known) = WellKnown::of_message(message) {
+        return known
+            .to_json(input)
+            .ok_or_else(|| input.mismatch(message.full_name()));
+    }
+    let Some(entries) = input.entries() else {
+        return Ok(json!(input.value));
+    };
+    let mut fields = Map::new();
+    for (name, input) in entries {
+        let json = match message.get_field_by_name(name) {
+            Some(field) => field_json(&field, input).map_err(|it| format!("field {name}: {it}"))?,
+            None => json!(input.value),
+        };
+        fields.insert(name.to_owned(), json);
+    }
+    Ok(fields.into())
+}
+
+fn field_json(field: &FieldDescriptor, input: Input<'_>) -> Result<Json, String> {
+    match (field.kind(), input.items(), input.entries()) {
+        (Kind::Message(entry), _, Some(entries)) if field.is_map() => {
+            let values = entry.map_entry_value_field();
+            entries
+                .map(|(key, it)| Ok((key, field_json(&values, it)?)))
+                .collect()
+        }
+        (kind, Some(items), _) if field.is_list() => items.map(|it| single(&kind, it)).collect(),
+        (kind, _, _) => single(&kind, input),
+    }
+}
+
+fn single(kind: &Kind, input: Input<'_>) -> Result<Json, String> {
+    match (kind, input.value, input.bytes()) {
+        (Kind::Message(message), _, _) => message_json(message, input),
+        // The JSON mapping would take text for base64, and the reverse.
+        (Kind::Bytes, Value::Text(text), None) => Ok(json!(Value::Bytes(text.clone().into()))),
+        (Kind::String, _, Some(bytes)) => {
+            let text = str::from_utf8(&bytes).map_err(|_| input.mismatch("UTF-8 text"));
+            text.map(Json::from)
+        }
+        (_, Value::Float(number), _) => Ok(json!(mapping::from_double(*number))),
+        (_, other, _) => Ok(json!(other)),
+    }
+}

@@ -1,0 +1,221 @@
+//! The converters for records that start with the id of a schema in a registry.
+//!
+//! A sink converts records without waiting, so [`RegistryConverter::load_schemas`] fetches all the
+//! schemas of a batch first. An outage therefore interrupts a task before any record is judged.
+
+use super::client::{RegisteredSchema, RegistryClient};
+use super::settings::{RegistrySettings, SchemaChoice};
+use super::{ConvertError, avro, json_schema, protobuf};
+use crate::data::{Data, Schema};
+use crate::error::Error;
+use crate::task::lock;
+use bytes::Bytes;
+use millrace_schema::{Format, framing};
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::sync::{Arc, Mutex};
+
+/// A cache is emptied when it exceeds one of these. The size is that of the schemas' texts.
+const MAX_CACHED_SCHEMAS: usize = 256;
+const MAX_CACHED_BYTES: usize = 4 << 20;
+
+/// Reads and writes the records of one registered schema.
+pub trait Codec: Send + Sync {
+    fn decode(&self, payload: &[u8]) -> Result<Data, String>;
+    fn encode(&self, data: &Data) -> Result<Vec<u8>, String>;
+}
+
+#[derive(Clone)]
+struct LoadedSchema {
+    id: i32,
+    codec: Arc<dyn Codec>,
+}
+
+struct Cache<K> {
+    schemas: HashMap<K, LoadedSchema>,
+    bytes: usize,
+}
+
+impl<K: Eq + Hash> Cache<K> {
+    fn new() -> Cache<K> {
+        Cache {
+            schemas: HashMap::new(),
+            bytes: 0,
+        }
+    }
+
+    fn load(
+        &mut self,
+        key: K,
+        format: Format,
+        registered: RegisteredSchema,
+    ) -> Result<LoadedSchema, String> {
+        let id = registered.id;
+        let codec = codec(format, &registered).map_err(|error| format!("schema {id}: {error}"))?;
+        if self.schemas.len() >= MAX_CACHED_SCHEMAS || self.bytes > MAX_CACHED_BYTES {
+            *self = Cache::new();
+        }
+        let dependencies = registered.dependencies.iter().map(|it| it.text.len());
+        self.bytes += registered.text.len() + dependencies.sum::<usize>();
+        self.schemas.insert(
+            key,
+            LoadedSchema {
+                id,
+                codec: codec.clone(),
+            },
+        );
+        Ok(LoadedSchema { id, codec })
+    }
+}
+
+fn codec(format: Format, registered: &RegisteredSchema) -> Result<Arc<dyn Codec>, String> {
+    if registered.format != format {
+        let actual = registered.format;
+        return Err(format!(
+            "its type is {actual}, but the converter needs {format}"
+        ));
+    }
+    let parsed = millrace_schema::Schema::parse(format, &registered.text, &registered.dependencies);
+    Ok(match parsed.map_err(|error| error.0)? {
+        millrace_schema::Schema::Avro(schema) => Arc::new(avro::AvroCodec::new(schema)),
+        millrace_schema::Schema::Protobuf(schema) => Arc::new(protobuf::ProtobufCodec::new(schema)),
+        millrace_schema::Schema::Json(schema) => {
+            Arc::new(json_schema::JsonCodec::new(schema, registered)?)
+        }
+    })
+}
+
+pub struct RegistryConverter {
+    format: Format,
+    settings: Arc<RegistrySettings>,
+    /// Shared by a connector's tasks, and kept when they reconnect, since an id never changes.
+    by_id: Arc<Mutex<Cache<i32>>>,
+    client: Option<RegistryClient>,
+    /// The schemas of the current batch, or why an id has none. An unknown id is not cached for
+    /// longer, because it may still be imported.
+    of_batch: HashMap<i32, Result<LoadedSchema, String>>,
+    /// By topic and by the schema of the records as JSON, which is empty for the latest version.
+    for_writing: Cache<(String, String)>,
+}
+
+/// A clone is for another task, or for a task that reconnects.
+impl Clone for RegistryConverter {
+    fn clone(&self) -> RegistryConverter {
+        RegistryConverter {
+            by_id: self.by_id.clone(),
+            ..RegistryConverter::new(self.format, self.settings.clone())
+        }
+    }
+}
+
+impl RegistryConverter {
+    pub fn new(format: Format, settings: Arc<RegistrySettings>) -> RegistryConverter {
+        RegistryConverter {
+            format,
+            settings,
+            by_id: Arc::new(Mutex::new(Cache::new())),
+            client: None,
+            of_batch: HashMap::new(),
+            for_writing: Cache::new(),
+        }
+    }
+
+    fn client(&mut self) -> Result<&mut RegistryClient, Error> {
+        let client = match self.client.take() {
+            Some(client) => client,
+            None => RegistryClient::new(self.settings.clone())?,
+        };
+        Ok(self.client.insert(client))
+    }
+
+    pub async fn load_schemas(&mut self, batch: impl Iterator<Item = &Bytes>) -> Result<(), Error> {
+        self.of_batch.clear();
+        for (id, _) in batch.filter_map(|bytes| framing::split(bytes)) {
+            if self.of_batch.contains_key(&id) {
+                continue;
+            }
+            let cached = lock(&self.by_id).schemas.get(&id).cloned();
+            let schema = match cached {
+                Some(schema) => Ok(schema),
+                None => match self.client()?.by_id(id).await {
+                    Ok(registered) => lock(&self.by_id).load(id, self.format, registered),
+                    Err(ConvertError::Record(why) | ConvertError::NotFound(why)) => Err(why),
+                    Err(ConvertError::Task(error)) => return Err(error),
+                },
+            };
+            self.of_batch.insert(id, schema);
+        }
+        Ok(())
+    }
+
+    pub fn decode(&self, bytes: &[u8]) -> Result<Data, String> {
+        let (id, payload) = framing::split(bytes).ok_or(
+            "expected a zero byte and a schema id; the producer must use a registry's serializer",
+        )?;
+        let schema = self
+            .of_batch
+            .get(&id)
+            .expect("the batch's schemas are loaded");
+        let data = schema.as_ref()?.codec.decode(payload);
+        data.map_err(|error| format!("schema {id}: {error}"))
+    }
+
+    pub async fn encode(&mut self, topic: &str, data: &Data) -> Result<Bytes, ConvertError> {
+        let own = match (self.settings.schema_choice, &data.schema) {
+            (SchemaChoice::Latest, _) => None,
+            (_, Some(schema)) => Some(&**schema),
+            (_, None) => {
+                let message = "the data has no schema; register one for the topic, and set \
+                    auto.register.schemas=false and use.latest.version=true";
+                return Err(message.to_owned().into());
+            }
+        };
+        let own_json = own.and_then(|schema| serde_json::to_string(schema).ok());
+        let key = (topic.to_owned(), own_json.unwrap_or_default());
+        let LoadedSchema { id, codec } = match self.for_writing.schemas.get(&key) {
+            Some(schema) => schema.clone(),
+            None => {
+                let registered = self.find_for_writing(topic, own).await?;
+                let loaded = self.for_writing.load(key, self.format, registered);
+                // An unusable latest version would reject every record.
+                loaded.map_err(|why| match own {
+                    Some(_) => ConvertError::Record(why),
+                    None => Error::Fatal(why).into(),
+                })?
+            }
+        };
+        let payload = codec
+            .encode(data)
+            .map_err(|error| format!("schema {id}: {error}"))?;
+        Ok(framing::join(id, &payload).into())
+    }
+
+    async fn find_for_writing(
+        &mut self,
+        topic: &str,
+        own: Option<&Schema>,
+    ) -> Result<RegisteredSchema, ConvertError> {
+        if let Some(name) = &self.settings.unsupported_by_sources {
+            return Err(Error::Fatal(format!("native sources do not support {name}")).into());
+        }
+        let (format, subject) = (self.format, format!("{topic}-{}", self.settings.part));
+        let Some(own) = own else {
+            return self.client()?.latest(&subject).await;
+        };
+        let text = match format {
+            Format::Avro => avro::to_schema_text(own),
+            Format::Protobuf => protobuf::to_schema_text(own),
+            Format::Json => json_schema::to_schema_text(own),
+        }?;
+        let registers = self.settings.schema_choice == SchemaChoice::Register;
+        Ok(RegisteredSchema {
+            id: self
+                .client()?
+                .find_id(&subject, format, &text, registers)
+                .await?,
+            format,
+            text,
+            dependencies: Vec::new(),
+        })
+    }
+}

@@ -1,0 +1,191 @@
+//! The settings of the converters that use a schema registry, under Confluent's names.
+
+use crate::connectors::tls_config;
+use crate::settings::{Config, Kind, RawConfig, Setting, SettingError, simple_name};
+use percent_encoding::percent_decode_str;
+use reqwest::Url;
+use std::sync::Arc;
+
+const URL: &str = "schema.registry.url";
+
+pub const REGISTRY_SETTINGS: &[Setting] = &[
+    Setting::required(
+        URL,
+        Kind::List,
+        "The registry's URLs. A failed request tries the next one. Defaults to the worker's.",
+    ),
+    Setting::optional(
+        "basic.auth.credentials.source",
+        Kind::Choice(&["USER_INFO", "URL"]),
+        "",
+        "Where the user and the password are. Defaults to the place that has them.",
+    )
+    .alias("schema.registry.basic.auth.credentials.source"),
+    Setting::optional(
+        "basic.auth.user.info",
+        Kind::Password,
+        "",
+        "`user:password` for basic authentication.",
+    )
+    .alias("schema.registry.basic.auth.user.info"),
+    Setting::optional(
+        "bearer.auth.credentials.source",
+        Kind::Choice(&["STATIC_TOKEN"]),
+        "STATIC_TOKEN",
+        "Where the bearer token comes from.",
+    ),
+    Setting::optional(
+        "bearer.auth.token",
+        Kind::Password,
+        "",
+        "A token to send instead of a password.",
+    ),
+    Setting::optional(
+        "schema.registry.ssl.truststore.location",
+        Kind::Text,
+        "",
+        "The CAs to trust, as a PEM, PKCS#12 or JKS file or as PEM text. Defaults to the system's.",
+    )
+    .alias("schema.registry.ssl.truststore.certificates"),
+    Setting::optional(
+        "schema.registry.ssl.truststore.password",
+        Kind::Password,
+        "",
+        "The password of that file.",
+    ),
+    Setting::optional(
+        "auto.register.schemas",
+        Kind::Boolean,
+        "true",
+        "Whether a source registers the schema of its records, or only looks it up.",
+    ),
+    Setting::optional(
+        "use.latest.version",
+        Kind::Boolean,
+        "false",
+        "Whether a source writes with the subject's latest schema. Needs \
+         `auto.register.schemas=false`.",
+    ),
+];
+
+pub enum Credentials {
+    None,
+    Basic { user: String, password: String },
+    Bearer(String),
+}
+
+/// How a source finds the schema to write with.
+#[derive(Clone, Copy, PartialEq)]
+pub enum SchemaChoice {
+    Register,
+    LookUp,
+    Latest,
+}
+
+pub struct RegistrySettings {
+    /// Not empty, and without credentials.
+    pub urls: Vec<Url>,
+    pub credentials: Credentials,
+    pub schema_choice: SchemaChoice,
+    /// `key` or `value`, which ends the subject's name.
+    pub part: String,
+    /// A setting that would change what a source writes, but is not implemented. Sinks ignore it.
+    pub unsupported_by_sources: Option<String>,
+    config: Config,
+}
+
+impl RegistrySettings {
+    /// `converter` is `key.converter` or `value.converter`.
+    pub fn new(
+        converter: &str,
+        raw: &RawConfig,
+        worker: &RawConfig,
+    ) -> Result<RegistrySettings, Vec<SettingError>> {
+        let prefix = format!("{converter}.");
+        let raw = &with_worker_defaults(&prefix, raw, worker);
+        let config = Config::parse(REGISTRY_SETTINGS, raw, &prefix)?;
+        let invalid = |name, message| vec![SettingError::new(&format!("{prefix}{name}"), message)];
+        let is_http = |url: &Url| ["http", "https"].contains(&url.scheme());
+        let urls = config.list(URL).into_iter();
+        let urls: Option<Vec<Url>> = urls
+            .map(|it| Url::parse(&it).ok().filter(is_http))
+            .collect();
+        let Some(mut urls) = urls.filter(|urls| !urls.is_empty()) else {
+            return Err(invalid(URL, "expected URLs such as http://localhost:8081"));
+        };
+        let credentials = credentials(&config, &urls[0])
+            .ok_or_else(|| invalid("basic.auth.user.info", "expected user:password"))?;
+        for url in &mut urls {
+            // These fail only for a URL without a host.
+            let _ = (url.set_username(""), url.set_password(None));
+        }
+        let part = converter.trim_end_matches(".converter").to_owned();
+        let unsupported = [
+            (
+                format!("{prefix}{part}.subject.name.strategy"),
+                "TopicNameStrategy",
+            ),
+            (format!("{prefix}use.schema.id"), "-1"),
+        ];
+        let is_changed = |(name, default): &(String, &str)| {
+            raw.get(name)
+                .is_some_and(|it| simple_name(it.trim()) != *default)
+        };
+        Ok(RegistrySettings {
+            urls,
+            credentials,
+            schema_choice: match config.boolean("auto.register.schemas") {
+                true => SchemaChoice::Register,
+                false if config.boolean("use.latest.version") => SchemaChoice::Latest,
+                false => SchemaChoice::LookUp,
+            },
+            part,
+            unsupported_by_sources: unsupported.into_iter().find(is_changed).map(|it| it.0),
+            config,
+        })
+    }
+
+    pub fn tls(&self) -> crate::error::Result<Arc<rustls::ClientConfig>> {
+        let truststore = |name| {
+            self.config
+                .optional(&format!("schema.registry.ssl.truststore.{name}"))
+        };
+        tls_config(truststore("location"), truststore("password"), true)
+    }
+}
+
+/// A converter without a URL uses the worker's `schema.registry.*`. A converter with its own URL
+/// inherits none of them, so that the worker's password does not go to another server.
+fn with_worker_defaults(prefix: &str, raw: &RawConfig, worker: &RawConfig) -> RawConfig {
+    let has_url = raw.contains_key(&format!("{prefix}{URL}"));
+    let defaults = worker
+        .iter()
+        .filter(|it| !has_url && it.0.starts_with("schema.registry."));
+    let defaults = defaults.map(|(name, value)| (format!("{prefix}{name}"), value.clone()));
+    defaults.chain(raw.clone()).collect()
+}
+
+/// Returns `None` if `basic.auth.user.info` is needed, but is missing or malformed.
+fn credentials(config: &Config, url: &Url) -> Option<Credentials> {
+    if let Some(token) = config.optional("bearer.auth.token") {
+        return Some(Credentials::Bearer(token.trim().to_owned()));
+    }
+    let decode = |text| percent_decode_str(text).decode_utf8_lossy().into_owned();
+    let user_info = config.optional("basic.auth.user.info");
+    Some(
+        match (config.text("basic.auth.credentials.source"), user_info) {
+            ("USER_INFO", _) | ("", Some(_)) => {
+                let (user, password) = user_info?.split_once(':')?;
+                Credentials::Basic {
+                    user: user.to_owned(),
+                    password: password.to_owned(),
+                }
+            }
+            _ if url.username().is_empty() => Credentials::None,
+            _ => Credentials::Basic {
+                user: decode(url.username()),
+                password: decode(url.password().unwrap_or_default()),
+            },
+        },
+    )
+}
