@@ -15,6 +15,7 @@ import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.runtime.typeutils.InternalTypeInfo;
 import org.apache.flink.types.RowKind;
 import org.apache.flink.util.Collector;
+import org.apache.flink.util.ExceptionUtils;
 import org.apache.flink.util.InstantiationUtil;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
 
@@ -80,6 +81,10 @@ final class CheckedDeserializer implements KafkaRecordDeserializationSchema<RowD
     try {
       format.deserialize(record, new ListCollector<>(rows));
     } catch (IOException | RuntimeException error) {
+      if (ExceptionUtils.findThrowable(error, RegistryClient.Failure.class).isPresent()) {
+        // The record may be valid, so the job restarts and reads it again.
+        throw error;
+      }
       reject(record, UserError.describe(error).lines().findFirst().orElse(""));
       // A failed value leaves its key in the connector's buffer.
       if (record.key() != null) {

@@ -19,6 +19,7 @@ import org.apache.kafka.clients.admin.ListTransactionsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.TransactionListing;
 import org.apache.kafka.clients.admin.TransactionState;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.KafkaFuture;
 import org.apache.kafka.common.TopicPartition;
@@ -53,14 +54,20 @@ final class Cluster {
     admin = Admin.create(adminSettings);
   }
 
-  /** Credentials become references to the file, which keeps them out of plans, logs and state. */
-  private void load(Path file) {
+  static Properties read(Path file) {
     Properties properties = new Properties();
     try (InputStream in = Files.newInputStream(file)) {
       properties.load(in);
     } catch (IOException error) {
       throw new UserError("cannot read %s: %s", file, error);
     }
+    return properties;
+  }
+
+  /** Credentials become references to the file, which keeps them out of plans, logs and state. */
+  private void load(Path file) {
+    Properties properties = read(file);
+    properties.keySet().removeIf(name -> name.toString().startsWith(RegistrySettings.PREFIX));
     boolean hasProviders = properties.containsKey("config.providers");
     for (String name : properties.stringPropertyNames()) {
       boolean isReference = !hasProviders && name.matches("(sasl|ssl)\\..*");
@@ -94,9 +101,9 @@ final class Cluster {
     }
   }
 
-  /** Returns the values of the first records of a topic. */
-  List<byte[]> sample(String topic) {
-    List<byte[]> values = new ArrayList<>();
+  /** Returns the first records of a topic. */
+  List<ConsumerRecord<byte[], byte[]>> sample(String topic) {
+    List<ConsumerRecord<byte[], byte[]>> records = new ArrayList<>();
     var bytes = new ByteArrayDeserializer();
     Map<String, Object> consumerSettings = new HashMap<>(settings);
     consumerSettings.remove("group.id");
@@ -109,13 +116,13 @@ final class Cluster {
       consumer.seekToBeginning(partitions);
       var ends = consumer.endOffsets(partitions, SAMPLE_TIMEOUT);
       Instant deadline = Instant.now().plus(SAMPLE_TIMEOUT);
-      while (values.size() < SAMPLE_SIZE
+      while (records.size() < SAMPLE_SIZE
           && Instant.now().isBefore(deadline)
           && partitions.stream().anyMatch(it -> consumer.position(it) < ends.get(it))) {
-        consumer.poll(Duration.ofMillis(200)).forEach(record -> values.add(record.value()));
+        consumer.poll(Duration.ofMillis(200)).forEach(records::add);
       }
     }
-    return values;
+    return records;
   }
 
   /** Aborts the open transactions whose IDs start with {@code prefix}, and returns their number. */

@@ -38,6 +38,10 @@ final class ColumnInference {
           "topic %s has no JSON objects to infer columns from; declare them with CREATE TABLE",
           topic);
     }
+    return withRecordTime(fields);
+  }
+
+  static Schema withRecordTime(Map<String, DataType> fields) {
     Schema.Builder schema = Schema.newBuilder();
     fields.forEach(schema::column);
     if (!fields.containsKey(RECORD_TIME)) {

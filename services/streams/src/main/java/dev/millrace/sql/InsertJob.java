@@ -168,7 +168,10 @@ final class InsertJob {
   private String lastFailure() throws InterruptedException {
     try {
       var failure = flink.getExecutionGraph(JOB_ID).get().getFailureInfo();
-      return failure == null ? "see the log" : UserError.describe(failure.getException());
+      return failure == null
+          ? "see the log"
+          : UserError.describe(
+              failure.getException().deserializeError(getClass().getClassLoader()));
     } catch (ExecutionException error) {
       return "see the log";
     }

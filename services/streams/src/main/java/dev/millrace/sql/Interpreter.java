@@ -44,6 +44,7 @@ final class Interpreter {
     List<ModifyOperation> inserts = new ArrayList<>();
     List<Statement> origins = new ArrayList<>();
     String job = name;
+    session.refreshSchemas();
     session.setJob(job);
     for (Statement statement : statements) {
       try {

@@ -18,6 +18,8 @@ final class Options {
 
         --bootstrap-server HOST:PORT  Brokers to contact first, separated by commas.
         --command-config FILE         Read client settings, such as TLS and SASL, from this file.
+        --schema-registry-url URL     The registry with the topics' schemas, or '' for none. Defaults
+                                      to http://localhost:8081 if the brokers are local and have one.
         --file FILE                   Run the statements in this file.
         --execute SQL                 Run these statements.
         --name NAME                   The job's name, which is also its consumer group and starts its
@@ -40,6 +42,7 @@ final class Options {
       Set.of(
           "bootstrap-server",
           "command-config",
+          "schema-registry-url",
           "file",
           "execute",
           "name",

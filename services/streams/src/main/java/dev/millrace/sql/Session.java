@@ -73,6 +73,7 @@ final class Session {
   private final Options options;
   private final Map<String, String> defaults = new HashMap<>(DEFAULTS);
   private final Set<ObjectIdentifier> derivedTables = new HashSet<>();
+  private final TopicSchemas schemas;
   private final TopicTables topicTables;
   private final TableEnvironmentImpl tables;
 
@@ -83,10 +84,17 @@ final class Session {
     var settings =
         EnvironmentSettings.newInstance().withConfiguration(Configuration.fromMap(defaults));
     tables = TableEnvironmentImpl.create(settings.build());
-    topicTables = new TopicTables(cluster, options);
+    schemas = new TopicSchemas(cluster, options);
+    RegistryFormat.schemas = schemas;
+    topicTables = new TopicTables(cluster, schemas, options);
     tables.loadModule("millrace", topicTables);
-    tables.registerCatalog(TopicCatalog.NAME, new TopicCatalog(cluster));
+    tables.registerCatalog(TopicCatalog.NAME, new TopicCatalog(cluster, schemas));
     tables.useCatalog(TopicCatalog.NAME);
+  }
+
+  /** Makes the next statements use the latest schemas. */
+  void refreshSchemas() {
+    schemas.refresh();
   }
 
   /** Names the job that the next statements belong to. Parsing already creates their sources. */

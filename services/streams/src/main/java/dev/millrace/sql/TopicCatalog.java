@@ -3,6 +3,7 @@ package dev.millrace.sql;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.TreeSet;
 import org.apache.flink.table.catalog.CatalogBaseTable;
 import org.apache.flink.table.catalog.CatalogTable;
@@ -13,17 +14,19 @@ import org.apache.flink.table.catalog.exceptions.TableNotExistException;
 import org.apache.flink.table.catalog.stats.CatalogColumnStatistics;
 import org.apache.flink.table.catalog.stats.CatalogTableStatistics;
 
-/** The declared tables, and a table with inferred columns for each other topic. */
+/** The declared tables, and for each other topic a table from its schema or from its records. */
 final class TopicCatalog extends GenericInMemoryCatalog {
   static final String NAME = "millrace";
   static final String DATABASE = "topics";
 
   private final Cluster cluster;
+  private final TopicSchemas schemas;
   private final Map<String, CatalogTable> inferred = new HashMap<>();
 
-  TopicCatalog(Cluster cluster) {
+  TopicCatalog(Cluster cluster, TopicSchemas schemas) {
     super(NAME, DATABASE);
     this.cluster = cluster;
+    this.schemas = schemas;
   }
 
   @Override
@@ -39,14 +42,18 @@ final class TopicCatalog extends GenericInMemoryCatalog {
   public CatalogBaseTable getTable(ObjectPath path) throws TableNotExistException {
     String name = path.getObjectName();
     boolean isUndeclared = path.getDatabaseName().equals(DATABASE) && !tableExists(path);
-    if (isUndeclared && (inferred.containsKey(name) || cluster.topics().contains(name))) {
+    Optional<CatalogTable> typed = isUndeclared ? schemas.table(name) : Optional.empty();
+    if (typed.isPresent()) {
+      return typed.get();
+    } else if (isUndeclared && (inferred.containsKey(name) || cluster.topics().contains(name))) {
       return inferred.computeIfAbsent(name, this::infer);
     }
     return super.getTable(path);
   }
 
   private CatalogTable infer(String topic) {
-    var schema = ColumnInference.infer(topic, cluster.sample(topic));
+    var values = cluster.sample(topic).stream().map(record -> record.value()).toList();
+    var schema = ColumnInference.infer(topic, values);
     return CatalogTable.newBuilder().schema(schema).build();
   }
 

@@ -21,8 +21,9 @@ import org.apache.flink.table.factories.FactoryUtil;
 import org.apache.flink.table.module.Module;
 
 /**
- * Completes the options of a table that names no connector, so that it stands for the JSON topic of
- * the same name. A table with a primary key holds the latest record for each key.
+ * Completes the options of a table that names no connector, so that it stands for the topic of the
+ * same name, in the format of its schema or else JSON. A table with a primary key holds the latest
+ * record for each key.
  */
 final class TopicTables implements Module, DynamicTableSourceFactory, DynamicTableSinkFactory {
   /** The most that brokers allow by default. Flink's own default exceeds it. */
@@ -43,10 +44,12 @@ final class TopicTables implements Module, DynamicTableSourceFactory, DynamicTab
   Query query;
 
   private final Cluster cluster;
+  private final TopicSchemas schemas;
   private final Options options;
 
-  TopicTables(Cluster cluster, Options options) {
+  TopicTables(Cluster cluster, TopicSchemas schemas, Options options) {
     this.cluster = cluster;
+    this.schemas = schemas;
     this.options = options;
   }
 
@@ -68,9 +71,12 @@ final class TopicTables implements Module, DynamicTableSourceFactory, DynamicTab
       // Checkpoints hold the positions. The group only makes the lag visible to Kafka's tools.
       var job = context.getConfiguration().getOptional(PipelineOptions.NAME);
       job.ifPresent(name -> all.putIfAbsent("properties.group.id", name));
+      // Without a primary key, the registry's formats read a missing key as NULL columns.
+      boolean needsKey =
+          all.get("connector").equals("upsert-kafka")
+              || (all.containsKey("key.format") && !usesRegistry(all.get("key.format")));
       var requirements =
-          new Requirements(
-              timeField(table.getResolvedSchema()).orElse(null), all.containsKey("key.format"));
+          new Requirements(timeField(table.getResolvedSchema()).orElse(null), needsKey);
       if (all.containsKey("topic")) {
         List.of(all.get("topic").split(";")).forEach(topic -> read.put(topic, requirements));
       }
@@ -123,9 +129,13 @@ final class TopicTables implements Module, DynamicTableSourceFactory, DynamicTab
     if (!all.containsKey("topic-pattern")) {
       all.putIfAbsent("topic", context.getObjectIdentifier().getObjectName());
     }
+    String topic =
+        all.getOrDefault("topic", context.getObjectIdentifier().getObjectName()).split(";")[0];
     // Flink accepts the options of `format` either without the prefix `value.` or with it.
-    String format = all.containsKey("format") ? all.remove("format") : "json";
-    String valueFormat = all.computeIfAbsent("value.format", name -> format);
+    String format = all.containsKey("format") ? all.remove("format") : all.get("value.format");
+    String valueFormat =
+        all.computeIfAbsent(
+            "value.format", name -> format != null ? format : defaultFormat(topic + "-value"));
     for (String name : List.copyOf(all.keySet())) {
       if (name.startsWith(valueFormat + ".")) {
         all.put("value." + name, all.remove(name));
@@ -136,14 +146,35 @@ final class TopicTables implements Module, DynamicTableSourceFactory, DynamicTab
         table.getResolvedSchema().getPrimaryKey().isPresent() && !valueFormat.endsWith("-json");
     all.put("connector", isUpsert ? "upsert-kafka" : "kafka");
     if (isUpsert || all.containsKey("key.fields")) {
-      all.putIfAbsent("key.format", "json");
+      // A table that chooses a format without schemas does not depend on the registry.
+      boolean isPlain = format != null && !usesRegistry(format);
+      all.computeIfAbsent(
+          "key.format",
+          name ->
+              isPlain
+                  ? "json"
+                  : valueFormat.equals(RegistryFormat.AVRO_NAME)
+                      ? valueFormat
+                      : defaultFormat(topic + "-key"));
     }
     for (String part : List.of("key", "value")) {
-      if ("json".equals(all.get(part + ".format"))) {
+      String partFormat = all.get(part + ".format");
+      if ("json".equals(partFormat)) {
         all.putIfAbsent(part + ".json.timestamp-format.standard", "ISO-8601");
+      } else if (usesRegistry(partFormat)) {
+        all.putIfAbsent(part + "." + partFormat + ".subject", topic + "-" + part);
+        all.put(part + "." + partFormat + ".is-key", "" + part.equals("key"));
       }
     }
     return all;
+  }
+
+  private String defaultFormat(String subject) {
+    return schemas.exists(subject) ? RegistryFormat.NAME : "json";
+  }
+
+  private static boolean usesRegistry(String format) {
+    return RegistryFormat.NAME.equals(format) || RegistryFormat.AVRO_NAME.equals(format);
   }
 
   private static Optional<String> timeField(ResolvedSchema schema) {

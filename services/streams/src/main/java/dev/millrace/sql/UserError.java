@@ -1,7 +1,7 @@
 package dev.millrace.sql;
 
 /** An error whose message is all that the user needs to see. */
-final class UserError extends RuntimeException {
+class UserError extends RuntimeException {
   private static final long serialVersionUID = 1;
 
   /** Whether the job's settings come from a KafkaStream, and not from the command line. */

@@ -1,0 +1,382 @@
+"""Tables that take their columns from a schema, checked with Confluent's serializers."""
+
+from datetime import UTC, date, datetime
+from decimal import Decimal
+
+import pytest
+from harness.clients import create_topic, produce
+from schemas import avro, json_schema, protobuf, record
+
+TIME = datetime(2026, 1, 2, 3, 4, 5, 678901, UTC)
+CITY = {"city": "Oslo"}
+TREE = {"label": "a", "next": {"label": "b"}}
+
+AVRO = avro(
+    record(
+        "shop.Order",
+        id="long",
+        address="shop.Address",
+        state={"type": "enum", "name": "State", "symbols": ["NEW", "PAID"]},
+        ts={"type": "long", "logicalType": "timestamp-micros"},
+        due={"type": "int", "logicalType": "date"},
+        price={"type": "bytes", "logicalType": "decimal", "precision": 9, "scale": 2},
+        tags={"type": "array", "items": "string"},
+        counts={"type": "map", "values": "int"},
+        digest={"type": "fixed", "name": "Digest", "size": 2},
+        code=["null", "int", "string"],
+        tree=record("Tree", label="string", next=["null", "Tree"]),
+    ),
+    {"shop.Address": record("shop.Address", city="string")},
+)
+AVRO_ORDER = {
+    "id": 2**53 + 1,
+    "address": CITY,
+    "state": "PAID",
+    "ts": TIME,
+    "due": date(2026, 2, 3),
+    "price": Decimal("19.99"),
+    "tags": ["a", "b"],
+    "counts": {"x": 1},
+    "digest": b"\x00\xff",
+    "code": "7",
+    "tree": {"label": "a", "next": {"label": "b", "next": None}},
+}
+AVRO_COLUMNS = {
+    "id": "BIGINT",
+    "address": "ROW<`city` STRING>",
+    "state": "STRING",
+    "ts": "TIMESTAMP_LTZ(6)",
+    "due": "DATE",
+    "price": "DECIMAL(9, 2)",
+    "tags": "ARRAY<STRING>",
+    "counts": "MAP<STRING, INT>",
+    "digest": "BYTES",
+    "code": "ROW<`int` INT, `string` STRING>",
+    "tree": "ROW<`label` STRING, `next` STRING>",
+}
+
+# Order is not the first message, so its records name it by an index.
+PROTOBUF = protobuf(
+    "Order",
+    """
+    import "address.proto";
+    import "google/protobuf/timestamp.proto";
+    import "google/protobuf/wrappers.proto";
+    import "google/type/date.proto";
+    message Tree { string label = 1; Tree next = 2; }
+    message Order {
+      enum State { NEW = 0; PAID = 1; }
+      int64 id = 1; Address address = 2; State state = 3; google.protobuf.Timestamp ts = 4;
+      repeated string tags = 5; map<int32, string> names = 6; uint64 big = 7; bytes digest = 8;
+      oneof code { int32 number = 9; string text = 10; }
+      google.protobuf.Int32Value rank = 11; Tree tree = 12; google.type.Date due = 13;
+    }
+    """,
+    {"address.proto": "message Address { string city = 1; }"},
+)
+PROTOBUF_ORDER = {
+    "id": str(2**53 + 1),
+    "address": CITY,
+    "state": "PAID",
+    "ts": "2026-01-02T03:04:05.678901Z",
+    "tags": ["a", "b"],
+    "names": {"1": "x"},
+    "big": str(2**64 - 1),
+    "digest": "AP8=",
+    "number": 0,
+    "rank": 0,
+    "tree": TREE,
+    "due": {"year": 2026, "month": 2, "day": 3},
+}
+PROTOBUF_COLUMNS = {
+    "id": "BIGINT",
+    "address": "ROW<`city` STRING>",
+    "state": "STRING",
+    "ts": "TIMESTAMP_LTZ(9)",
+    "tags": "ARRAY<STRING>",
+    "names": "MAP<INT, STRING>",
+    "big": "DECIMAL(20, 0)",
+    "digest": "BYTES",
+    "number": "INT",
+    "text": "STRING",
+    "rank": "INT",
+    "tree": "ROW<`label` STRING, `next` STRING>",
+    "due": "BYTES",
+}
+
+
+def json_object(**properties):
+    schemas = {name: {"type": it} if isinstance(it, str) else it for name, it in properties.items()}
+    return {"type": "object", "properties": schemas, "additionalProperties": False}
+
+
+JSON = json_schema(
+    json_object(
+        id={"type": "integer", "minimum": 1},
+        address={"$ref": "address.json"},
+        state={"enum": ["NEW", "PAID"]},
+        ts={"type": "string", "format": "date-time"},
+        price={"oneOf": [{"type": "null"}, {"type": "number"}]},
+        tags={"type": "array", "items": {"type": "string"}},
+        counts={"type": "object", "additionalProperties": {"type": "integer"}},
+        note="string",
+        extra={},
+        tree={"$ref": "#/definitions/tree"},
+    )
+    | {"definitions": {"tree": json_object(label="string", next={"$ref": "#/definitions/tree"})}},
+    {"address.json": json_object(city="string")},
+)
+JSON_ORDER = {
+    "id": 2**53 + 1,
+    "address": CITY,
+    "state": "PAID",
+    "ts": "2026-01-02T03:04:05.678901Z",
+    "price": 19.99,
+    "tags": ["a", "b"],
+    "counts": {"x": 1},
+    "extra": [1, {"a": None}],
+    "tree": TREE,
+}
+JSON_COLUMNS = {
+    "id": "BIGINT",
+    "address": "ROW<`city` STRING>",
+    "state": "STRING",
+    "ts": "TIMESTAMP_LTZ(6)",
+    "price": "DOUBLE",
+    "tags": "ARRAY<STRING>",
+    "counts": "MAP<STRING, BIGINT>",
+    "note": "STRING",
+    "extra": "STRING",
+    "tree": "ROW<`label` STRING, `next` STRING>",
+}
+
+
+def output(job):
+    return [line.split("\t") for line in job.output_path.read_text().splitlines()]
+
+
+@pytest.mark.parametrize(
+    "schema, order, columns",
+    [
+        pytest.param(AVRO, AVRO_ORDER, AVRO_COLUMNS, id="avro"),
+        pytest.param(PROTOBUF, PROTOBUF_ORDER, PROTOBUF_COLUMNS, id="protobuf"),
+        pytest.param(JSON, JSON_ORDER, JSON_COLUMNS, id="json"),
+    ],
+)
+def test_every_type_is_read_and_written(sql, client, start, schema, order, columns):
+    client.create("orders", schema, [order])
+    client.create("copies", schema, [order])
+
+    job = start(
+        """
+        DESCRIBE orders;
+        INSERT INTO copies SELECT * FROM orders;
+        CREATE TABLE plain AS
+        SELECT id, o.address.city, state, CAST(ts AS TIMESTAMP(6)), tags[2], o.tree.`next`
+        FROM orders o;
+        """,
+        "--bounded",
+    )
+    job.finish()
+
+    assert {row[0]: row[1] for row in output(job)[1:-1]} == columns
+    assert output(job)[-1][0] == "record_time"
+    assert client.values(sql.reader("copies"), schema) == [order, order]
+    # A topic without a subject holds JSON.
+    [(*cells, tree)] = sql.reader("plain").rows()
+    assert cells == [2**53 + 1, "Oslo", "PAID", TIME.replace(tzinfo=None), "b"]
+    assert tree.startswith('{"label":"b"')
+
+
+EVENTS = avro(
+    ["shop.Opened", "shop.Closed"],
+    {name: record(name, at="long") for name in ("shop.Opened", "shop.Closed")},
+)
+NESTED = protobuf(
+    "Event",
+    """
+    import "google/protobuf/struct.proto";
+    message Event { google.protobuf.Struct data = 1; optional int32 n = 2; }
+    """,
+)
+DRAFT_2020 = {"$schema": "https://json-schema.org/draft/2020-12/schema"}
+COMPOSED = json_schema(
+    DRAFT_2020 | {"allOf": [{"$ref": "https://example.com/base.json"}], "required": ["n"]},
+    {"https://example.com/base.json": DRAFT_2020 | json_object(n={"type": ["integer", "null"]})},
+)
+
+
+def test_schemas_other_than_plain_records_are_copied(sql, client, start):
+    topics = {
+        "events": (EVENTS, [("shop.Closed", {"at": 1}), ("shop.Opened", {"at": 2})]),
+        "blobs": (avro({"type": "bytes"}), [b"\x01\x02"]),
+        "structs": (NESTED, [{"data": {"a": [1.5, {"b": True}, None], "c": "x"}, "n": 0}, {}]),
+        "composed": (COMPOSED, [{"n": None}, {"n": 1}]),
+        "free": (json_schema({"type": "object"}), [{"a": [1]}]),
+    }
+    script = ""
+    for topic, (schema, values) in topics.items():
+        client.create(topic, schema, values)
+        client.create(f"{topic}_copy", schema, values)
+        script += f"INSERT INTO `{topic}_copy` SELECT * FROM `{topic}`;"
+
+    job = start(script + "SELECT Closed.`at` FROM events;", "--bounded")
+    job.finish()
+
+    assert output(job) == [["at"], ["1"], ["NULL"]]
+    for topic, (schema, _) in topics.items():
+        values = client.values(sql.reader(topic), schema)
+        assert client.values(sql.reader(f"{topic}_copy"), schema) == values * 2
+
+
+def avro_versions():
+    def state(*symbols):
+        return {"type": "enum", "name": "State", "symbols": symbols}
+
+    old = record("Item", dropped="string", n="int", title="string", state=state("A"))
+    name, unit = ("string", {"aliases": ["title"]}), ("string", {"default": "kg"})
+    current = record("Item", n="long", name=name, unit=unit, state=state("A"))
+    label = ("string", {"aliases": ["name"]})
+    new = record(
+        "Item", state=state("B", "A"), label=label, n="long", added=("int", {"default": 0})
+    )
+    return [
+        (avro(old), {"dropped": "x", "n": 1, "title": "old", "state": "A"}),
+        (avro(current), {"n": 2, "name": "current", "unit": "g", "state": "A"}),
+        (avro(new), {"n": 3, "label": "new", "added": 5, "state": "B"}),
+    ], "kg"
+
+
+def protobuf_versions():
+    def item(symbols, fields, before=""):
+        return protobuf("Item", f"enum State {{ {symbols} }} {before} message Item {{ {fields} }}")
+
+    old = item("A = 0;", "int32 n = 1; string title = 2; State state = 3; string dropped = 9;")
+    current = item("A = 0;", "int64 n = 1; string name = 2; State state = 3; string unit = 4;")
+    fields = "int64 n = 1; string label = 2; State state = 3; int32 added = 5;"
+    new = item("A = 0; B = 1;", fields, "message Other {}")
+    return [
+        (old, {"dropped": "x", "n": 1, "title": "old"}),
+        (current, {"n": 2, "name": "current", "unit": "g"}),
+        (new, {"n": 3, "label": "new", "added": 5, "state": "B"}),
+    ], ""
+
+
+def json_versions():
+    shared = {"n": "integer", "name": "string", "state": "string"}
+    old, current = json_object(**shared), json_object(**shared, unit="string")
+    new = json_object(**shared, unit="string", added="integer")
+    return [
+        (json_schema(old), {"n": 1, "name": "old", "state": "A"}),
+        (json_schema(current), {"n": 2, "name": "current", "unit": "g", "state": "A"}),
+        (json_schema(new), {"n": 3, "name": "new", "added": 5, "state": "B"}),
+    ], None
+
+
+@pytest.mark.parametrize("versions", [avro_versions, protobuf_versions, json_versions])
+def test_running_job_reads_older_and_newer_versions(cluster, sql, client, start, versions):
+    (old, current, new), default_unit = versions()
+    create_topic(cluster, "items")
+    for schema, value in (old, current):
+        client.send("items", schema, [value])
+    job = start("CREATE TABLE copies AS SELECT n, name, unit, state FROM items;")
+    copies = sql.reader("copies")
+    copies.wait_for(2)
+
+    client.send("items", new[0], [new[1]])
+    copies.wait_for(3)
+
+    assert copies.rows() == [
+        (1, "old", default_unit, "A"),
+        (2, "current", "g", "A"),
+        (3, "new", default_unit, "B"),
+    ]
+    assert job.stop().restarts == 0
+
+
+def test_keys_with_a_schema_become_columns(cluster, sql, client, start):
+    value = avro(record("User", id="int", age="int"))
+    keys = {
+        "scalar": (avro({"type": "string"}), "ann"),
+        "separate": (avro(record("Key", id="int", region="string")), {"id": 9, "region": "eu"}),
+        "repeated": (avro(record("Key", id="int")), {"id": 1}),
+    }
+    script, records = "", {}
+    for topic, (schema, key) in keys.items():
+        for name in (f"{topic}_copy", topic):
+            create_topic(cluster, name)
+            [key_data] = client.serialize(name, schema, [key], "key")
+            [value_data] = client.serialize(name, value, [{"id": 1, "age": 30}])
+        produce(cluster, topic, [(key_data, value_data), (key_data, None)])
+        records[topic] = {key_data: [value_data]}
+        script += f"DESCRIBE {topic}; INSERT INTO {topic}_copy SELECT * FROM {topic};"
+    produce(cluster, "scalar", [(None, value_data)])
+    records["scalar"][None] = [value_data]
+
+    job = start(script, "--bounded")
+    job.finish()
+
+    names = " ".join(row[0] for row in output(job) if row[0] != "record_time")
+    assert names == "name record_key id age name key_id key_region id age name id age"
+    # Equal schemas have the same ID in every subject.
+    assert {topic: sql.reader(f"{topic}_copy").read_to_the_end() for topic in keys} == records
+
+
+def test_avro_schema_is_registered_from_the_columns(cluster, sql, gateway, client, start):
+    client.create("orders", AVRO, [AVRO_ORDER, AVRO_ORDER])
+    script = """
+        CREATE TABLE totals (city STRING PRIMARY KEY NOT ENFORCED, total {})
+        WITH ('format' = 'avro-confluent');
+        INSERT INTO totals SELECT o.address.city, SUM(price) FROM orders o GROUP BY o.address.city;
+        CREATE TABLE copies WITH ('format' = 'avro-confluent') AS
+        SELECT id, address, ts, due, price, tags, counts, ARRAY[ts] AS times FROM orders;
+    """
+    start(script.format("DECIMAL(12, 2)"), "--bounded", "--validate").succeed()
+    assert "totals-value" not in gateway.registry.get("/subjects")
+
+    start(script.format("DECIMAL(12, 2)"), "--bounded").finish()
+
+    names = ("id", "address", "ts", "due", "price", "tags", "counts")
+    copy = {name: AVRO_ORDER[name] for name in names} | {"times": [TIME]}
+    assert client.values(sql.reader("copies"), AVRO) == [copy, copy]
+    [(key, values)] = sql.reader("totals").read_to_the_end().items()
+    assert client.deserialize("totals", AVRO, [key], "key") == [CITY]
+    assert client.deserialize("totals", AVRO, values[-1:]) == [CITY | {"total": Decimal("39.98")}]
+
+    # The key's subject also applies to a table with a primary key, where a tombstone deletes.
+    produce(cluster, "totals", [(key, None)])
+    keyed = """
+        CREATE TABLE totals LIKE totals (EXCLUDING ALL);
+        ALTER TABLE totals ADD PRIMARY KEY (city) NOT ENFORCED;
+        SELECT * FROM totals;
+    """
+    query = start(keyed, "--bounded")
+    query.succeed()
+    assert output(query)[-1] == ["-D", "Oslo", "39.98"]
+
+    messages = start(script.format("DOUBLE"), "--bounded").fail()
+    assert "subject totals-value rejects the table's columns" in messages
+    assert gateway.registry.get("/subjects/totals-value/versions") == [1]
+
+
+@pytest.mark.parametrize(
+    "schema, order, script, message",
+    [
+        (AVRO, AVRO_ORDER, "INSERT INTO orders (id) VALUES (1)", "field `address`: it is NULL"),
+        (PROTOBUF, PROTOBUF_ORDER, "INSERT INTO orders (state) VALUES ('LOST')", "[NEW, PAID]"),
+        (JSON, JSON_ORDER, "INSERT INTO orders (id) VALUES (0)", "minimum value of 1"),
+        (AVRO, AVRO_ORDER, "CREATE TABLE orders AS SELECT 1 AS other", "has no fields [other]"),
+    ],
+    ids=["required field", "enum symbol", "constraint", "unknown column"],
+)
+def test_row_that_breaks_the_schema_is_not_written(
+    sql, client, start, schema, order, script, message
+):
+    client.create("orders", schema, [order])
+
+    messages = start(script).fail()
+
+    assert "subject orders-value" in messages
+    assert message in messages
+    assert "is restarting" not in messages
+    assert client.values(sql.reader("orders"), schema) == [order]
