@@ -3,8 +3,8 @@
 #   docker build --tag millrace/broker .                       the broker and the Kafka tools
 #   docker build --tag millrace/operator --target operator .   the Kubernetes operator
 #
-# The optional images are the targets streams (Apache Flink), connect (the native connectors) and
-# connect-jvm (Apache Kafka Connect).
+# The optional images are the targets gateway (REST API, console and schema registry), streams
+# (Apache Flink), connect (the native connectors) and connect-jvm (Apache Kafka Connect).
 #
 # The targets NAME-prebuilt compile nothing and pull nothing. They copy
 # target/image, which tools/images.sh prepares from binaries that were built on the host.
@@ -14,6 +14,8 @@
 
 # A Debian or Ubuntu image with rustup and make. The version must match rust-toolchain.toml.
 ARG BUILDER=docker.io/library/rust:1.95.0-bookworm
+# A Debian or Ubuntu image with Node.js, which builds the console.
+ARG NODE_BUILDER=docker.io/library/node:24-bookworm-slim
 ARG VERSION=0.1.0
 
 # --- Image metadata ---
@@ -30,6 +32,19 @@ USER 10001:10001
 EXPOSE 8080
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["/opt/millrace/bin/millrace-operator"]
+
+FROM scratch AS gateway-base
+ARG VERSION
+LABEL org.opencontainers.image.title="Millrace gateway" \
+      org.opencontainers.image.description="REST API, web console and schema registry" \
+      org.opencontainers.image.version="${VERSION}" \
+      org.opencontainers.image.licenses="Apache-2.0"
+USER 10001:10001
+# 8082 is for the REST API and the console, 8081 for the schema registry.
+EXPOSE 8081 8082
+STOPSIGNAL SIGTERM
+# The file is part of the entry point, so that arguments such as --override add to it.
+ENTRYPOINT ["/opt/millrace/bin/millrace-gateway", "/etc/millrace/gateway.properties"]
 
 FROM scratch AS streams-base
 ARG VERSION
@@ -95,6 +110,9 @@ COPY LICENSE target/image/[o]perator /
 FROM broker-base AS broker-prebuilt
 COPY LICENSE target/image/[b]roker /
 
+FROM gateway-base AS gateway-prebuilt
+COPY LICENSE target/image/[g]ateway /
+
 FROM streams-base AS streams-prebuilt
 COPY LICENSE target/image/[s]treams /
 
@@ -106,6 +124,12 @@ COPY LICENSE target/image/[c]onnect-jvm /
 
 # --- Images from source ---
 
+FROM ${NODE_BUILDER} AS console
+WORKDIR /src
+COPY tools tools
+COPY services/gateway/console services/gateway/console
+RUN tools/console.sh build
+
 FROM ${BUILDER} AS build
 WORKDIR /src
 # Install the compilers in a layer that survives changes to the source code.
@@ -113,6 +137,7 @@ COPY rust-toolchain.toml ./
 COPY tools/deps.sh tools/toolchain.sh tools/
 RUN tools/deps.sh
 COPY . .
+COPY --from=console /src/services/gateway/console/dist services/gateway/console/dist
 # The cargo profile: dist, release or dev.
 ARG PROFILE=dist
 # CI=1 rejects an outdated Cargo.lock. The intermediate files take several GB, and no later build
@@ -123,6 +148,9 @@ RUN make image-root CI=1 PROFILE="${PROFILE}" \
 
 FROM operator-base AS operator
 COPY --from=build /src/LICENSE /src/target/image/operator /
+
+FROM gateway-base AS gateway
+COPY --from=build /src/LICENSE /src/target/image/gateway /
 
 FROM connect-base AS connect
 COPY --from=build /src/LICENSE /src/target/image/connect /

@@ -32,13 +32,9 @@ help:
 DATA ?= $(CURDIR)/millrace-data
 
 .PHONY: run
-run: deps ## Run one broker on localhost:9092, with its data in ./millrace-data (DATA=...)
-	cargo build $(WORKSPACE) --release --bin millrace
-	@echo "data: $(DATA)"
-	exec $(TARGET)/release/millrace server config/kraft/server.properties \
-		--override listeners=PLAINTEXT://localhost:9092 \
-		--override advertised.listeners=PLAINTEXT://localhost:9092 \
-		--override millrace.metrics.listener=localhost:9644 --override log.dirs=$(DATA)
+run: deps console ## Run a broker on localhost:9092 and the console on localhost:8082 (DATA=...)
+	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bin millrace --bin millrace-gateway)
+	@$(RELEASE_BUILD) DATA="$(DATA)" exec tools/run.sh
 
 # Must be outside DATA: a broker rejects a log directory that contains unknown files.
 CLUSTER_DATA ?= $(CURDIR)/millrace-cluster
@@ -50,7 +46,7 @@ cluster: tools ## Run three brokers on localhost:19092, 19192 and 19292 (CLUSTER
 ##@ Build
 
 .PHONY: build
-build: deps ## Build the broker, the tools, the operator and the connectors into target/release
+build: deps console ## Build the broker, the tools, the operator and the services into target/release
 	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bins)
 
 .PHONY: tools
@@ -58,22 +54,28 @@ tools: deps ## Build only the broker and the programs behind bin/*.sh
 	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bin millrace --bin millrace-tools \
 		--bin millrace-connect)
 
+# Cargo embeds the console in the gateway if it has been built.
+.PHONY: console
+console: ## Build only the web console (needs Node.js)
+	$(if $(PROGRAMS),,tools/console.sh build)
+
 .PHONY: build-dist
-build-dist: deps ## Build everything with link-time optimization into target/dist
+build-dist: deps console ## Build everything with link-time optimization into target/dist
 	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --profile dist --bins)
 
 .PHONY: build-tests
-build-tests: deps ## Build the tests, and the binaries they run, into target/debug
+build-tests: deps console ## Build the tests, and the binaries they run, into target/debug
 	$(if $(PROGRAMS),,cargo test $(WORKSPACE) --tests --no-run --quiet)
 
-# The optional images are streams, connect and connect-jvm.
+# The optional images are gateway, streams, connect and connect-jvm.
 IMAGES ?= broker operator
 
 .PHONY: image
 image: build-dist ## Build the images millrace/broker and millrace/operator (IMAGES=...)
 	$(DIST_BUILD) tools/images.sh $(IMAGES)
 
-# The build stage of the Dockerfile runs this target. Cargo writes the profile "dev" to "debug".
+# The build stage of the Dockerfile runs this target, after another stage has built the console.
+# Cargo writes the profile "dev" to "debug".
 PROFILE ?= dist
 
 .PHONY: image-root
@@ -82,6 +84,7 @@ image-root: deps
 	$(call programs,$(patsubst dev,debug,$(PROFILE))) tools/image-root.sh
 
 .PHONY: kind
+kind: IMAGES += gateway
 kind: image ## Start a local Kubernetes cluster with three brokers (needs Docker)
 	tools/kind.sh
 
@@ -111,6 +114,7 @@ fmt: deps ## Format Rust, Python and shell code
 check: deps ## Check formatting, lints and dependency licenses
 	cargo fmt --all -- --check
 	tools/lint-scripts.sh
+	tools/console.sh check
 	tools/release.sh check
 	tools/deny.sh
 	cargo clippy $(WORKSPACE) --all-targets -- -D warnings
@@ -118,7 +122,7 @@ check: deps ## Check formatting, lints and dependency licenses
 NEXTEST = "$$(tools/tool.sh cargo-nextest)" nextest run $(WORKSPACE)
 
 .PHONY: test
-test: check sql-deps ## Run `check`, all Rust tests and the smoke tests; this is what CI runs
+test: check console sql-deps ## Run `check`, all Rust tests and the smoke tests; this is what CI runs
 	$(NEXTEST)
 	$(TEST_BUILD) e2e/pytest.sh
 
@@ -129,8 +133,8 @@ smoke: build-tests sql-deps ## Run only the pytest project in e2e/ (PYTEST='-k n
 .PHONY: test-all
 test-all: ## Run `test`, then the image, chaos, elasticity, security, monitoring, client and Kubernetes suites
 	$(MAKE) --no-print-directory -j1 test image-test chaos chaos-transactions chaos-drain \
-		exactly-once e2e-sql e2e-processors e2e-connect e2e-elasticity e2e-security \
-		authorization e2e-monitoring e2e
+		exactly-once e2e-sql e2e-processors e2e-connect e2e-gateway e2e-registry e2e-console \
+		e2e-elasticity e2e-security authorization e2e-monitoring e2e
 
 # CLIENTS=all selects every client; see e2e/clients/run.sh.
 CLIENTS ?= java,librdkafka,kcat,kafka-python,aiokafka
@@ -161,6 +165,18 @@ e2e-processors: build-tests ## Run the Kafka Streams, Spark, Flink DataStream an
 e2e-connect: build-tests ## Test the connectors against real systems, with kills (15 minutes)
 	$(TEST_BUILD) e2e/pytest.sh connect $(PYTEST)
 
+.PHONY: e2e-gateway
+e2e-gateway: build-tests ## Test the REST API, with two replicas and with generated requests
+	$(TEST_BUILD) e2e/pytest.sh gateway $(PYTEST)
+
+.PHONY: e2e-registry
+e2e-registry: build-tests ## Test the schema registry with real clients, with kills
+	$(TEST_BUILD) e2e/pytest.sh registry $(PYTEST)
+
+.PHONY: e2e-console
+e2e-console: build-tests ## Drive Chromium through every page of the console
+	$(TEST_BUILD) e2e/pytest.sh console $(PYTEST)
+
 .PHONY: e2e-monitoring
 e2e-monitoring: build-tests ## Test the alert rules and dashboards with Prometheus (4 minutes)
 	$(TEST_BUILD) e2e/pytest.sh monitoring $(PYTEST)
@@ -177,7 +193,7 @@ e2e: e2e-clients kubernetes ## Run `e2e-clients` and `kubernetes`
 
 .PHONY: e2e-full
 e2e-full: build-tests ## Run every Kubernetes suite (80 minutes)
-	$(TEST_BUILD) QUIET_S=300 e2e/kubernetes/run.sh install topics changes scaling leader security listeners monitoring streams connect clients many
+	$(TEST_BUILD) QUIET_S=300 e2e/kubernetes/run.sh install topics changes scaling leader security listeners monitoring streams connect gateway clients many
 
 .PHONY: clients
 clients: build-tests ## Run every client against both brokers and update docs/clients.md (40 minutes)
@@ -271,6 +287,10 @@ bench-sql: build-dist sql-deps ## Compare the throughput of the same SQL job (4 
 .PHONY: bench-connect
 bench-connect: build-dist ## Compare the PostgreSQL sink with Debezium's JDBC sink (3 minutes)
 	$(DIST_BUILD) bench/connect/run.sh
+
+.PHONY: bench-gateway
+bench-gateway: build-dist ## Measure the REST API, record search and the schema registry
+	$(DIST_BUILD) bench/gateway/run.sh
 
 .PHONY: bench-move
 bench-move: build-dist ## Move 2 GB to an empty broker, and measure a producer's latency (3 minutes)

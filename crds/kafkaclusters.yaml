@@ -31,6 +31,10 @@ spec:
     - jsonPath: .metadata.creationTimestamp
       name: Age
       type: date
+    - jsonPath: .status.gateway.url
+      name: Gateway
+      priority: 1
+      type: string
     - jsonPath: .status.conditions[?(@.type=="Ready")].message
       name: Message
       priority: 1
@@ -600,6 +604,233 @@ spec:
                   messageExpression: '''%s: must be an integer from 67108864 to 1099511627776, or -1''.format([[''millrace.memory.bytes''].filter(n, n in self && !(self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 67108864 && int(self[n]) <= 1099511627776)))])'
                   reason: FieldValueInvalid
                   rule: '[''millrace.memory.bytes''].all(n, !(n in self) || (self[n] in [-1] || self[n] in [''-1''] || ((self[n] != string(self[n]) || self[n].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) && int(self[n]) >= 67108864 && int(self[n]) <= 1099511627776)))'
+              gateway:
+                description: |-
+                  If set, even to `{}`, the operator runs the REST API, the web console and the schema
+                  registry behind the Service `<cluster>-gateway`.
+                properties:
+                  alternativeNames:
+                    description: More host names or IP addresses for the certificate.
+                    items:
+                      maxLength: 253
+                      pattern: ^([*][.])?[-A-Za-z0-9.:]+$
+                      type: string
+                    maxItems: 50
+                    type: array
+                  config:
+                    additionalProperties:
+                      maxLength: 1000
+                      x-kubernetes-int-or-string: true
+                    description: |-
+                      More gateway settings, such as `schema.compatibility.level`. Settings that the operator
+                      manages are rejected. Boolean values must be quoted.
+                    maxProperties: 200
+                    type: object
+                    x-kubernetes-validations:
+                    - message: choose the brokers' listener with spec.gateway.listener instead
+                      messageExpression: '''%s: choose the brokers\'' listener with spec.gateway.listener instead''.format([[''bootstrap.servers'',''client.security.protocol'',''client.sasl.mechanism'',''kafkastore.bootstrap.servers'',''kafkastore.security.protocol''].filter(n, n in self)])'
+                      reason: FieldValueForbidden
+                      rule: '![''bootstrap.servers'',''client.security.protocol'',''client.sasl.mechanism'',''kafkastore.bootstrap.servers'',''kafkastore.security.protocol''].exists(n, n in self)'
+                    - message: the operator configures the gateway's addresses and secrets; remove this setting
+                      messageExpression: '''%s: the operator configures the gateway\''s addresses and secrets; remove this setting''.format([[''listeners'',''metrics.listener'',''peers'',''session.secret'',''broker.metrics.urls'',''connect.file'',''ssl.keystore.location''].filter(n, n in self)])'
+                      reason: FieldValueForbidden
+                      rule: '![''listeners'',''metrics.listener'',''peers'',''session.secret'',''broker.metrics.urls'',''connect.file'',''ssl.keystore.location''].exists(n, n in self)'
+                    - message: use spec.gateway.schemaRegistry instead
+                      messageExpression: '''%s: use spec.gateway.schemaRegistry instead''.format([[''schema.registry.listeners''].filter(n, n in self)])'
+                      reason: FieldValueForbidden
+                      rule: '![''schema.registry.listeners''].exists(n, n in self)'
+                    - message: use spec.gateway.readOnly instead
+                      messageExpression: '''%s: use spec.gateway.readOnly instead''.format([[''read.only''].filter(n, n in self)])'
+                      reason: FieldValueForbidden
+                      rule: '![''read.only''].exists(n, n in self)'
+                    - message: use spec.gateway.oidc instead
+                      messageExpression: '''%s: use spec.gateway.oidc instead''.format([[''oidc.issuer.url'',''oidc.client.id'',''oidc.client.secret''].filter(n, n in self)])'
+                      reason: FieldValueForbidden
+                      rule: '![''oidc.issuer.url'',''oidc.client.id'',''oidc.client.secret''].exists(n, n in self)'
+                  image:
+                    description: Gateway image. Defaults to the one that matches the operator.
+                    type: string
+                  listener:
+                    description: |-
+                      Name of the listener that the gateway uses with each caller's credentials. It cannot have
+                      `tls` authentication. The default prefers `scram-sha-512`, then `oauth`, then no
+                      authentication, and among those an internal listener.
+                    maxLength: 15
+                    minLength: 1
+                    type: string
+                  networkPolicyPeers:
+                    description: |-
+                      The sources that may connect, as in the `from` field of a NetworkPolicy. Defaults to the
+                      listener's `networkPolicyPeers`.
+                    items:
+                      properties:
+                        ipBlock:
+                          properties:
+                            cidr:
+                              type: string
+                            except:
+                              items:
+                                type: string
+                              type: array
+                          required:
+                          - cidr
+                          type: object
+                        namespaceSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                        podSelector:
+                          properties:
+                            matchExpressions:
+                              items:
+                                properties:
+                                  key:
+                                    type: string
+                                  operator:
+                                    type: string
+                                  values:
+                                    items:
+                                      type: string
+                                    type: array
+                                required:
+                                - key
+                                - operator
+                                type: object
+                              type: array
+                            matchLabels:
+                              additionalProperties:
+                                type: string
+                              type: object
+                          type: object
+                      type: object
+                    maxItems: 50
+                    type: array
+                  oidc:
+                    description: |-
+                      Single sign-on for the console. It needs a listener with `oauth` authentication, whose
+                      issuer and trusted certificates it uses.
+                    properties:
+                      clientId:
+                        description: The client's ID.
+                        maxLength: 255
+                        minLength: 1
+                        type: string
+                      clientSecret:
+                        description: The client's secret. Omit it for a public client. The pods restart when it changes.
+                        properties:
+                          secretKeyRef:
+                            description: A key of a Secret in this namespace.
+                            properties:
+                              key:
+                                description: Key in the Secret.
+                                type: string
+                              name:
+                                description: Name of the Secret.
+                                maxLength: 253
+                                pattern: ^[a-z0-9]([-a-z0-9.]*[a-z0-9])?$
+                                type: string
+                            required:
+                            - key
+                            - name
+                            type: object
+                        required:
+                        - secretKeyRef
+                        type: object
+                      redirectUrl:
+                        description: |-
+                          The URL to which the provider sends the browser back. Defaults to `/api/oidc/callback` on
+                          the host of the request.
+                        maxLength: 500
+                        pattern: ^https?://
+                        type: string
+                      scope:
+                        description: The scopes to request, separated by spaces. Defaults to `openid`.
+                        maxLength: 500
+                        minLength: 1
+                        type: string
+                    required:
+                    - clientId
+                    type: object
+                  readOnly:
+                    default: false
+                    description: If true, the gateway rejects every change, including produced records and new schemas.
+                    type: boolean
+                  replicas:
+                    default: 1
+                    description: The number of pods. Defaults to 1.
+                    format: int32
+                    maximum: 100.0
+                    minimum: 1.0
+                    type: integer
+                  resources:
+                    description: Resources of each pod. Defaults to 50m of CPU, 64Mi, and a limit of 512Mi.
+                    properties:
+                      claims:
+                        items:
+                          properties:
+                            name:
+                              type: string
+                            request:
+                              type: string
+                          required:
+                          - name
+                          type: object
+                        type: array
+                      limits:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                      requests:
+                        additionalProperties:
+                          x-kubernetes-int-or-string: true
+                        type: object
+                    type: object
+                  schemaRegistry:
+                    default: true
+                    description: Whether to serve the schema registry on port 8081. Defaults to true.
+                    type: boolean
+                  template:
+                    default: {}
+                    description: Customization of the pods.
+                    properties:
+                      podOverrides:
+                        description: |-
+                          Patch for every pod template (`metadata` and `spec`, as in a Deployment). Containers and
+                          volumes are merged by name, and the container is named `main`. Host access and privileges
+                          are rejected unless the operator is installed with `allowPrivilegedPods`.
+                        type: object
+                        x-kubernetes-preserve-unknown-fields: true
+                      serviceAccountAnnotations:
+                        additionalProperties:
+                          type: string
+                        description: Annotations for the pods' ServiceAccount, for example to assign a cloud role.
+                        type: object
+                    type: object
+                  tls:
+                    description: |-
+                      Whether to serve HTTPS, with a certificate from the cluster CA. Defaults to true if the
+                      listener has TLS or authentication.
+                    type: boolean
+                type: object
               grants:
                 description: |-
                   Access for the KafkaTopics and KafkaUsers of other namespaces, limited to name prefixes.
@@ -2392,6 +2623,22 @@ spec:
               message: min.insync.replicas must be at most default.replication.factor, or topics will reject writes
               reason: FieldValueInvalid
               rule: '!has(self.config) || !(''default.replication.factor'' in self.config) || !(''min.insync.replicas'' in self.config) || !(self.config[''default.replication.factor''] != string(self.config[''default.replication.factor'']) || self.config[''default.replication.factor''].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) || !(self.config[''min.insync.replicas''] != string(self.config[''min.insync.replicas'']) || self.config[''min.insync.replicas''].matches(''^(-?[0-9]{1,18}|9223372036854775807)$'')) || int(self.config[''min.insync.replicas'']) <= int(self.config[''default.replication.factor''])'
+            - fieldPath: .gateway
+              message: listener must be the name of an entry in spec.listeners
+              reason: FieldValueInvalid
+              rule: '!has(self.gateway) || (!has(self.listeners) || self.listeners.exists(l, (!has(self.gateway.listener) || l.name == self.gateway.listener)))'
+            - fieldPath: .gateway
+              message: the gateway cannot present its callers' client certificates to the brokers; add or choose a listener with authentication type scram-sha-512 or oauth
+              reason: FieldValueInvalid
+              rule: '!has(self.gateway) || !(!has(self.listeners) || self.listeners.exists(l, (!has(self.gateway.listener) || l.name == self.gateway.listener))) || (!has(self.listeners) || self.listeners.exists(l, (!has(self.gateway.listener) || l.name == self.gateway.listener) && (has(l.authentication) ? l.authentication.type : '''') != ''tls''))'
+            - fieldPath: .gateway
+              message: oidc needs a listener with authentication type oauth, which checks the users' tokens
+              reason: FieldValueInvalid
+              rule: '!has(self.gateway) || !has(self.gateway.oidc) || (has(self.listeners) && (!has(self.listeners) || self.listeners.exists(l, (!has(self.gateway.listener) || l.name == self.gateway.listener) && (has(l.authentication) ? l.authentication.type : '''') == ''oauth'')))'
+            - fieldPath: .gateway
+              message: the schema registry cannot log in to an oauth listener; add a listener with authentication type scram-sha-512 or tls, or set schemaRegistry to false
+              reason: FieldValueInvalid
+              rule: '!has(self.gateway) || (has(self.gateway.schemaRegistry) && !self.gateway.schemaRegistry) || (!has(self.listeners) || self.listeners.exists(l, (has(l.authentication) ? l.authentication.type : '''') != ''oauth''))'
           status:
             description: Most recently observed status of the cluster.
             properties:
@@ -2487,6 +2734,59 @@ spec:
                   - type
                   type: object
                 type: array
+              gateway:
+                description: Addresses and readiness of the gateway.
+                properties:
+                  certificates:
+                    description: The CAs that HTTPS clients must trust, in PEM format.
+                    items:
+                      type: string
+                    type: array
+                  conditions:
+                    description: The gateway's own conditions, which do not affect the cluster's. `Ready` is always present.
+                    items:
+                      description: Condition contains details for one aspect of the current state of this API Resource.
+                      properties:
+                        lastTransitionTime:
+                          description: lastTransitionTime is the last time the condition transitioned from one status to another. This should be when the underlying condition changed.  If that is not known, then using the time when the API field changed is acceptable.
+                          format: date-time
+                          type: string
+                        message:
+                          description: message is a human readable message indicating details about the transition. This may be an empty string.
+                          type: string
+                        observedGeneration:
+                          description: observedGeneration represents the .metadata.generation that the condition was set based upon. For instance, if .metadata.generation is currently 12, but the .status.conditions[x].observedGeneration is 9, the condition is out of date with respect to the current state of the instance.
+                          format: int64
+                          type: integer
+                        reason:
+                          description: reason contains a programmatic identifier indicating the reason for the condition's last transition.
+                          type: string
+                        status:
+                          description: status of the condition, one of True, False, Unknown.
+                          type: string
+                        type:
+                          description: type of condition in CamelCase or in foo.example.com/CamelCase.
+                          type: string
+                      required:
+                      - lastTransitionTime
+                      - message
+                      - reason
+                      - status
+                      - type
+                      type: object
+                    type: array
+                  readyReplicas:
+                    default: 0
+                    description: Number of ready pods.
+                    format: int32
+                    type: integer
+                  schemaRegistryUrl:
+                    description: Value for the clients' `schema.registry.url` setting.
+                    type: string
+                  url:
+                    description: The URL of the REST API and the console.
+                    type: string
+                type: object
               listeners:
                 description: Addresses and certificates of each listener.
                 items:

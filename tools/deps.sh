@@ -180,6 +180,9 @@ rsyslog)
     compgen -G '/usr/lib/*/rsyslog/omkafka.so' >/dev/null ||
         ensure_packages "rsyslog with its Kafka module" rsyslog-kafka
     ;;
+chromium)
+    command -v chromium >/dev/null || ensure_packages "Chromium, as chromium on PATH," chromium
+    ;;
 zstd)
     command -v zstd >/dev/null || ensure_packages zstd zstd
     ;;
@@ -187,5 +190,5 @@ shell-lints)
     { command -v shellcheck && command -v shfmt; } >/dev/null ||
         ensure_packages "shellcheck and shfmt" shellcheck shfmt
     ;;
-*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, zstd or shell-lints" ;;
+*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, zstd or shell-lints" ;;
 esac

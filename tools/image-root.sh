@@ -1,7 +1,8 @@
 #!/usr/bin/env bash
-# Builds target/image/{broker,operator,connect}, the root file systems of the container images. They contain
-# the stripped binaries from `make build` (target/release, or the PROGRAMS directory), their shared
-# libraries, symlinks for the tools, the config, and this machine's CA certificates.
+# Builds target/image/{broker,operator,gateway,connect}, the root file systems of the container
+# images. They contain the stripped binaries from `make build` (target/release, or the PROGRAMS
+# directory), their shared libraries, symlinks for the tools, the config, and this machine's CA
+# certificates.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -34,6 +35,8 @@ build_root() { # image program...: sets `root` and `bin`
 
 rm -rf target/image
 build_root operator millrace-operator
+build_root gateway millrace-gateway
+install -D -m 644 config/image/gateway.properties "$root/etc/millrace/gateway.properties"
 build_root connect millrace-connect
 # The S3 sink names directories in a time zone.
 [[ ! -d /usr/share/zoneinfo ]] || cp -r --parents /usr/share/zoneinfo "$root"
@@ -42,10 +45,10 @@ mkdir -p "$root/etc/millrace"
 # millrace-tools selects the tool by the name it is invoked as. bin/run-tool would need a shell,
 # which the image lacks.
 for tool in bin/*.sh; do
-    ln -s millrace-tools "$bin/$(basename "$tool")"
+    [[ $tool == bin/millrace-gateway.sh ]] || ln -s millrace-tools "$bin/$(basename "$tool")"
 done
 cp config/image/server.properties "$root/etc/millrace/server.properties"
-# The broker and the connectors verify other systems' certificates against the system roots. The
+# All but the operator verify other systems' certificates against the system roots. The
 # second path is that of Fedora and RHEL.
 bundle=/etc/ssl/certs/ca-certificates.crt
 [[ -s $bundle ]] || bundle=/etc/pki/tls/certs/ca-bundle.crt
@@ -53,7 +56,7 @@ if [[ ! -s $bundle ]]; then
     echo "image: this machine has no CA bundle: install the package ca-certificates" >&2
     exit 1
 fi
-for image in broker connect; do
+for image in broker gateway connect; do
     install -D -m 644 "$bundle" "target/image/$image/etc/ssl/certs/ca-certificates.crt"
 done
 du -sm target/image/*

@@ -9,7 +9,7 @@ version=$(sed -n 's/^appVersion: //p' charts/millrace/Chart.yaml)
 
 echo "kind: starting Kubernetes"
 "$cluster" up
-"$cluster" load "millrace/broker:$version" "millrace/operator:$version"
+"$cluster" load "millrace/broker:$version" "millrace/operator:$version" "millrace/gateway:$version"
 eval "$("$cluster" env)"
 
 echo "kind: installing the operator and starting three brokers"
@@ -25,6 +25,8 @@ Millrace is running. To use it:
 
   eval "\$($cluster env)"
   kubectl exec -it demo-broker-0 -- kafka-console-producer.sh --bootstrap-server demo-bootstrap:9092 --topic hello
+
+To add the console, the REST API and the schema registry, see docs/kubernetes-gateway.md.
 
 To delete the cluster and its data:
 

@@ -13,7 +13,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 ARCHITECTURES=(amd64 arm64)
-IMAGES=(broker operator streams connect connect-jvm)
+IMAGES=(broker operator gateway streams connect connect-jvm)
 version=$(tools/version.sh)
 out=${OUT:-target/artifacts}
 scratch=$(mktemp -d)
@@ -56,16 +56,18 @@ build() {
     export BUILDX_NO_DEFAULT_ATTESTATIONS=1
     for name in "${IMAGES[@]}"; do
         docker build --target "$name${PROGRAMS:+-prebuilt}" ${BUILDER:+--build-arg BUILDER} \
-            --tag "$(image_for "$name")" .
+            ${NODE_BUILDER:+--build-arg NODE_BUILDER} --tag "$(image_for "$name")" .
     done
     # The archive has the same binaries as the images.
-    for name in broker operator connect; do
+    for name in broker operator gateway connect; do
         container=$(docker create "$(image_for "$name")")
         docker cp "$container:/opt/millrace/bin" "$directory"
         docker rm --volumes "$container" >/dev/null
     done
     docker run --rm --network none --entrypoint kafka-topics.sh "$(image_for broker)" --version
     docker run --rm --network none "$(image_for operator)" --help >/dev/null
+    docker run --rm --network none "$(image_for gateway)" --help >/dev/null
+    cp bin/millrace-gateway.sh "$directory/bin"
     cp -r CHANGELOG.md LICENSE README.md config "$directory"
     # The image has only placeholders for the scripts that may need a JVM.
     cp -r --parents services/{connect-jvm,java,streams} tools/cache-dir.sh "$directory"

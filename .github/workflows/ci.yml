@@ -50,7 +50,7 @@ jobs:
           key: programs-${{ hashFiles('e2e/kubernetes/versions.env', 'e2e/kubernetes/node/**') }}
       - name: Use the pinned kind, kubectl and helm instead of the runner's
         run: e2e/kubernetes/node/programs.sh kind kubectl helm >>"$GITHUB_PATH"
-      - run: make kubernetes SUITES="install changes scaling security"
+      - run: make kubernetes SUITES="install changes scaling security gateway"
       - name: Save the logs
         if: failure()
         uses: actions/upload-artifact@v6

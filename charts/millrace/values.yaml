@@ -22,6 +22,11 @@ connectJvmImage:
   repository: millrace/connect-jvm
   tag: ""
 
+# The image for clusters that set `spec.gateway` without an `image`.
+gatewayImage:
+  repository: millrace/gateway
+  tag: ""
+
 # Pull secrets for the operator image, for example [{name: registry}].
 imagePullSecrets: []
 

@@ -54,6 +54,8 @@ expect_match "the admission policy is named after the release and its namespace"
     '^  policyName: millrace-system-pod-overrides$'
 expect_match "the image can come from another registry" 'image: registry.test/operator:0.2.0$' \
     --set image.repository=registry.test/operator,image.tag=0.2.0
+expect_match "the gateway's image is passed to the operator" '--gateway-image=registry.test/g:1$' \
+    --set gatewayImage.repository=registry.test/g --set-string gatewayImage.tag=1
 expect_match "a post-delete hook keeps KafkaTopics from waiting for an uninstalled operator" \
     'helm.sh/hook: post-delete$'
 expect_no_match "alerts and dashboards are off by default" '^kind: PrometheusRule$|grafana_dashboard'

@@ -7,6 +7,7 @@
 //! - [`topic`] and [`user`]: reconcile KafkaTopics and KafkaUsers through the Kafka protocol.
 //! - [`stream`], [`connect`] and [`connector`]: run the pods of SQL jobs, Kafka Connect and native
 //!   connectors, with the helpers in [`workload`].
+//! - [`gateway`]: runs the REST API, console and schema registry of a KafkaCluster, likewise.
 //! - [`pki`]: certificate authorities, which live in [`secrets`].
 //! - [`lease`]: leader election among operator replicas, and the fence that guards every write.
 //! - [`run`]: startup and shutdown.
@@ -24,6 +25,7 @@ pub mod connector;
 pub mod controller;
 pub mod dependent;
 pub mod events;
+pub mod gateway;
 pub mod http;
 pub mod kafka_settings;
 pub mod lease;

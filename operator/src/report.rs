@@ -19,12 +19,25 @@ pub trait HasConditions {
 #[derive(Clone)]
 pub struct StatusReporter {
     client: Client,
+    manager: &'static str,
     pub events: EventPublisher,
 }
 
 impl StatusReporter {
     pub fn new(client: Client, events: EventPublisher) -> StatusReporter {
-        StatusReporter { client, events }
+        StatusReporter {
+            client,
+            manager: names::MANAGER,
+            events,
+        }
+    }
+
+    /// Returns a reporter for a second controller of the same objects, which owns other fields.
+    pub fn with_manager(&self, manager: &'static str) -> StatusReporter {
+        StatusReporter {
+            manager,
+            ..self.clone()
+        }
     }
 
     /// Writes the status if it differs from `before`. With `version`, the write succeeds only if
@@ -57,7 +70,7 @@ impl StatusReporter {
             patch["metadata"]["resourceVersion"] = json!(version);
         }
         let api: Api<K> = Api::namespaced(self.client.clone(), &key.namespace);
-        let parameters = PatchParams::apply(names::MANAGER).force();
+        let parameters = PatchParams::apply(self.manager).force();
         api.patch_status(&key.name, &parameters, &Patch::Apply(&patch))
             .await?;
         let before = before.map_or(&[][..], HasConditions::conditions);

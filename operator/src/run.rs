@@ -13,7 +13,7 @@ use crate::runtime::ControllerRuntime;
 use crate::scope::WatchScope;
 use crate::settings::{CommonSettings, Settings};
 use crate::workload::WorkloadContext;
-use crate::{connect, connector, stream, topic, user};
+use crate::{connect, connector, gateway, stream, topic, user};
 use anyhow::{Context as _, bail};
 use axum::http::{Method, Request};
 use futures_util::future::try_join4;
@@ -121,6 +121,7 @@ async fn lead(
     let workloads = Arc::new(workloads);
     tasks.spawn(connect::run(workloads.clone()));
     tasks.spawn(connector::run(workloads.clone()));
+    tasks.spawn(gateway::run(workloads.clone()));
     tasks.spawn(stream::run(workloads));
     tasks.spawn(user::run(runtime, clusters, dependents.users));
     let lost_lease = tokio::select! {

@@ -7,6 +7,7 @@ use std::net::SocketAddr;
 pub const BROKER_IMAGE: &str = concat!("millrace/broker:", env!("CARGO_PKG_VERSION"));
 const CONNECT_IMAGE: &str = concat!("millrace/connect:", env!("CARGO_PKG_VERSION"));
 const CONNECT_JVM_IMAGE: &str = concat!("millrace/connect-jvm:", env!("CARGO_PKG_VERSION"));
+const GATEWAY_IMAGE: &str = concat!("millrace/gateway:", env!("CARGO_PKG_VERSION"));
 const STREAMS_IMAGE: &str = concat!("millrace/streams:", env!("CARGO_PKG_VERSION"));
 
 /// Settings shared by `run` and `release`: the watched namespace and leader election.
@@ -51,6 +52,9 @@ pub struct Images {
     /// Image for KafkaConnects that do not set spec.image
     #[arg(long, value_name = "IMAGE", default_value = CONNECT_JVM_IMAGE)]
     pub connect_jvm_image: String,
+    /// Image for KafkaClusters that do not set spec.gateway.image
+    #[arg(long, value_name = "IMAGE", default_value = GATEWAY_IMAGE)]
+    pub gateway_image: String,
 }
 
 #[derive(Clone, Debug, clap::Args)]

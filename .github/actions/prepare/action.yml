@@ -7,6 +7,11 @@ runs:
     - name: Free disk space
       shell: bash
       run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
+    - uses: actions/setup-node@v6
+      with:
+        node-version: 24
+        cache: npm
+        cache-dependency-path: services/gateway/console/package-lock.json
     - name: Install the build dependencies
       shell: bash
       run: make deps

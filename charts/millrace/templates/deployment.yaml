@@ -34,6 +34,7 @@ spec:
             - --streams-image={{ include "millrace.image" (list .Values.streamsImage .) }}
             - --connect-image={{ include "millrace.image" (list .Values.connectImage .) }}
             - --connect-jvm-image={{ include "millrace.image" (list .Values.connectJvmImage .) }}
+            - --gateway-image={{ include "millrace.image" (list .Values.gatewayImage .) }}
             - --identity=$(POD_NAME)
             - --lease-name={{ include "millrace.name" . }}
             {{- with .Values.watchNamespace }}

@@ -49,6 +49,10 @@ rules:
   - apiGroups: [millrace.dev]
     resources: [kafkatopics, kafkausers, kafkastreams, kafkaconnectors]
     verbs: [patch]
+  # Each schema registry has its own KafkaUser.
+  - apiGroups: [millrace.dev]
+    resources: [kafkausers]
+    verbs: [create, delete]
   - apiGroups: [millrace.dev]
     resources:
       - kafkaclusters/status

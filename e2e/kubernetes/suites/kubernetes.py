@@ -47,7 +47,7 @@ __all__ = [
     "step",
     "wait_until",
 ]
-MILLRACE_PODS = "app.kubernetes.io/name in (millrace, millrace-operator)"
+MILLRACE_PODS = "app.kubernetes.io/name in (millrace, millrace-operator, millrace-gateway)"
 SYSTEM = "millrace-system"
 BROKERS = "app.kubernetes.io/component=broker"
 OPERATOR = "app.kubernetes.io/component=operator"

@@ -1,6 +1,7 @@
 //! The `KafkaCluster` resource.
 
 use super::conditions::Condition;
+use super::gateway::{Gateway, GatewayStatus};
 use super::grant::Grant;
 use super::listener::{Listener, ListenerStatus};
 use super::rules;
@@ -59,6 +60,12 @@ pub const DEFAULT_SIZE: &str = "10Gi";
         name = "Age",
         type_ = "date",
         json_path = ".metadata.creationTimestamp"
+    ),
+    printcolumn(
+        name = "Gateway",
+        type_ = "string",
+        priority = 1,
+        json_path = ".status.gateway.url"
     ),
     printcolumn(
         name = "Message",
@@ -129,6 +136,10 @@ pub struct KafkaClusterSpec {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 100))]
     pub grants: Vec<Grant>,
+    /// If set, even to `{}`, the operator runs the REST API, the web console and the schema
+    /// registry behind the Service `<cluster>-gateway`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<Gateway>,
     /// Monitoring options.
     #[serde(default)]
     pub monitoring: Monitoring,
@@ -310,6 +321,9 @@ pub struct KafkaClusterStatus {
     /// Progress of the removal of brokers.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scale_down: Option<ScaleDownStatus>,
+    /// Addresses and readiness of the gateway.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub gateway: Option<GatewayStatus>,
     /// Total number of brokers, excluding dedicated controllers.
     #[serde(default)]
     pub replicas: i32,

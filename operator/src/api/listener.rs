@@ -284,7 +284,7 @@ pub struct BrokerAddressStatus {
 const HOST_PATTERN: &str =
     "^([A-Za-z0-9]([-A-Za-z0-9.]*[A-Za-z0-9])?|[0-9A-Fa-f]*:[0-9A-Fa-f]*:[0-9A-Fa-f:]*)$";
 /// Also matches a wildcard name.
-const CERTIFICATE_NAME_PATTERN: &str = "^([*][.])?[-A-Za-z0-9.:]+$";
+pub(super) const CERTIFICATE_NAME_PATTERN: &str = "^([*][.])?[-A-Za-z0-9.:]+$";
 
 impl AuthenticationType {
     /// Returns `None` for client certificates, which need no SASL.

@@ -10,6 +10,7 @@ pub mod conditions;
 pub mod connect;
 pub mod connector;
 pub mod crds;
+pub mod gateway;
 pub mod grant;
 pub mod listener;
 mod rules;

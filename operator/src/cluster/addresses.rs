@@ -4,7 +4,8 @@
 use crate::api::listener::{
     BrokerAddressStatus, Listener, ListenerStatus, ListenerType, NODE_ADDRESS_TYPES,
 };
-use crate::objects::{ClusterPlan, names};
+use crate::objects::ClusterPlan;
+use crate::objects::names::{self, CLUSTER_DOMAIN};
 use crate::observed::ClusterSnapshot;
 use k8s_openapi::api::core::v1::{NodeAddress, Service};
 use millrace_client::address::Address;
@@ -12,8 +13,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// The number of nodes in the bootstrap address of a `nodePort` listener.
 const MAX_BOOTSTRAP_NODES: usize = 3;
-/// The default DNS domain of a Kubernetes cluster. Brokers advertise names without it.
-const CLUSTER_DOMAIN: &str = "cluster.local";
 
 /// What Kubernetes has assigned so far.
 #[derive(Debug, Default)]
@@ -144,13 +143,7 @@ pub fn internal_hosts(plan: &ClusterPlan<'_>) -> BTreeSet<String> {
 }
 
 fn service_hosts(plan: &ClusterPlan<'_>, service: &str) -> BTreeSet<String> {
-    let host = plan.service_host(service);
-    BTreeSet::from([
-        service.to_owned(),
-        format!("{service}.{}", plan.namespace()),
-        format!("{host}.{CLUSTER_DOMAIN}"),
-        host,
-    ])
+    names::service_hosts(service, &plan.namespace())
 }
 
 /// Resolves the addresses of one listener. Its methods return `None` for what is not assigned yet.

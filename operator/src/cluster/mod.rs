@@ -42,14 +42,12 @@ use kube::core::{DeserializeGuard, DynamicObject, PartialObjectMeta};
 use kube::runtime::reflector::store::Writer;
 use std::sync::Arc;
 
-/// Returns the object kinds that the API server supports. This is checked only at startup, so a
-/// Prometheus Operator installed later is detected after the next restart.
-async fn available_kinds(runtime: &ControllerRuntime) -> Vec<Kind> {
+/// Returns whether the PodMonitor kind exists. This is checked only at startup, so a Prometheus
+/// Operator installed later is detected after the next restart.
+pub async fn has_pod_monitors(runtime: &ControllerRuntime) -> bool {
     let monitors: Api<PartialObjectMeta<DynamicObject>> =
         runtime.scope.api_with(&Kind::PodMonitor.resource());
-    let listed = monitors.list(&ListParams::default().limit(1)).await;
-    let optional = listed.is_ok().then_some(Kind::PodMonitor);
-    Kind::BUILT_IN.into_iter().chain(optional).collect()
+    monitors.list(&ListParams::default().limit(1)).await.is_ok()
 }
 
 /// A KafkaCluster that may have failed to deserialize. One malformed object must not break the
@@ -64,7 +62,9 @@ pub async fn run(
     dependents: DependentTriggers,
     settings: ClusterSettings,
 ) {
-    let observed = Arc::new(ObjectCache::new(available_kinds(&runtime).await));
+    let optional = has_pod_monitors(&runtime).await.then_some(Kind::PodMonitor);
+    let kinds = Kind::BUILT_IN.into_iter().chain(optional).collect();
+    let observed = Arc::new(ObjectCache::new(kinds));
     let triggers = TriggerQueue::default();
     observed::watch(&runtime, &observed, &triggers);
     secrets::watch(&runtime, names::BROKER_COMPONENT, triggers.clone());

@@ -137,7 +137,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         let is_conditional = is_new || scale_down.is_some() || cluster.scale_down().is_some();
         let version = cluster.resource_version().filter(|_| is_conditional);
         self.reporter
-            .report(cluster, cluster.status.as_ref(), &status, version)
+            .report(cluster, status::stored(cluster).as_ref(), &status, version)
             .await?;
         let is_synced = is_read_only || self.sync_with_brokers(&plan, &pod_states, &snapshot).await;
         let is_waiting =
@@ -162,12 +162,12 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
 
     async fn report_failure(&self, cluster: &KafkaCluster, error: &Error) {
         let status = status::failing(cluster, error, Timestamp::now());
-        let before = cluster.status.as_ref();
+        let before = status::stored(cluster);
         // The status repeats fields of a read that may be stale.
         let version = cluster.resource_version();
         if let Err(error) = self
             .reporter
-            .report(cluster, before, &status, version)
+            .report(cluster, before.as_ref(), &status, version)
             .await
         {
             tracing::debug!(
@@ -220,6 +220,7 @@ impl ClusterReconciler {
             generation: cluster.metadata.generation,
             listeners: status.listeners,
             authorities: status.certificate_authorities,
+            registry: (status.gateway).map(|it| (it.schema_registry_url, it.certificates)),
             is_reachable,
         };
         if self.state.update_user_inputs(key, inputs) {

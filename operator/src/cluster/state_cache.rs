@@ -48,6 +48,8 @@ pub struct UserInputs {
     pub generation: Option<i64>,
     pub listeners: Vec<ListenerStatus>,
     pub authorities: Vec<AuthorityStatus>,
+    /// The schema registry's URL and CAs.
+    pub registry: Option<(Option<String>, Vec<String>)>,
     pub is_reachable: bool,
 }
 

@@ -43,10 +43,18 @@ impl HasConditions for KafkaClusterStatus {
     }
 }
 
+/// Returns the stored status without `gateway`, which the gateway's controller writes.
+pub fn stored(cluster: &KafkaCluster) -> Option<KafkaClusterStatus> {
+    Some(KafkaClusterStatus {
+        gateway: None,
+        ..cluster.status.clone()?
+    })
+}
+
 /// Returns the status for a cluster whose reconcile keeps failing. Apart from the conditions and
 /// the generation, the previous status is kept.
 pub fn failing(cluster: &KafkaCluster, error: &Error, at: Timestamp) -> KafkaClusterStatus {
-    let mut status = cluster.status.clone().unwrap_or_default();
+    let mut status = stored(cluster).unwrap_or_default();
     let generation = cluster.metadata.generation;
     status.observed_generation = generation;
     let message = format!("reconciling keeps failing and will be retried: {error}");
@@ -91,6 +99,7 @@ impl StatusInputs<'_> {
             brokers: self.brokers(),
             roll: self.roll(before.roll.as_ref(), at),
             scale_down: self.scale_down.cloned(),
+            gateway: None,
             replicas: self.count(true),
             selector: Some(selector.collect::<Vec<_>>().join(",")),
         };

@@ -18,7 +18,7 @@ use crate::validation_cache::ValidationCache;
 use crate::workload::{self, Workload, WorkloadContext};
 use jiff::Timestamp;
 use kube::runtime::controller::Action;
-use rest::{ConnectApi, REST_PORT};
+use rest::ConnectApi;
 use std::sync::Arc;
 
 /// Runs the controller until shutdown.
@@ -117,11 +117,7 @@ impl ConnectReconciler {
             &inputs,
         );
         context.sync(workload, &objects::KINDS, &manifests).await?;
-        status.url = Some(format!(
-            "http://{}.{}.svc:{REST_PORT}",
-            workload.name(),
-            workload.key.namespace
-        ));
+        status.url = Some(rest::service_url(workload));
         let pods = context.pods(workload).await?;
         let ready = Vec::from_iter(
             pods.iter()

@@ -2,16 +2,16 @@
 //! settings are those of `services/connect-jvm`.
 
 use super::rest::{REST_PORT, USERS_FILE, password_secret};
+use crate::api::cluster_ref::ClusterRef;
 use crate::api::connect::{KafkaConnectSpec, Plugin};
 use crate::api::workload::normalize;
+use crate::gateway;
 use crate::objects::{
     Kind, Manifest, env_from_field, merge_json, render_properties, restricted_security_context,
 };
-use crate::secrets::short_hash;
 use crate::settings::Images;
 use crate::workload::{
-    CLIENT_DIRECTORY, CLIENT_FILE, KafkaAccess, Workload, WorkloadPod, default_resources,
-    java_command,
+    CLIENT_DIRECTORY, CLIENT_FILE, KafkaAccess, Workload, default_resources, java_command,
 };
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -54,54 +54,39 @@ pub fn build(
         worker_pod(workload, access),
         jvm_pod(images, workload, spec),
     );
-    let (deployment, revision) = deployment(
-        workload,
+    let (deployment, revision) = workload.rolling_deployment(
+        COMPONENT,
         spec.replicas,
         pod,
         &format!("{settings} {other_inputs}"),
     );
     let mut data = access.config_entries();
     data.insert(WORKER_FILE, settings);
-    let service = json!({ "spec": {
-        "selector": workload.labels(),
-        "ports": [{ "name": "rest", "port": REST_PORT }],
-    }});
     let manifests = vec![
         workload.service_account(),
         workload.manifest(Kind::ConfigMap, workload.name(), json!({ "data": data })),
-        workload.manifest(Kind::Service, workload.name(), service),
-        workload.network_policy(operator_namespace, REST_PORT, METRICS_PORT),
+        service(workload),
+        network_policy(workload, operator_namespace, &spec.cluster_ref),
         deployment,
     ];
     (manifests, revision)
 }
 
-/// An old pod runs until its replacement is ready, so invalid settings stop nothing.
-pub fn deployment(
-    workload: &Workload,
-    replicas: i32,
-    pod: Value,
-    other_inputs: &str,
-) -> (Manifest, String) {
-    let revision = short_hash(&format!(
-        "{} {other_inputs}",
-        workload.pod_template(COMPONENT, pod.clone())
-    ));
-    let pod = merge_json(
-        pod,
-        json!({ "metadata": WorkloadPod::revision_metadata(&revision) }),
-    );
-    let fields = json!({
-        "replicas": replicas,
-        "strategy": {
-            "type": "RollingUpdate",
-            "rollingUpdate": { "maxSurge": 1, "maxUnavailable": 0 },
-        },
-    });
-    (
-        workload.deployment(workload.name(), COMPONENT, fields, pod),
-        revision,
-    )
+/// Returns the Service of the REST API.
+pub fn service(workload: &Workload) -> Manifest {
+    let fields = json!({ "spec": {
+        "selector": workload.labels(),
+        "ports": [{ "name": "rest", "port": REST_PORT }],
+    }});
+    workload.manifest(Kind::Service, workload.name(), fields)
+}
+
+/// The console shows the connectors of its own namespace, so it needs their REST API.
+fn network_policy(workload: &Workload, operator_namespace: &str, cluster: &ClusterRef) -> Manifest {
+    let namespace = cluster.namespace.as_ref();
+    let is_local = namespace.is_none_or(|it| *it == workload.key.namespace);
+    let gateway = is_local.then(|| gateway::pod_labels(&cluster.name));
+    workload.network_policy(operator_namespace, gateway, REST_PORT, METRICS_PORT)
 }
 
 /// Returns the settings that the operator depends on.

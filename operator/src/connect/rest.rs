@@ -17,11 +17,16 @@ use std::time::Duration;
 
 pub const REST_PORT: u16 = 8083;
 pub const USERS_FILE: &str = "users.properties";
-const USER: &str = "admin";
+pub const USER: &str = "admin";
 /// Validation may connect to the other system, and wait for a Secret to reach the worker.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(25);
 
 pub type Settings = BTreeMap<String, String>;
+
+pub fn service_url(workload: &Workload) -> String {
+    let (name, namespace) = (workload.name(), &workload.key.namespace);
+    format!("http://{name}.{namespace}.svc:{REST_PORT}")
+}
 
 pub fn password_secret(workload: &Workload) -> String {
     format!("{}-rest", workload.name())

@@ -14,12 +14,12 @@ use crate::api::validation::CONNECTORS;
 use crate::api::{KafkaConnector, KafkaConnectorStatus};
 use crate::connect::rest::ConnectApi;
 use crate::controller::Reconciler;
-use crate::dependent::{self, Outcome, finalizer};
+use crate::dependent::{Outcome, finalizer};
 use crate::object_key::ObjectKey;
 use crate::report::HasConditions;
 use crate::validation_cache::ValidationCache;
-use crate::workload::{self, Workload, WorkloadContext, WorkloadPod};
-use crate::{cluster, http, secrets};
+use crate::workload::{self, Interruption, Workload, WorkloadContext, WorkloadPod};
+use crate::{cluster, http};
 use jiff::Timestamp;
 use kube::runtime::controller::Action;
 use std::sync::Arc;
@@ -33,6 +33,11 @@ pub async fn run(context: Arc<WorkloadContext>) {
     context.run(reconciler).await;
 }
 
+pub fn workload_of(connector: &KafkaConnector) -> Workload {
+    let template = connector.spec.template.clone().unwrap_or_default();
+    Workload::new(connector, "connector", &template)
+}
+
 /// Where a connector runs.
 struct Deployment {
     /// The connector's name in the REST API.
@@ -44,27 +49,7 @@ struct Deployment {
     outcome: Outcome,
 }
 
-type Interruption = dependent::Interruption<cluster::Error>;
-
 type Step<T> = Result<T, Interruption>;
-
-impl From<cluster::Error> for Interruption {
-    fn from(error: cluster::Error) -> Interruption {
-        workload::to_outcome(error).map_or_else(Interruption::Retry, Interruption::Report)
-    }
-}
-
-impl From<secrets::Error> for Interruption {
-    fn from(error: secrets::Error) -> Interruption {
-        cluster::Error::from(error).into()
-    }
-}
-
-impl From<kube::Error> for Interruption {
-    fn from(error: kube::Error) -> Interruption {
-        cluster::Error::from(error).into()
-    }
-}
 
 impl From<http::Error> for Interruption {
     fn from(error: http::Error) -> Interruption {
@@ -154,11 +139,7 @@ impl ConnectorReconciler {
         status: &mut KafkaConnectorStatus,
     ) -> Step<Outcome> {
         let (context, spec) = (&*self.context, &connector.spec);
-        let workload = &Workload::new(
-            connector,
-            "connector",
-            &spec.template.clone().unwrap_or_default(),
-        );
+        let workload = &workload_of(connector);
         context.check(connector, workload, &CONNECTORS, &self.validation)?;
         // A resource that is restored from a backup must not reset its offsets again.
         status.reset_offsets.get_or_insert(spec.reset_offsets);

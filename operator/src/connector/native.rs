@@ -8,7 +8,7 @@ use crate::connect::objects::{self, CONFIG_DIRECTORY, WORKER_FILE};
 use crate::connect::rest::{self, ConnectApi, REST_PORT};
 use crate::object_key::ObjectKey;
 use crate::objects::{Kind, merge_json, render_properties};
-use crate::workload::{self, Workload, WorkloadContext, secret_env};
+use crate::workload::{self, Workload, WorkloadContext, native_resources, secret_env};
 use serde_json::{Value, json};
 
 const CONNECTOR_FILE: &str = "connector.json";
@@ -49,7 +49,8 @@ pub async fn deploy(
         pod(spec, &secrets, &context.images.connect_image),
     );
     let replicas = spec.replicas.unwrap_or(1);
-    let (deployment, revision) = objects::deployment(workload, replicas, pod, &inputs.to_string());
+    let (deployment, revision) =
+        workload.rolling_deployment(objects::COMPONENT, replicas, pod, &inputs.to_string());
     let mut data = access.config_entries();
     data.insert(WORKER_FILE, worker_settings(&name));
     data.insert(
@@ -62,8 +63,9 @@ pub async fn deploy(
     let manifests = [
         workload.service_account(),
         workload.manifest(Kind::ConfigMap, workload.name(), json!({ "data": data })),
+        objects::service(workload),
         // The port also serves the metrics.
-        workload.network_policy(&context.operator_namespace, REST_PORT, REST_PORT),
+        workload.network_policy(&context.operator_namespace, None, REST_PORT, REST_PORT),
         deployment,
     ];
     context.sync(workload, &objects::KINDS, &manifests).await?;
@@ -101,12 +103,6 @@ fn pod(spec: &KafkaConnectorSpec, secrets: &[SecretSetting<'_>], default_image: 
             &it.source.key,
         )
     });
-    let default_resources = || {
-        json!({
-            "requests": { "cpu": "50m", "memory": "64Mi" },
-            "limits": { "memory": "512Mi" },
-        })
-    };
     let mut arguments = objects::worker_arguments().to_vec();
     arguments.push(format!("{CONFIG_DIRECTORY}/{CONNECTOR_FILE}"));
     json!({ "spec": { "containers": [{
@@ -120,6 +116,6 @@ fn pod(spec: &KafkaConnectorSpec, secrets: &[SecretSetting<'_>], default_image: 
             "httpGet": { "path": "/health", "port": REST_PORT },
             "timeoutSeconds": 5,
         },
-        "resources": spec.resources.as_ref().map_or_else(default_resources, |it| json!(it)),
+        "resources": spec.resources.as_ref().map_or_else(native_resources, |it| json!(it)),
     }]}})
 }

@@ -1,5 +1,6 @@
 //! The kinds of Kubernetes objects that the operator creates.
 
+use crate::api::KafkaUser;
 use k8s_openapi::api::apps::v1::{Deployment, StatefulSet};
 use k8s_openapi::api::batch::v1::Job;
 use k8s_openapi::api::core::v1::{ConfigMap, Service, ServiceAccount};
@@ -24,6 +25,7 @@ pub enum Kind {
     RoleBinding,
     Deployment,
     Job,
+    KafkaUser,
 }
 
 impl Kind {
@@ -49,6 +51,7 @@ impl Kind {
             Kind::RoleBinding => ApiResource::erase::<RoleBinding>(&()),
             Kind::Deployment => ApiResource::erase::<Deployment>(&()),
             Kind::Job => ApiResource::erase::<Job>(&()),
+            Kind::KafkaUser => ApiResource::erase::<KafkaUser>(&()),
             Kind::PodMonitor => ApiResource::from_gvk(&GroupVersionKind::gvk(
                 "monitoring.coreos.com",
                 "v1",
@@ -70,6 +73,7 @@ impl Kind {
             Kind::RoleBinding => "RoleBinding",
             Kind::Deployment => "Deployment",
             Kind::Job => "Job",
+            Kind::KafkaUser => "KafkaUser",
         }
     }
 
@@ -82,7 +86,8 @@ impl Kind {
             | Kind::StatefulSet
             | Kind::PodMonitor
             | Kind::Deployment
-            | Kind::Job => true,
+            | Kind::Job
+            | Kind::KafkaUser => true,
             Kind::ServiceAccount
             | Kind::ConfigMap
             | Kind::Service

@@ -1,7 +1,7 @@
 //! The names of a cluster's objects, and the labels that select them.
 
 use crate::observed::CLUSTER_LABEL;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 pub const MANAGER: &str = "millrace-operator";
 pub const MANAGED_BY_LABEL: &str = "app.kubernetes.io/managed-by";
@@ -22,6 +22,19 @@ pub const OPERATOR_PORT: u16 = 9646;
 /// The common names in the certificates from the internal CA.
 pub const OPERATOR_COMMON_NAME: &str = "operator";
 pub const BROKER_COMMON_NAME: &str = "broker";
+
+/// The default DNS domain of a Kubernetes cluster. Brokers advertise names without it.
+pub const CLUSTER_DOMAIN: &str = "cluster.local";
+
+/// Returns all DNS names of a Service, for a certificate.
+pub fn service_hosts(service: &str, namespace: &str) -> BTreeSet<String> {
+    BTreeSet::from([
+        service.to_owned(),
+        format!("{service}.{namespace}"),
+        format!("{service}.{namespace}.svc"),
+        format!("{service}.{namespace}.svc.{CLUSTER_DOMAIN}"),
+    ])
+}
 
 /// Returns the name of the headless Service, which gives each broker its own DNS name.
 pub fn headless_service(cluster: &str) -> String {

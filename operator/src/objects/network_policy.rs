@@ -1,7 +1,9 @@
-//! The NetworkPolicy. A listener's port is open to its `networkPolicyPeers`, or else to all sources
-//! like the admin port. The internal ports are open only to the brokers and the operator.
+//! The NetworkPolicy. A listener's port is open to its `networkPolicyPeers` and to a gateway that
+//! uses it, or else to all sources like the admin port. The internal ports are open only to the
+//! brokers and the operator.
 
 use super::{ClusterPlan, Kind, Manifest, names};
+use crate::gateway;
 use serde_json::{Value, json};
 
 pub fn build(plan: &ClusterPlan<'_>) -> Option<Manifest> {
@@ -28,9 +30,13 @@ pub fn build(plan: &ClusterPlan<'_>) -> Option<Manifest> {
         json!({ "from": [brokers], "ports": [port(names::PEER_PORT)] }),
         json!({ "from": [brokers, operator], "ports": [port(names::OPERATOR_PORT.into())] }),
     ];
-    ingress.extend(restricted.iter().map(
-        |listener| json!({ "from": listener.network_policy_peers, "ports": [port(listener.port)] }),
-    ));
+    let gateway = json!({ "podSelector": { "matchLabels": gateway::pod_labels(&name) } });
+    let gateway_listeners = [spec.caller_listener(), spec.registry_listener()];
+    for listener in restricted {
+        let mut sources = Vec::from_iter(listener.network_policy_peers.iter().map(|it| json!(it)));
+        sources.extend((gateway_listeners.contains(&Some(listener))).then(|| gateway.clone()));
+        ingress.push(json!({ "from": sources, "ports": [port(listener.port)] }));
+    }
     let fields = json!({ "spec": {
         "podSelector": { "matchLabels": selector },
         "policyTypes": ["Ingress"],

@@ -79,7 +79,7 @@ impl Certificate {
     }
 
     /// Returns the DNS names and IP addresses for which the certificate is valid.
-    pub(super) fn hosts(&self) -> BTreeSet<String> {
+    pub fn hosts(&self) -> BTreeSet<String> {
         let x509 = self.x509();
         let extension = x509.subject_alternative_name().ok().flatten();
         let names = extension.iter().flat_map(|it| &it.value.general_names);

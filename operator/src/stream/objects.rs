@@ -163,7 +163,7 @@ pub fn of_run(
         workload.manifest(Kind::Role, name.clone(), role),
         workload.manifest(Kind::RoleBinding, name.clone(), binding),
         config_map(workload, settings),
-        workload.network_policy(operator_namespace, REST_PORT, METRICS_PORT),
+        workload.network_policy(operator_namespace, None, REST_PORT, METRICS_PORT),
         deployment(JOB_MANAGER, 1, job_manager),
         deployment(
             TASK_MANAGER,

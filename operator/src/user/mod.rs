@@ -16,6 +16,8 @@ mod secret;
 #[cfg(test)]
 mod tests;
 
+pub use secret::JAAS_KEY;
+
 use crate::cluster::GuardedCluster;
 use crate::controller::run_controller;
 use crate::objects::names;

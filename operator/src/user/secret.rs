@@ -16,7 +16,7 @@ pub const ROTATION_ANNOTATION: &str = "millrace.dev/rotation";
 /// Marks a password that was copied from `authentication.password`.
 const OWN_PASSWORD: &str = "own-password";
 const PASSWORD_KEY: &str = "password";
-const JAAS_KEY: &str = "sasl.jaas.config";
+pub const JAAS_KEY: &str = "sasl.jaas.config";
 const SCRAM_LOGIN_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 
 /// The inputs for the credentials that come from other Secrets.
@@ -30,6 +30,7 @@ pub enum CredentialSource {
 
 /// The listener that the client settings are for.
 pub struct Target<'a> {
+    cluster: &'a KafkaCluster,
     listener: &'a Listener,
     bootstrap_servers: &'a str,
     /// Empty without TLS, or if a public CA signed the listener's certificate.
@@ -70,6 +71,7 @@ pub fn target<'a>(user: &KafkaUser, cluster: &'a KafkaCluster) -> Result<Target<
         let trusted = Certificate::from_pem(status.certificates.concat().as_bytes());
         let bootstrap_servers = status.bootstrap_servers.as_deref()?;
         (trusted.is_some() || !listener.uses_cluster_ca()).then(|| Target {
+            cluster,
             listener,
             bootstrap_servers,
             trusted: trusted.unwrap_or_default(),
@@ -189,8 +191,13 @@ fn client_settings(
         ("ssl.certificate.pem", chain),
         ("ssl.key.pem", key),
     ]);
+    let login = text(data, "username").zip(password);
+    let registry = target.cluster.registry_settings(login);
     java.extend(common.clone());
+    java.extend(registry.clone());
     librdkafka.extend(common.clone());
+    // librdkafka rejects settings that it does not know.
+    common.extend(registry);
     common.insert("client.properties".to_owned(), render_properties(&java));
     let json = format!("{:#}\n", serde_json::json!(librdkafka));
     common.insert("librdkafka.json".to_owned(), json);

@@ -13,15 +13,16 @@ mod pods;
 mod sync;
 
 pub use access::{CLIENT_DIRECTORY, CLIENT_FILE, KafkaAccess};
-pub use objects::{Workload, default_resources, java_command, secret_env};
+pub use objects::{Workload, default_resources, java_command, native_resources, secret_env};
 pub use pods::{WorkloadPod, rollout};
 
 use crate::api::validation::Schema;
 use crate::cluster::{Error, GuardedCluster};
 use crate::controller::{Reconciler, is_stale_write, run_controller};
-use crate::dependent::Outcome;
+use crate::dependent::{self, Outcome};
 use crate::object_key::ObjectKey;
 use crate::runtime::ControllerRuntime;
+use crate::secrets;
 use crate::settings::{Images, Settings};
 use crate::validation_cache::ValidationCache;
 use futures_util::stream;
@@ -103,11 +104,31 @@ impl WorkloadContext {
             return Ok(());
         }
         let message = format!(
-            "spec.template.podOverrides asks for host access or privileges; remove {}, or ask an \
+            "template.podOverrides asks for host access or privileges; remove {}, or ask an \
              administrator to install the operator with allowPrivilegedPods=true",
             fields.join(", ")
         );
         Err(Outcome::rejected("PrivilegedPod", message))
+    }
+}
+
+pub type Interruption = dependent::Interruption<Error>;
+
+impl From<Error> for Interruption {
+    fn from(error: Error) -> Interruption {
+        to_outcome(error).map_or_else(Interruption::Retry, Interruption::Report)
+    }
+}
+
+impl From<secrets::Error> for Interruption {
+    fn from(error: secrets::Error) -> Interruption {
+        Error::from(error).into()
+    }
+}
+
+impl From<kube::Error> for Interruption {
+    fn from(error: kube::Error) -> Interruption {
+        Error::from(error).into()
     }
 }
 

@@ -1,9 +1,10 @@
 //! The names, labels and pod templates of a resource with client pods.
 
+use super::WorkloadPod;
 use crate::api::workload::WorkloadTemplate;
 use crate::object_key::ObjectKey;
 use crate::objects::{self, Kind, Manifest, USER_ID, merge_json, names};
-use crate::secrets::SecretStore;
+use crate::secrets::{SecretStore, short_hash};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::{Client, Resource};
 use serde_json::{Value, json};
@@ -15,7 +16,7 @@ const NAME_LABEL: &str = "app.kubernetes.io/name";
 pub struct Workload {
     pub key: ObjectKey,
     pub owner: OwnerReference,
-    /// `stream`, `connect` or `connector`. It distinguishes resources of the same name.
+    /// `stream`, `connect`, `connector` or `gateway`. It distinguishes resources of the same name.
     suffix: &'static str,
     template: WorkloadTemplate,
 }
@@ -53,9 +54,13 @@ impl Workload {
 
     /// Returns the labels of all objects, which also select all pods.
     pub fn labels(&self) -> BTreeMap<String, String> {
+        Workload::labels_of(&self.key.name, self.suffix)
+    }
+
+    pub fn labels_of(name: &str, suffix: &str) -> BTreeMap<String, String> {
         [
-            (NAME_LABEL, format!("millrace-{}", self.suffix)),
-            ("app.kubernetes.io/instance", self.key.name.clone()),
+            (NAME_LABEL, format!("millrace-{suffix}")),
+            ("app.kubernetes.io/instance", name.to_owned()),
             (names::MANAGED_BY_LABEL, names::MANAGER.to_owned()),
         ]
         .map(|(name, value)| (name.to_owned(), value))
@@ -104,11 +109,12 @@ impl Workload {
         self.manifest(Kind::ServiceAccount, self.name(), fields)
     }
 
-    /// Opens all ports to the resource's own pods, `admin_port` to the operator, and `metrics_port`
-    /// to all sources.
+    /// Opens all ports to the resource's own pods, `admin_port` to the operator and to this
+    /// namespace's pods with `admin_labels`, and `metrics_port` to all sources.
     pub fn network_policy(
         &self,
         operator_namespace: &str,
+        admin_labels: Option<BTreeMap<String, String>>,
         admin_port: u16,
         metrics_port: u16,
     ) -> Manifest {
@@ -120,12 +126,14 @@ impl Workload {
             },
             "podSelector": { "matchLabels": { NAME_LABEL: names::MANAGER } },
         });
+        let other = admin_labels.map(|it| json!({ "podSelector": { "matchLabels": it } }));
+        let admins = Vec::from_iter([operator].into_iter().chain(other));
         let fields = json!({ "spec": {
             "podSelector": own,
             "policyTypes": ["Ingress"],
             "ingress": [
                 { "from": [{ "podSelector": own }] },
-                { "from": [operator], "ports": port(admin_port) },
+                { "from": admins, "ports": port(admin_port) },
                 { "ports": port(metrics_port) },
             ],
         }});
@@ -140,6 +148,29 @@ impl Workload {
         });
         let fields = json!({ "spec": merge_json(spec, fields) });
         self.manifest(Kind::Deployment, name, fields)
+    }
+
+    /// Also returns the pods' revision, which changes with `pod` and `other_inputs`. An old pod
+    /// runs until its replacement is ready, so invalid settings stop nothing.
+    pub fn rolling_deployment(
+        &self,
+        component: &str,
+        replicas: i32,
+        pod: Value,
+        other_inputs: &str,
+    ) -> (Manifest, String) {
+        let template = self.pod_template(component, pod.clone());
+        let revision = short_hash(&format!("{template} {other_inputs}"));
+        let metadata = json!({ "metadata": WorkloadPod::revision_metadata(&revision) });
+        let fields = json!({
+            "replicas": replicas,
+            "strategy": {
+                "type": "RollingUpdate",
+                "rollingUpdate": { "maxSurge": 1, "maxUnavailable": 0 },
+            },
+        });
+        let deployment = self.deployment(self.name(), component, fields, merge_json(pod, metadata));
+        (deployment, revision)
     }
 
     /// Merges `fields` and then the user's overrides into a restricted pod, whose container is
@@ -191,6 +222,11 @@ pub fn java_command(heap_percent: u32, class: &str) -> Value {
 /// There is no CPU limit, because throttling would delay heartbeats.
 pub fn default_resources(memory: &str) -> Value {
     json!({ "requests": { "cpu": "100m", "memory": memory }, "limits": { "memory": memory } })
+}
+
+/// Returns the default resources of a Rust program, which is small while it is idle.
+pub fn native_resources() -> Value {
+    json!({ "requests": { "cpu": "50m", "memory": "64Mi" }, "limits": { "memory": "512Mi" } })
 }
 
 pub fn secret_env(name: &str, secret: &str, key: &str) -> Value {

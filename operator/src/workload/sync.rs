@@ -90,10 +90,14 @@ impl WorkloadContext {
         desired: impl Iterator<Item = &Manifest>,
     ) -> Result<(), Error> {
         let api = self.api(workload, kind);
-        let mut owned = api
-            .list(&ListParams::default().labels(&workload.selector()))
-            .await?
-            .items;
+        let selected = ListParams::default().labels(&workload.selector());
+        let mut owned = match api.list(&selected).await {
+            // The Prometheus Operator and its CRDs have been uninstalled.
+            Err(kube::Error::Api(status)) if kind == Kind::PodMonitor && status.is_not_found() => {
+                return Ok(());
+            }
+            listed => listed?.items,
+        };
         owned.retain(|object| is_owned(object, workload));
         for manifest in desired {
             let name = &manifest.name;

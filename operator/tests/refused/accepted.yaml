@@ -95,3 +95,9 @@
 ---
 # before: {apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}}}
 {apiVersion: millrace.dev/v1, kind: KafkaUser, metadata: {name: billing}, spec: {clusterRef: {name: events}, userName: billing, authentication: {type: oauth}}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {}}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {oidc: {clientId: console}, config: {scans.max: 4}}, listeners: [{name: mtls, port: 9092, tls: true, authentication: {type: tls}}, {name: sso, port: 9095, authentication: {type: oauth, jwksEndpointUri: "https://a.test/keys", validIssuerUri: "https://a.test", audiences: [kafka]}}]}}
+---
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {schemaRegistry: false}, listeners: [{name: sso, port: 9095, authentication: {type: oauth, jwksEndpointUri: "https://a.test/keys", validIssuerUri: "https://a.test", audiences: [kafka]}}]}}

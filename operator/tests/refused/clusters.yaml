@@ -279,3 +279,21 @@
 ---
 # says: ["millrace.peer.allow.plaintext"]: use spec.interBroker.tls instead
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {config: {millrace.peer.allow.plaintext: "true"}}}
+---
+# says: the gateway cannot present its callers' client certificates
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {}, listeners: [{name: mtls, port: 9092, tls: true, authentication: {type: tls}}]}}
+---
+# says: add or choose a listener with authentication type scram-sha-512 or oauth
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {listener: mtls}, listeners: [{name: mtls, port: 9092, tls: true, authentication: {type: tls}}, {name: scram, port: 9094, authentication: {type: scram-sha-512}}]}}
+---
+# says: listener must be the name of an entry in spec.listeners
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {listener: other}, listeners: [{name: scram, port: 9094, authentication: {type: scram-sha-512}}]}}
+---
+# says: oidc needs a listener with authentication type oauth
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {oidc: {clientId: console}}}}
+---
+# says: the schema registry cannot log in to an oauth listener
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {}, listeners: [{name: sso, port: 9095, authentication: {type: oauth, jwksEndpointUri: "https://a.test/keys", validIssuerUri: "https://a.test", audiences: [kafka]}}]}}
+---
+# says: use spec.gateway.readOnly instead
+{apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {gateway: {config: {read.only: "true"}}}}

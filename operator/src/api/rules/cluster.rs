@@ -1,6 +1,6 @@
 //! Validation rules for KafkaCluster.
 
-use super::{Rule, is_integer, is_number, list, rule_set, settings};
+use super::{Rule, gateway, is_integer, is_number, list, rule_set, settings};
 use crate::api::cluster::{DEFAULT_POOL, DEFAULT_REPLICAS, DEFAULT_SIZE};
 use crate::api::security::DEFAULT_VALIDITY_DAYS;
 use millrace_settings::table;
@@ -104,7 +104,7 @@ pub fn spec() -> Value {
     ]);
     let factor = "self.config['default.replication.factor']";
     let in_sync = "self.config['min.insync.replicas']";
-    rule_set([
+    let rules = [
         Rule::forbidden(
             "!has(self.pools) || !has(self.replicas)",
             "cannot be set together with spec.pools; set spec.pools[].replicas instead",
@@ -193,7 +193,8 @@ pub fn spec() -> Value {
              writes",
         )
         .at(".config"),
-    ])
+    ];
+    rule_set(rules.into_iter().chain(gateway::spec()))
 }
 
 pub fn pool() -> Value {

@@ -8,6 +8,7 @@
 
 pub mod cluster;
 pub mod connect;
+pub mod gateway;
 pub mod listener;
 mod settings;
 pub mod stream;

@@ -1,0 +1,70 @@
+#!/usr/bin/env bash
+# Usage: console.sh build | check | format
+#
+# Builds the web console into services/gateway/console/dist, checks its types and formatting, or
+# formats it. `build` does nothing, and needs no Node.js, if the sources have not changed.
+set -euo pipefail
+root=$(cd "$(dirname "$0")/.." && pwd)
+cd "$root/services/gateway/console"
+
+NODE_VERSION=22
+
+# The versions that Vite supports; package.json has the same range.
+has_node() {
+    command -v npm >/dev/null || return 1
+    [[ $(node --version 2>/dev/null) =~ ^v([0-9]+)\.([0-9]+) ]] || return 1
+    local major=${BASH_REMATCH[1]} minor=${BASH_REMATCH[2]}
+    ((major == 20 && minor >= 19 || major == 22 && minor >= 12 || major > 22))
+}
+
+# Debian 12 and Ubuntu 24.04 package Node.js 18, so apt is no help.
+ensure_node() {
+    has_node && return
+    if command -v micromamba >/dev/null; then
+        echo "console: using Node.js $NODE_VERSION from conda-forge" >&2
+        PATH=$("$root/e2e/peers/conda.sh" nodejs "$NODE_VERSION")/bin:$PATH
+        has_node && return
+    fi
+    echo "console: the web console needs Node.js 20.19, 22.12 or newer, with npm." >&2
+    echo "  Install it from https://nodejs.org/en/download, or install micromamba" >&2
+    echo "  (https://mamba.readthedocs.io), with which this script installs Node.js itself." >&2
+    exit 1
+}
+
+checksum() { # files and directories
+    find "$@" -type f -exec cksum {} + | LC_ALL=C sort | cksum
+}
+
+ensure_packages() {
+    ensure_node
+    local key
+    key=$(checksum package.json package-lock.json)
+    [[ $(cat node_modules/.installed 2>/dev/null) != "$key" ]] || return 0
+    echo "console: installing npm packages" >&2
+    npm ci --loglevel=error >&2
+    echo "$key" >node_modules/.installed
+}
+
+build() {
+    local key
+    key=$(checksum src public index.html ./*.json vite.config.js)
+    # The stamp is not in dist, because the gateway embeds and serves that directory.
+    [[ ! -e dist/index.html || $(cat .built 2>/dev/null) != "$key" ]] || return 0
+    ensure_packages
+    echo "console: building" >&2
+    rm -f .built
+    npm run --silent build -- --logLevel warn
+    echo "$key" >.built
+}
+
+case ${1-} in
+build) build ;;
+check | format)
+    ensure_packages
+    npm run --silent "$1"
+    ;;
+*)
+    echo "usage: tools/console.sh build | check | format" >&2
+    exit 2
+    ;;
+esac

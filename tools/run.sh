@@ -1,0 +1,95 @@
+#!/usr/bin/env bash
+# Runs one broker and the gateway on loopback in the foreground. Both stop on Ctrl-C or SIGTERM, or
+# when one of them exits.
+#
+# DATA      the broker's log directory (default: ./millrace-data)
+# PROGRAMS  the directory with the binaries (default: target/release)
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+DATA=${DATA:-$PWD/millrace-data}
+PROGRAMS=${PROGRAMS:-${CARGO_TARGET_DIR:-$PWD/target}/release}
+BROKER=localhost:9092
+METRICS=localhost:9644
+REST=localhost:8082
+REGISTRY=localhost:8081
+START_SECONDS=120
+# In the order of stopping, so that the gateway can still commit offsets and leave its groups.
+pids=()
+name_by_pid=()
+
+fail() {
+    echo "run: $*" >&2
+    exit 1
+}
+
+connect() { exec 3<>"/dev/tcp/${1%:*}/${1#*:}"; } # host:port
+
+is_ready() ( # host:port
+    connect "$1" || exit
+    printf 'GET /readyz HTTP/1.1\r\nHost: %s\r\nConnection: close\r\n\r\n' "$1" >&3
+    read -r -t 2 _ status _ <&3 && [[ $status == 200 ]]
+) 2>/dev/null
+
+check_running() {
+    local pid code=0
+    for pid in "${pids[@]}"; do
+        kill -0 "$pid" 2>/dev/null && continue
+        wait "$pid" || code=$?
+        fail "the ${name_by_pid[$pid]} exited with code $code"
+    done
+}
+
+# Job control gives each its own process group, so that Ctrl-C reaches only this script. Ignoring
+# SIGTTOU lets it log to the terminal from there.
+start() { # name address command...
+    local deadline=$((SECONDS + START_SECONDS))
+    set -m
+    (trap '' TTOU && exec "${@:3}") </dev/null &
+    set +m
+    pids=("$!" ${pids[@]+"${pids[@]}"})
+    name_by_pid[$!]=$1
+    until is_ready "$2"; do
+        check_running
+        ((SECONDS < deadline)) || fail "the $1 is not ready after $START_SECONDS s"
+        sleep 0.1
+    done
+}
+
+stop_all() {
+    trap '' HUP INT TERM
+    local pid
+    for pid in "${pids[@]}"; do
+        kill -TERM "$pid" 2>/dev/null && wait "$pid" || true
+    done
+}
+
+for program in millrace millrace-gateway; do
+    [[ -x $PROGRAMS/$program ]] || fail "$PROGRAMS/$program is missing: run make build"
+done
+# Another process on one of the ports would pass for ours in the readiness check.
+for address in $BROKER $METRICS $REST $REGISTRY; do
+    ! (connect "$address") 2>/dev/null || fail "$address is in use by another process"
+done
+
+trap 'exit 0' HUP INT TERM
+trap stop_all EXIT
+start broker $METRICS "$PROGRAMS/millrace" server config/kraft/server.properties \
+    --override listeners=PLAINTEXT://$BROKER --override advertised.listeners=PLAINTEXT://$BROKER \
+    --override millrace.metrics.listener=$METRICS --override "log.dirs=$DATA"
+start gateway $REST "$PROGRAMS/millrace-gateway" config/gateway.properties \
+    --override bootstrap.servers=$BROKER --override listeners=http://$REST \
+    --override schema.registry.listeners=http://$REGISTRY \
+    --override broker.metrics.urls=http://$METRICS/metrics
+
+cat <<END
+
+  Kafka clients         $BROKER
+  Console and REST API  http://$REST
+  Schema registry       http://$REGISTRY
+  Data                  $DATA
+
+Ctrl-C stops the broker and the gateway.
+END
+# Polling works with the Bash 3 of macOS, which lacks `wait -n`.
+while sleep 0.5; do check_running; done
