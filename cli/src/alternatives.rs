@@ -1,7 +1,7 @@
 //! Tools that this binary does not include, and what to use instead.
 
 /// Each tool's name and its alternative.
-const ALTERNATIVES: [(&str, &str); 12] = [
+const ALTERNATIVES: [(&str, &str); 13] = [
     ("connect-distributed", CONNECT),
     ("connect-mirror-maker", CONNECT),
     ("connect-plugin-path", CONNECT),

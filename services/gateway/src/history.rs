@@ -40,10 +40,13 @@ pub struct History {
     pub samples: VecDeque<Sample>,
     /// The failures of the last scrape.
     pub errors: Vec<String>,
-    lags: HashMap<String, VecDeque<LagSample>>,
+    lags: LagSeries,
+    observed_lags: LagSeries,
     /// The time of the last scrape, and its result for each broker address.
     previous: (i64, HashMap<String, Scrape>),
 }
+
+type LagSeries = HashMap<String, VecDeque<LagSample>>;
 
 /// Cumulative request counts by the bucket's upper bound in microseconds.
 type Buckets = BTreeMap<u64, f64>;
@@ -61,13 +64,26 @@ struct Scrape {
 }
 
 impl History {
-    pub fn lag_samples(&self, group: &str) -> impl Iterator<Item = &LagSample> {
-        self.lags.get(group).into_iter().flatten()
+    pub fn scraped_lag(&self, group: &str) -> Vec<LagSample> {
+        self.lags
+            .get(group)
+            .into_iter()
+            .flatten()
+            .cloned()
+            .collect()
     }
 
-    pub fn current_lag(&self, group: &str) -> Option<i64> {
-        let last = self.lags.get(group)?.back()?;
-        (last.time_ms == self.previous.0).then_some(last.lag)
+    /// Adds a lag that a request has computed, unless there is a recent one, and returns all.
+    pub fn observe_lag(&mut self, group: &str, lag: i64, interval: Duration) -> Vec<LagSample> {
+        let time_ms = now_ms();
+        let samples = self.observed_lags.entry(group.to_owned()).or_default();
+        let is_due = |last: &LagSample| time_ms - last.time_ms >= interval.as_millis() as i64 / 2;
+        if samples.back().is_none_or(is_due) {
+            samples.push_back(LagSample { time_ms, lag });
+        }
+        let samples = samples.iter().cloned().collect();
+        expire(&mut self.observed_lags, time_ms);
+        samples
     }
 
     fn add(&mut self, time_ms: i64, scrapes: HashMap<String, Scrape>) {
@@ -112,13 +128,17 @@ impl History {
                 _ => samples.push_back(LagSample { time_ms, lag }),
             }
         }
-        let limit = MAX_SAMPLES.min(MAX_LAG_POINTS / self.lags.len().max(1));
-        self.lags.retain(|_, samples| {
-            samples.retain(|it| it.time_ms > time_ms - RETENTION_MS);
-            samples.drain(..samples.len().saturating_sub(limit));
-            !samples.is_empty()
-        });
+        expire(&mut self.lags, time_ms);
     }
+}
+
+fn expire(lags: &mut LagSeries, time_ms: i64) {
+    let limit = MAX_SAMPLES.min(MAX_LAG_POINTS / lags.len().max(1));
+    lags.retain(|_, samples| {
+        samples.retain(|it| it.time_ms > time_ms - RETENTION_MS);
+        samples.drain(..samples.len().saturating_sub(limit));
+        !samples.is_empty()
+    });
 }
 
 fn add_increase(sum: &mut Buckets, old: &Buckets, new: &Buckets) {
@@ -249,7 +269,7 @@ millrace_group_lag_records{{topic="a",group="x \"y\""}} 7"#
         assert_eq!(history.samples[0].produced_bytes_per_second, 200.0);
         assert_eq!(history.samples[0].produce_p50_ms, Some(3.0));
         assert_eq!(history.samples[0].fetch_p50_ms, None);
-        assert_eq!(history.current_lag("x \"y\""), Some(14));
+        assert_eq!(history.scraped_lag("x \"y\"")[1].lag, 14);
     }
 
     #[test]

@@ -49,7 +49,8 @@ pub fn groups(families: &mut Vec<MetricFamily>, broker: &Broker) {
     ]);
 }
 
-/// Adds a group's lag per topic, counting only the partitions that this broker leads.
+/// Adds a group's lag per topic. Only its coordinator has a group's offsets, so this counts every
+/// partition with a local replica, whether it leads or follows.
 fn add_lag(
     lags: &mut BTreeMap<(Name, Name), u64>,
     hosting: &HostedTopics,
@@ -61,9 +62,7 @@ fn add_lag(
             continue;
         };
         for (index, committed) in partitions {
-            let positions = topic.partition(*index).map(|handle| handle.positions());
-            let Some(positions) = positions.filter(|positions| positions.is_serving_leader())
-            else {
+            let Some(positions) = topic.partition(*index).map(|handle| handle.positions()) else {
                 continue;
             };
             // Records that were deleted before being read do not count as lag.

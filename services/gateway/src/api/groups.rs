@@ -3,18 +3,24 @@
 use super::PartitionRef;
 use crate::auth::{Caller, Reader};
 use crate::error::{ApiError, Result};
-use crate::groups::{find_group, lags};
+use crate::groups::{PartitionLag, find_group, lags, total_lag};
 use crate::history::LagSample;
 use crate::http::{Body, Name, NoContent, PathParams, Routes};
 use crate::lock;
 use crate::records::{find_partition, find_topic, list_all_offsets};
 use axum::Json;
+use futures_util::{StreamExt as _, stream};
 use millrace_client::admin::{CommittedOffset, GroupFilter, GroupState, OffsetSpec};
 use millrace_client::consumer::Isolation;
 use millrace_client::{Client, TopicPartition};
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// The list is returned after this time, with the lags that are known by then.
+const LIST_LAG_TIMEOUT: Duration = Duration::from_millis(700);
+const CONCURRENT_GROUPS: usize = 16;
 
 pub fn add_routes(routes: &mut Routes) {
     routes.get("/groups", list, "Summarize the groups");
@@ -47,7 +53,7 @@ struct GroupSummary {
     #[serde(rename = "type")]
     kind: Option<String>,
     protocol_type: String,
-    /// From the last scrape of the brokers' metrics.
+    /// Null if it could not be computed in time.
     lag: Option<i64>,
 }
 
@@ -120,9 +126,19 @@ struct OffsetChange {
 
 async fn list(caller: Caller) -> Result<Json<Vec<GroupSummary>>> {
     let groups = caller.kafka().list_groups(&GroupFilter::default()).await?;
-    let history = lock(&caller.gateway.history);
+    let (kafka, mut totals) = (caller.kafka(), BTreeMap::new());
+    let names = Vec::from_iter(groups.iter().map(|group| group.name.clone()));
+    let computing = stream::iter(names).map(|name| async move {
+        let lag = total_lag(kafka, &name).await.ok().flatten();
+        (name, lag)
+    });
+    let deadline = tokio::time::sleep(LIST_LAG_TIMEOUT);
+    let computed = computing
+        .buffer_unordered(CONCURRENT_GROUPS)
+        .take_until(deadline);
+    totals.extend(computed.collect::<Vec<_>>().await);
     let summaries = groups.into_iter().map(|group| GroupSummary {
-        lag: history.current_lag(&group.name),
+        lag: totals.remove(&group.name).flatten(),
         state: group.state.unwrap_or(GroupState::Unknown).name(),
         name: group.name,
         kind: group.kind,
@@ -166,12 +182,24 @@ async fn delete(caller: Caller, path: PathParams) -> Result<NoContent> {
 }
 
 async fn lag_history(caller: Caller, path: PathParams) -> Result<Json<LagHistory>> {
-    // Describing the group checks that the caller may see it.
-    let group = find_group(caller.kafka(), path.text("group")).await?;
-    let history = lock(&caller.gateway.history);
+    let (kafka, config) = (caller.kafka(), &caller.gateway.config);
+    // Describing the group also checks that the caller may see it.
+    let group = find_group(kafka, path.text("group")).await?;
+    let lags = lags(kafka, &group).await?;
+    let metadata = kafka.metadata();
+    // The brokers' metric covers only the partitions that have a replica on the coordinator.
+    let is_metric_complete = lags.iter().all(|PartitionLag { partition: tp, .. }| {
+        let partition = metadata.partition(&tp.topic, tp.partition);
+        partition.is_some_and(|it| it.replicas.contains(&group.coordinator.broker))
+    });
+    let mut history = lock(&caller.gateway.history);
+    let lag = lags.iter().filter_map(PartitionLag::lag).sum();
     Ok(Json(LagHistory {
-        is_configured: !caller.gateway.config.scrape_urls.is_empty(),
-        samples: history.lag_samples(&group.name).cloned().collect(),
+        is_configured: !config.scrape_urls.is_empty(),
+        samples: match is_metric_complete {
+            true => history.scraped_lag(&group.name),
+            false => history.observe_lag(&group.name, lag, config.scrape_interval),
+        },
     }))
 }
 

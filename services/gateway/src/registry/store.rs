@@ -209,7 +209,17 @@ impl Store {
                 setting("max.message.bytes", MAX_RECORD_BYTES.to_string()),
             ],
         };
-        for result in self.admin.create_topics(&[topic], false).await? {
+        // A cluster that is starting has too few brokers for its `default.replication.factor`.
+        // Checking that first keeps the topic from getting fewer replicas than it should.
+        let mut results = Vec::new();
+        if self.config.replication_factor.is_none() {
+            let check = NewTopic { replication_factor: None, ..topic.clone() };
+            results = self.admin.create_topics(&[check], true).await?;
+        }
+        if results.iter().all(Result::is_ok) {
+            results = self.admin.create_topics(&[topic], false).await?;
+        }
+        for result in results {
             if result.as_ref().err().and_then(|it| it.code()) != Some(ErrorCode::TopicAlreadyExists)
             {
                 result.with_context(|| format!("cannot create {name}"))?;

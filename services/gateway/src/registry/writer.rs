@@ -28,6 +28,9 @@ use tokio::sync::Mutex;
 const RETRY_PERIOD: Duration = Duration::from_secs(20);
 const MAX_BACKOFF_MS: u64 = 200;
 
+/// How long a replica that has lost its producer waits before it takes over again.
+const TAKEOVER_PAUSE: Duration = Duration::from_millis(500);
+
 /// A transaction of a writer that has died holds up readers for this long, unless another replica
 /// takes over first.
 const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
@@ -135,6 +138,8 @@ impl Registry {
                 // The next initialization, here or elsewhere, completes an open transaction.
                 *producer = None;
                 registry.writer.is_active.store(false, Ordering::Relaxed);
+                // Waiting changes would otherwise fence the new writer before it commits anything.
+                tokio::time::sleep(TAKEOVER_PAUSE).await;
             }
             result
         });

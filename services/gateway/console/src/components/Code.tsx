@@ -5,7 +5,8 @@ import { toast } from "./toasts";
 /** Longer text is shown without colors, which take one element for each token. */
 const MAX_HIGHLIGHTED_LENGTH = 50_000;
 
-const STRING = String.raw`"[^"\\\n]*(?:\\.[^"\\\n]*)*"`;
+// A preview may end inside a string.
+const STRING = String.raw`"[^"\\\n]*(?:\\.[^"\\\n]*)*(?:"|$)`;
 const NUMBER = String.raw`(?<number>-?\b\d[\d.eE+-]*)`;
 const PROTOBUF_KEYWORDS =
   "syntax|package|import|option|message|enum|oneof|map|repeated|optional|required|reserved";

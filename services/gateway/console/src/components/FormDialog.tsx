@@ -43,7 +43,7 @@ export function FormDialog({ title, canSubmit = true, ...props }: Props) {
   useEffect(() => {
     dialog.current!.showModal();
     // Without a text field, Cancel gets the focus, so that a stray Enter changes nothing.
-    const first = "input:not([type=checkbox]), select, textarea, footer button";
+    const first = "input:not([type=checkbox], [readonly]), select, textarea, footer button";
     dialog.current!.querySelector<HTMLElement>(first)?.focus();
   }, []);
 

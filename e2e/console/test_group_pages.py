@@ -1,0 +1,87 @@
+"""Consumer groups and transactions."""
+
+import pytest
+from confluent_kafka import KafkaException
+from harness.clients import TIMEOUT_S, create_topic
+from harness.security import SecuredCluster
+from kafka_data import commit, committed, member, open_transaction, write, write_numbers
+from playwright.sync_api import expect
+
+
+@pytest.fixture
+def group(cluster, topic):
+    """Has consumed 4 of the 10 records of its topic."""
+    write_numbers(cluster, topic, range(10))
+    commit(cluster, topic, topic, 4)
+    return topic
+
+
+def test_group_shows_its_lag_and_members(console, cluster, group, topic):
+    with member(cluster, group, topic, "billing-1"):
+        console.open(f"/groups?q={group}")
+        expect(console.column("groups", "Lag")).to_have_text(["6"])
+        console.link(group).click()
+        expect(console.tile("State")).to_have_text("Stable")
+        expect(console.tile("Total lag")).to_have_text("6")
+        expect(console.page.get_by_role("region", name="Lag")).to_contain_text("Records 6")
+        expect(console.column("offsets", "Client")).to_have_text(["billing-1"])
+        console.link("Members").click()
+        expect(console.column("members", "Partitions")).to_have_text([f"{topic} 0"])
+
+        expect(console.button("Delete group")).to_be_disabled()
+        console.attempt("Reset offsets", "Preview")
+        expect(console.column("new offsets", "New")).to_have_text(["0"])
+        expect(console.button("Reset")).to_be_disabled()
+
+
+def test_lag_covers_the_partitions_of_all_brokers(start_cluster, start_gateway, open_console):
+    cluster = start_cluster(SecuredCluster, nodes=3)
+    create_topic(cluster, "orders", partitions=3)
+    write(cluster, "orders", ({"partition": n % 3} for n in range(30)))
+    commit(cluster, "billing", "orders", 1, 2, 3)
+    console = open_console(start_gateway(cluster=cluster, registry=False, metrics=True))
+    console.open("/groups")
+    expect(console.column("groups", "Lag")).to_have_text(["24"])
+    console.link("billing").click()
+    expect(console.page.get_by_role("region", name="Lag")).to_contain_text("Records 24")
+
+
+def test_reset_applies_only_what_was_previewed(console, cluster, group, topic):
+    console.open(f"/groups/{group}")
+    console.attempt("Reset offsets", "Preview", {"Reset to": ["Latest offset"]})
+    expect(console.column("new offsets", "New")).to_have_text(["10"])
+    assert committed(cluster, group, topic) == 4
+
+    console.fill({"Reset to": ["Shift by a number"], "Shift": -3})
+    expect(console.button("Reset")).to_be_disabled()
+    console.button("Preview").click()
+    expect(console.column("new offsets", "Change")).to_have_text(["-3"])
+    console.button("Reset").click()
+    expect(console.tile("Total lag")).to_have_text("9")
+    assert committed(cluster, group, topic) == 1
+
+
+def test_group_is_deleted_after_confirmation(console, cluster, group, topic):
+    console.open(f"/groups/{group}")
+    console.change("Delete group", "Cancel")
+    assert committed(cluster, group, topic) == 4
+    console.change("Delete group", "Delete")
+    expect(console.heading()).to_have_text("Consumer groups")
+    assert committed(cluster, group, topic) < 0
+
+
+def test_aborting_a_transaction_fences_its_producer(console, cluster, topic, name):
+    producer = open_transaction(cluster, name, topic)
+    console.open(f"/topics/{topic}?isolation=read_uncommitted")
+    expect(console.column("records", "Value")).to_have_text(["uncommitted"])
+    console.open("/transactions")
+    console.link(name).click()
+    expect(console.tile("State")).to_have_text("Ongoing")
+    expect(console.column("partitions", "Topic")).to_have_text([topic])
+
+    console.change("Abort transaction", "Abort")
+    expect(console.button("Abort transaction")).to_be_disabled()
+    with pytest.raises(KafkaException, match="(?i)fenced"):
+        producer.commit_transaction(TIMEOUT_S)
+    console.open(f"/topics/{topic}")
+    expect(console.main).to_contain_text("No records found")

@@ -1,0 +1,115 @@
+"""The list of topics, and a topic's partitions and settings."""
+
+import re
+
+from confluent_kafka.admin import ConfigResource, NewTopic
+from harness import wait_until
+from harness.clients import TIMEOUT_S
+from kafka_data import commit
+from playwright.sync_api import expect
+
+
+def setting(admin, topic, name):
+    [future] = admin.describe_configs([ConfigResource("topic", topic)]).values()
+    return future.result(TIMEOUT_S)[name].value
+
+
+def topics(admin):
+    return admin.list_topics(timeout=TIMEOUT_S).topics
+
+
+def test_topic_is_created_with_its_settings(console, admin, name):
+    console.open(f"/topics?q={name}")
+    fields = {"Name": name, "Partitions": 3, "Retention": ["1 day"]}
+    console.change("Create topic", "Create", fields | {"Other settings": "max.message.bytes=2048"})
+
+    expect(console.column("topics", "Partitions")).to_have_text(["3"])
+    assert setting(admin, name, "retention.ms") == "86400000"
+    assert setting(admin, name, "max.message.bytes") == "2048"
+
+    console.attempt("Create topic", "Create", {"Name": name})
+    console.expect_error("exists")
+
+
+def test_setting_is_edited_and_reset(console, admin, topic):
+    default = setting(admin, topic, "retention.ms")
+    console.open(f"/topics/{topic}")
+    console.link("Settings").click()
+    console.attempt("Edit cleanup.policy", "Save", {"Value": "shred"})
+    console.expect_error("cleanup.policy")
+    console.button("Cancel").click()
+
+    console.fill({"Filter settings": "retention.ms"})
+    console.change("Edit retention.ms", "Save", {"Value": 7_200_000})
+    expect(console.rows("settings", re.compile("^retention.ms"))).to_contain_text("7200000 (2 h)")
+    assert setting(admin, topic, "retention.ms") == "7200000"
+
+    console.change("Reset retention.ms", "Reset")
+    expect(console.button("Reset retention.ms")).to_have_count(0)
+    assert setting(admin, topic, "retention.ms") == default
+
+
+def test_partitions_are_added(console, admin, topic):
+    console.open(f"/topics/{topic}?tab=partitions")
+    console.change("Add partitions", "Add", {"New total": 4})
+    expect(console.column("partitions", "Leader")).to_have_text(["Broker 1"] * 4)
+    assert len(topics(admin)[topic].partitions) == 4
+
+
+def test_deletion_requires_the_name_of_the_topic(console, admin, topic):
+    console.open(f"/topics/{topic}")
+    console.button("Delete topic").click()
+    console.page.keyboard.type(topic[:-1])
+    expect(console.button("Delete")).to_be_disabled()
+    console.page.keyboard.press("Enter")
+    assert topic in topics(admin)
+
+    console.page.keyboard.type(topic[-1])
+    console.page.keyboard.press("Enter")
+    expect(console.heading()).to_have_text("Topics")
+    wait_until("the topic is deleted", lambda: topic not in topics(admin))
+    console.open(f"/topics/{topic}")
+    expect(console.main.get_by_role("alert")).to_contain_text("Not found")
+
+
+def test_url_holds_the_filter_order_and_page(console, admin):
+    for future in admin.create_topics([NewTopic(f"paged-{n}", 1) for n in range(53)]).values():
+        future.result(TIMEOUT_S)
+    console.open("/topics")
+    console.page.get_by_label("Filter topics").press_sequentially("paged-")
+    expect(console.main).to_contain_text("1–50 of 53")
+    console.button("Name").click()
+    console.button("Next page").click()
+
+    console.page.reload()
+    expect(console.column("topics", "Name")).to_have_text(["paged-2", "paged-1", "paged-0"])
+    console.fill({"Filter topics": "paged-none"})
+    expect(console.main).to_contain_text("No topics match the filter")
+
+
+def test_internal_topics_are_hidden_by_default(console, cluster, topic):
+    commit(cluster, topic, topic, 0)
+    console.open("/topics?q=__consumer_offsets")
+    expect(console.main).to_contain_text("No topics match the filter")
+    console.fill({"Show internal topics": True})
+    expect(console.link("__consumer_offsets")).to_be_visible()
+
+
+def test_dialog_works_with_the_keyboard_alone(console, admin, name):
+    keyboard = console.page.keyboard
+    console.open("/topics")
+    expect(console.heading()).to_be_visible()
+    for key in ("Tab", "Enter", "Tab"):
+        keyboard.press(key)
+    expect(console.button("Create topic")).to_be_focused()
+
+    keyboard.press("Enter")
+    expect(console.dialog.get_by_label("Name", exact=True)).to_be_focused()
+    keyboard.press("Escape")
+    expect(console.button("Create topic")).to_be_focused()
+
+    keyboard.press("Enter")
+    expect(console.dialog).to_be_visible()
+    keyboard.type(f"{name}\n")
+    console.wait_until_closed()
+    wait_until("the topic exists", lambda: name in topics(admin))

@@ -1,0 +1,240 @@
+"""The gateway acts as the caller, so the brokers' authentication, ACLs and quotas apply."""
+
+import time
+
+import pytest
+from confluent_kafka.admin import AdminClient
+from harness import wait_until
+from harness.clients import TIMEOUT_S, create_topic
+from harness.security import PASSWORD_SUFFIX, password, sasl_login
+from rest_proxy import Instance, commit, committed, messages, post_records, post_values
+
+DESCRIBE_CLUSTER = ("BROKER", "kafka-cluster", "DESCRIBE")
+DESCRIBE_CLUSTER_CONFIGS = ("BROKER", "kafka-cluster", "DESCRIBE_CONFIGS")
+
+
+@pytest.fixture
+def cluster(secured_cluster):
+    return secured_cluster
+
+
+@pytest.fixture
+def gateway(secured_gateway):
+    return secured_gateway
+
+
+def test_every_documented_operation_needs_credentials(rest):
+    public = ("/api/session", "/api/oidc/", "/healthz", "/readyz", "/openapi.json")
+    paths = {it: of for it, of in rest.get("/openapi.json")["paths"].items() if it != "/"}
+    checked = 0
+    for template, operations in paths.items():
+        if template.startswith(public):
+            continue
+        path = "/".join("1" if "{" in part else part for part in template.split("/"))
+        for method in operations.keys() & {"get", "post", "put", "patch", "delete"}:
+            response = rest.anonymous().request(method.upper(), path)
+            assert response.status == 401, f"{method} {path}"
+            checked += 1
+    assert checked > 50
+
+
+def test_wrong_credentials_are_rejected_after_a_valid_login(rest, new_user):
+    user = new_user()
+    rest.as_user(user).get("/topics")
+    malformed = ("Basic !", "Basic YWRtaW4=", "Basic YWRtaW46", "Bearer ", "Digest x")
+    for api in (
+        rest.as_user(user, "wrong"),
+        rest.as_user("unknown"),
+        *(rest.with_headers({"Authorization": value}) for value in malformed),
+    ):
+        response = api.request("GET", "/topics")
+        response.assert_error(401)
+        assert "Basic" in response.headers["WWW-Authenticate"]
+
+
+def test_writes_and_reads_follow_the_acls(rest, cluster, topic, new_user):
+    writer = rest.as_user(new_user(("TOPIC", topic, "WRITE")))
+    reader = rest.as_user(new_user(("TOPIC", topic, "READ")))
+    post_values(writer, topic, ["allowed"])
+    post_records(reader, topic, [{"value": "forged", "partition": 0}]).assert_error(403, 40301)
+    record = {"partition_id": 0, "value": {"type": "JSON", "data": "forged"}}
+    result = reader.request("POST", f"/v3/clusters/{cluster.id}/topics/{topic}/records", record)
+    assert result.json["error_code"] in (403, 40301)
+    assert [it.value() for it in messages(cluster, topic)] == [b'"allowed"']
+
+    assert len(reader.get(f"/api/topics/{topic}/records")["records"]) == 1
+    writer.request("GET", f"/api/topics/{topic}/records").assert_error(403)
+    for stream in ("search", "tail"):
+        response = writer.request("GET", f"/api/topics/{topic}/{stream}", from_="earliest")
+        assert response.status == 403 or b'"error_code":403' in response.content
+        assert b"allowed" not in response.content
+
+
+def test_lists_hide_what_the_caller_may_not_describe(rest, cluster, topic, new_user):
+    create_topic(cluster, f"{topic}-hidden")
+    for group in (topic, f"{topic}-hidden"):
+        commit(cluster, group, topic, 0)
+    api = rest.as_user(new_user(("TOPIC", topic, "DESCRIBE"), ("GROUP", topic, "DESCRIBE")))
+    assert api.get("/topics") == [topic]
+    assert [it["name"] for it in api.get("/api/topics")] == [topic]
+    assert [it["name"] for it in api.get("/api/groups")] == [topic]
+    assert [it["topic_name"] for it in api.get(f"/v3/clusters/{cluster.id}/topics")["data"]] == [
+        topic
+    ]
+    assert api.get("/api/cluster")["topics"] == 1
+    for path in ("/topics/%s", "/api/topics/%s", "/api/groups/%s", "/api/groups/%s/lag"):
+        api.request("GET", path % f"{topic}-hidden").assert_error(403)
+
+
+def test_administration_is_denied_without_acls(rest, cluster, topic, new_user):
+    commit(cluster, topic, topic, 1)
+    user = new_user(("TOPIC", topic, "DESCRIBE"))
+    v3 = f"/v3/clusters/{cluster.id}"
+    grant = {"resource_type": "TOPIC", "resource_name": "*", "pattern_type": "LITERAL", "host": "*"}
+    grant |= {"principal": f"User:{user}", "operation": "ALL", "permission": "ALLOW"}
+    for request in [
+        ("POST", f"{v3}/topics", {"topic_name": f"{topic}-new"}),
+        ("PATCH", f"{v3}/topics/{topic}", {"partitions_count": 3}),
+        ("DELETE", f"{v3}/topics/{topic}"),
+        ("GET", f"{v3}/topics/{topic}/configs"),
+        ("PUT", f"{v3}/topics/{topic}/configs/retention.ms", {"value": "1"}),
+        ("GET", f"{v3}/brokers/1/configs"),
+        ("GET", f"{v3}/acls"),
+        ("POST", f"{v3}/acls", grant),
+        ("GET", "/api/users"),
+        ("PUT", "/api/users/admin", {"password": "taken over"}),
+        ("GET", "/api/quotas"),
+        ("PUT", "/api/quotas", {"entity": {"user": user}, "values": {"producer_byte_rate": 1e9}}),
+        ("DELETE", f"/api/groups/{topic}"),
+        (
+            "POST",
+            f"/api/groups/{topic}/reset",
+            {"topic": topic, "to": "earliest", "preview": False},
+        ),
+    ]:
+        print(request)
+        rest.as_user(user).request(*request).assert_error(403)
+    assert committed(cluster, topic, topic) == 1
+
+
+def test_metrics_and_connect_need_rights_on_the_cluster(rest, new_user):
+    denied = rest.as_user(new_user())
+    observer = rest.as_user(new_user(DESCRIBE_CLUSTER))
+    viewer = rest.as_user(new_user(DESCRIBE_CLUSTER, DESCRIBE_CLUSTER_CONFIGS))
+    denied.request("GET", "/api/metrics").assert_error(403)
+    assert observer.get("/api/metrics")["is_configured"]
+    assert denied.get("/api/cluster")["brokers"][0]["disks"] is None
+    assert observer.get("/api/cluster")["brokers"][0]["disks"]
+
+    connector = "/api/connect/main/connectors/sink"
+    for api in (denied, observer):
+        api.request("GET", "/api/connect").assert_error(403)
+        api.request("GET", f"{connector}/config").assert_error(403)
+    assert viewer.get("/api/connect") == []
+    viewer.request("POST", f"{connector}/pause").assert_error(403)
+    viewer.request("DELETE", connector).assert_error(403)
+    # Kafka reports a user's rights on the cluster only if the user may describe the cluster.
+    partial = rest.as_user(new_user(DESCRIBE_CLUSTER_CONFIGS))
+    partial.request("GET", "/api/connect").assert_error(403, mentions="DESCRIBE and")
+
+
+def test_bearer_token_acts_as_its_subject(rest, issuer, topic, new_user):
+    writer, other = new_user(("TOPIC", topic, "WRITE")), new_user()
+    api = rest.with_token(issuer.token(writer))
+    post_values(api, topic, [1])
+    assert api.get("/api/session")["user"] == writer
+    post_records(rest.with_token(issuer.token(other)), topic, [{"value": 1}]).assert_error(403)
+
+    forged = issuer.token("admin").rsplit(".", 1)[0] + "." + issuer.token(other).rsplit(".", 1)[1]
+    for token in (forged, issuer.token(writer, -10), issuer.token(writer, aud="other"), "text"):
+        rest.with_token(token).request("GET", "/topics").assert_error(401)
+
+
+def test_token_stops_working_when_it_expires(rest, issuer):
+    api = rest.with_token(issuer.token("admin", lifetime_s=4))
+    api.get("/topics")
+    wait_until(
+        "the token is rejected", lambda: api.request("GET", "/topics").status == 401, 10, 0.2
+    )
+
+
+@pytest.mark.parametrize("change", [("DELETE", None), ("PUT", {"password": "another password"})])
+def test_password_stops_working_while_it_is_in_use(rest, new_user, change):
+    user = new_user()
+    api = rest.as_user(user)
+    api.get("/topics")
+    rest.call(change[0], f"/api/users/{user}", change[1])
+    wait_until(f"{user} is rejected", lambda: api.request("GET", "/topics").status == 401, 90, 0.5)
+
+
+def test_created_user_logs_in_natively(rest, cluster, new_user):
+    user = new_user()
+    admin = AdminClient(cluster.client_config(sasl_login(user)))
+    assert admin.list_topics(timeout=TIMEOUT_S).cluster_id == cluster.id
+    [listed] = [it for it in rest.get("/api/users") if it["name"] == user]
+    assert [it["mechanism"] for it in listed["credentials"]] == ["SCRAM-SHA-512"]
+
+
+def test_quota_of_the_caller_throttles_its_requests(rest, topic, new_user):
+    user = new_user(("TOPIC", topic, "WRITE"))
+    quota = {"entity": {"user": user}, "values": {"producer_byte_rate": 20_000}}
+    rest.call("PUT", "/api/quotas", quota)
+    wait_until("the quota is listed", lambda: quota in rest.get("/api/quotas"))
+
+    # The broker's window of 10 to 11 s admits 220 kB, and the next 100 kB take 5 s.
+    started = time.monotonic()
+    for _ in range(17):
+        post_values(rest.as_user(user), topic, ["x" * 20_000])
+    assert time.monotonic() - started > 3
+
+
+def test_instance_belongs_to_its_creator(rest, issuer, topic, new_user):
+    rights = ("TOPIC", topic, "READ"), ("GROUP", topic, "READ")
+    owner, other = new_user(*rights), new_user(*rights)
+    post_values(rest, topic, ["secret"])
+    instance = Instance(rest.as_user(owner), topic).subscribe(topic)
+
+    forged = issuer.token(owner).rsplit(".", 1)[0] + ".AAAA"
+    for api in (rest.as_user(other), rest, rest.as_user(owner, "wrong"), rest.with_token(forged)):
+        instance.use(api)
+        assert instance.request_records().status in (401, 403, 404)
+        for request in (("GET", "/subscription"), ("POST", "/offsets"), ("DELETE", "")):
+            assert instance.api.request(*request).status in (401, 403, 404)
+    assert instance.use(rest.as_user(owner)).values(1) == ["secret"]
+
+
+def test_instance_survives_the_renewal_of_a_token(rest, issuer, topic):
+    expiring = rest.with_token(issuer.token("admin", lifetime_s=4))
+    instance = Instance(expiring, topic).subscribe(topic)
+    instance.poll()
+    wait_until("the token expires", lambda: expiring.request("GET", "/topics").status == 401, 10)
+    post_values(rest, topic, ["later"])
+    assert instance.use(rest.with_token(issuer.token("admin"))).values(1) == ["later"]
+    instance.commit()
+
+
+def test_instance_needs_the_right_to_read_the_group(rest, topic, new_user):
+    post_values(rest, topic, ["secret"])
+    instance = Instance(rest.as_user(new_user(("TOPIC", topic, "READ"))), topic).subscribe(topic)
+
+    def first_result():
+        response = instance.request_records()
+        return response.json != [] and response
+
+    wait_until("the join is denied", first_result, 30).assert_error(403)
+
+
+def test_session_cookie_acts_as_the_user_and_hides_the_password(rest, gateway, topic, new_user):
+    user, anonymous = new_user(("TOPIC", topic, "DESCRIBE")), rest.anonymous()
+    assert anonymous.get("/api/session").items() >= {"user": None, "login_required": True}.items()
+    wrong = {"username": user, "password": "wrong"}
+    anonymous.request("POST", "/api/session", wrong).assert_error(401)
+
+    response = anonymous.request("POST", "/api/session", wrong | {"password": password(user)})
+    cookie, *attributes = (it.strip() for it in response.headers["Set-Cookie"].split(";"))
+    assert {"HttpOnly", "Secure"} <= set(attributes)
+    assert {"SameSite=Lax", "SameSite=Strict"} & set(attributes)
+    assert anonymous.with_headers({"Cookie": cookie}).get("/topics") == [topic]
+    altered = cookie[:-10] + cookie[-10:].swapcase()
+    anonymous.with_headers({"Cookie": altered}).request("GET", "/topics").assert_error(401)
+    assert PASSWORD_SUFFIX not in cookie + gateway.log()

@@ -1,0 +1,83 @@
+"""The operations below /api that the REST Proxy lacks."""
+
+import pytest
+from confluent_kafka import KafkaException, Producer
+from harness import wait_until
+from harness.clients import TIMEOUT_S
+from rest_proxy import Instance, assert_has, commit, committed, post_values, write
+
+EPOCH_MS = 1_700_000_000_000
+
+
+@pytest.mark.parametrize(
+    ("to", "value", "target"),
+    [
+        ("earliest", None, 0),
+        ("latest", None, 10),
+        ("offset", 7, 7),
+        ("offset", 99, 10),
+        ("shift", -2, 3),
+        ("shift", -99, 0),
+        ("timestamp", EPOCH_MS + 8, 8),
+        ("timestamp", EPOCH_MS + 99, 10),
+    ],
+)
+def test_offset_reset_does_what_its_preview_shows(rest, cluster, topic, to, value, target):
+    write(cluster, topic, [{"value": b"1", "timestamp": EPOCH_MS + n} for n in range(10)])
+    commit(cluster, topic, topic, 5)
+    body = {"topic": topic, "partitions": [0], "to": to, "value": value}
+    for preview, offset in ((True, 5), (False, target)):
+        result = rest.call("POST", f"/api/groups/{topic}/reset", body | {"preview": preview})
+        assert result == [{"topic": topic, "partition": 0, "current": 5, "target": target}]
+        assert committed(cluster, topic, topic) == offset
+
+
+def test_group_with_members_is_neither_reset_nor_deleted(rest, cluster, topic):
+    post_values(rest, topic, [1])
+    instance = Instance(rest, topic).subscribe(topic)
+    instance.read(1)
+    instance.commit()
+    group = rest.below(f"/api/groups/{topic}")
+    group.request("POST", "/reset", {"to": "earliest", "preview": False}).assert_error(409)
+    assert group.request("DELETE", "").status in (400, 409)
+    assert committed(cluster, topic, topic) == 1
+    instance.delete()
+    group.call("DELETE", "")
+    group.request("GET", "").assert_error(404)
+
+
+def test_abort_ends_a_transaction_and_fences_its_producer(rest, cluster, topic):
+    producer = Producer(cluster.client_config() | {"transactional.id": topic})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    producer.produce(topic, b"aborted", partition=0)
+    producer.flush(TIMEOUT_S)
+    post_values(rest, topic, ["blocked"])
+    assert topic in [it["id"] for it in rest.get("/api/transactions")]
+    described = rest.get(f"/api/transactions/{topic}")
+    assert_has(described, state="Ongoing", partitions=[{"topic": topic, "partition": 0}])
+
+    rest.call("POST", f"/api/transactions/{topic}/abort")
+    path = f"/api/topics/{topic}/records"
+    records = wait_until("the later record is visible", lambda: rest.get(path)["records"])
+    assert [it["offset"] for it in records] == [1]
+    with pytest.raises(KafkaException):
+        producer.commit_transaction(TIMEOUT_S)
+
+
+def test_scraped_metrics_show_throughput_and_lag(rest, cluster, topic):
+    commit(cluster, topic, topic, 0)
+
+    def shows_throughput():
+        post_values(rest, topic, ["x" * 1000])
+        samples = rest.get("/api/metrics")["samples"]
+        return samples and samples[-1]["produced_bytes_per_second"] > 1000
+
+    wait_until("the throughput is shown", shows_throughput)
+    lag = rest.get(f"/api/groups/{topic}")["lag"]
+    assert lag == rest.get(f"/api/topics/{topic}")["partitions"][0]["end_offset"] > 0
+
+    def shows_lag():
+        return [it["lag"] for it in rest.get(f"/api/groups/{topic}/lag")["samples"][-1:]] == [lag]
+
+    wait_until("the lag is shown", shows_lag, 90, 0.5)

@@ -1,0 +1,137 @@
+"""Avro, Protobuf and JSON Schema records through v2, v3 and the stateless reads."""
+
+import json
+from typing import NamedTuple
+
+import pytest
+from harness.clients import create_topic
+from rest_proxy import Instance, assert_has, messages, post_records, write
+
+ORDER = {"id": 7, "item": "tea"}
+
+
+class Format(NamedTuple):
+    name: str
+    schema_type: str
+    schema: str
+    # ORDER as the format's specification encodes it. For Protobuf, the message index comes first.
+    encoded: bytes
+
+    def framed(self, schema_id):
+        return b"\0" + schema_id.to_bytes(4) + self.encoded
+
+
+AVRO_FIELDS = [{"name": "id", "type": "int"}, {"name": "item", "type": "string"}]
+AVRO = {"type": "record", "name": "Order", "fields": AVRO_FIELDS}
+PROTOBUF = 'syntax = "proto3"; message Order { int32 id = 1; string item = 2; }'
+JSON = {"type": "object", "properties": {"id": {"type": "integer"}, "item": {"type": "string"}}}
+FORMATS = [
+    Format("avro", "AVRO", json.dumps(AVRO), b"\x0e\x06tea"),
+    Format("protobuf", "PROTOBUF", PROTOBUF, b"\0\x08\x07\x12\x03tea"),
+    Format("jsonschema", "JSON", json.dumps(JSON), b'{"id":7,"item":"tea"}'),
+]
+each_format = pytest.mark.parametrize("form", FORMATS, ids=lambda it: it.name)
+
+
+def register(gateway, subject, form):
+    body = {"schema": form.schema, "schemaType": form.schema_type}
+    return gateway.registry.call("POST", f"/subjects/{subject}/versions", body)["id"]
+
+
+@each_format
+def test_v2_registers_encodes_and_decodes(rest, gateway, cluster, topic, form):
+    records = [{"key": ORDER, "value": ORDER, "partition": 0}]
+    schemas = {"key_schema": form.schema, "value_schema": form.schema}
+    result = post_records(rest, topic, records, form.name, **schemas).json
+    schema_id = gateway.registry.get(f"/subjects/{topic}-value/versions/1")["id"]
+    assert_has(result, key_schema_id=schema_id, value_schema_id=schema_id)
+    assert gateway.registry.get(f"/subjects/{topic}-key/versions") == [1]
+    tombstone = [{"key": ORDER, "value": None, "partition": 0}]
+    ids = {"key_schema_id": schema_id, "value_schema_id": schema_id}
+    assert post_records(rest, topic, tombstone, form.name, **ids).status == 200
+
+    framed = form.framed(schema_id)
+    stored = [(it.key(), it.value()) for it in messages(cluster, topic)]
+    assert stored == [(framed, framed), (framed, None)]
+    consumed = Instance(rest, topic, data_format=form.name).assign(topic, 0).read(2)
+    assert [(it["key"], it["value"]) for it in consumed] == [(ORDER, ORDER), (ORDER, None)]
+
+
+@each_format
+def test_v2_rejects_missing_schemas_and_values_that_do_not_match(rest, cluster, topic, form):
+    def post(record, **fields):
+        records = [{"value": ORDER, "partition": 0}, record]
+        return post_records(rest, topic, records, form.name, **fields)
+
+    post({"key": ORDER, "value": ORDER}, value_schema=form.schema).assert_error(422, 42201)
+    post({"value": ORDER}).assert_error(422, 42202)
+    post({"value": ORDER}, value_schema="{ not a schema").assert_error(422, 42205)
+    invalid = post({"value": ORDER | {"item": 5}}, value_schema=form.schema)
+    invalid.assert_error(422, 42203, "records[1].value")
+    assert "item" in invalid.json["message"]
+    assert 400 <= post({"value": ORDER}, value_schema_id=999_999).status < 500
+    assert messages(cluster, topic) == []
+
+
+def test_avro_unions_and_bytes_use_avros_json_encoding(rest, cluster, topic):
+    fields = [{"name": "note", "type": ["null", "string"]}, {"name": "raw", "type": "bytes"}]
+    schema = json.dumps({"type": "record", "name": "Note", "fields": fields})
+    values = [{"note": {"string": "a"}, "raw": "\xff"}, {"note": None, "raw": ""}]
+    records = [{"value": value, "partition": 0} for value in values]
+    assert post_records(rest, topic, records, "avro", value_schema=schema).status == 200
+    assert [it.value()[5:] for it in messages(cluster, topic)] == [b"\2\2a\2\xff", b"\0\0"]
+    assert Instance(rest, topic, data_format="avro").assign(topic, 0).values(2) == values
+
+
+@each_format
+def test_v3_takes_a_schema_an_id_a_version_or_the_latest(v3, gateway, cluster, topic, form):
+    def post(data=ORDER, **fields):
+        record = {"partition_id": 0, "value": {"data": data} | fields}
+        return v3.request("POST", f"/topics/{topic}/records", record).json
+
+    first = post(type=form.name.upper(), schema=form.schema)
+    subject = f"{topic}-value"
+    schema_id = gateway.registry.get(f"/subjects/{subject}/versions/1")["id"]
+    expected = {"subject": subject, "schema_id": schema_id, "schema_version": 1}
+    for result in (first, post(schema_id=schema_id), post(schema_version=1), post()):
+        assert result["error_code"] == 200, result
+        assert_has(result["value"], type=form.name.upper(), **expected)
+    register(gateway, f"{topic}-other", form)
+    assert post(subject=f"{topic}-other")["value"]["subject"] == f"{topic}-other"
+
+    invalid = post(ORDER | {"item": 5})
+    assert invalid["error_code"] != 200 and "item" in invalid["message"]
+    assert post(schema_version=2)["error_code"] != 200
+    assert [it.value() for it in messages(cluster, topic)] == [form.framed(schema_id)] * 5
+
+
+@each_format
+def test_reads_decode_and_search_by_field(rest, gateway, cluster, topic, form):
+    schema_id = register(gateway, f"{topic}-value", form)
+    framed = form.framed(schema_id)
+    write(
+        cluster, topic, [framed.replace(b"tea", b"pie"), framed, framed[:-2], form.framed(999_999)]
+    )
+    path = f"/api/topics/{topic}/records"
+
+    _, valid, truncated, unknown = (it["value"] for it in rest.get(path)["records"])
+    assert_has(valid, encoding=form.name, schema_id=schema_id, size_bytes=len(framed))
+    assert json.loads(valid["data"]) == ORDER
+    assert truncated["error"] and truncated["encoding"] in ("base64", "text")
+    assert unknown["encoding"] in ("base64", "text")
+    assert [it["offset"] for it in rest.get(path, field="item=tea")["records"]] == [1]
+
+
+def test_producing_registers_no_schema_without_the_right_to_write(
+    secured_gateway, secured_cluster, new_user, name
+):
+    create_topic(secured_cluster, name)
+    reader = secured_gateway.rest.as_user(new_user(("TOPIC", name, "READ")))
+    writer = secured_gateway.rest.as_user(new_user(("TOPIC", name, "WRITE")))
+    schema = FORMATS[0].schema
+    post_records(reader, name, [{"value": ORDER}], "avro", value_schema=schema).assert_error(403)
+    value = {"type": "AVRO", "schema": schema, "subject": f"{name}-foreign", "data": ORDER}
+    path = f"/v3/clusters/{secured_cluster.id}/topics/{name}/records"
+    assert writer.request("POST", path, {"value": value}).json["error_code"] in (403, 40301)
+    assert secured_gateway.registry.get("/subjects", subjectPrefix=name) == []
+    assert post_records(writer, name, [{"value": ORDER}], "avro", value_schema=schema).status == 200

@@ -1,0 +1,94 @@
+"""REST Proxy v3: producing."""
+
+import json
+import socket
+from datetime import datetime
+from urllib.parse import urlsplit
+
+from harness import wait_until
+from rest_proxy import assert_has, b64, messages
+
+
+def text_record(text, **fields):
+    return {"partition_id": 0, "value": {"type": "STRING", "data": text}} | fields
+
+
+def parse_all(content):
+    """Parses concatenated JSON values."""
+    text, values = content.decode().strip(), []
+    while text:
+        value, end = json.JSONDecoder().raw_decode(text)
+        values.append(value)
+        text = text[end:].lstrip()
+    return values
+
+
+def test_record_has_a_key_headers_and_a_timestamp(v3, cluster, topic):
+    record = {
+        "partition_id": 1,
+        "headers": [{"name": "trace", "value": b64(b"\xff")}, {"name": "empty", "value": None}],
+        "key": {"type": "BINARY", "data": b64(b"\0key")},
+        "value": {"type": "JSON", "data": {"n": 2**63 - 1}},
+        "timestamp": "2021-02-05T20:14:42.123+01:00",
+    }
+    result = v3.call("POST", f"/topics/{topic}/records", record)
+
+    [stored] = messages(cluster, topic, 1)
+    assert (stored.key(), json.loads(stored.value())) == (b"\0key", {"n": 2**63 - 1})
+    assert stored.headers() == [("trace", b"\xff"), ("empty", None)]
+    assert stored.timestamp()[1] == 1_612_552_482_123
+    assert_has(result, error_code=200, cluster_id=cluster.id, topic_name=topic)
+    assert_has(result, partition_id=1, offset=0)
+    assert_has(result["key"], type="BINARY", size=4)
+    assert_has(result["value"], type="JSON", size=len(stored.value()))
+    assert datetime.fromisoformat(result["timestamp"]) == datetime.fromisoformat(
+        record["timestamp"]
+    )
+
+
+def test_string_has_no_quotes_and_a_missing_value_is_a_tombstone(v3, cluster, topic):
+    v3.call("POST", f"/topics/{topic}/records", text_record("Zoë"))
+    key = {"type": "STRING", "data": "k"}
+    v3.call("POST", f"/topics/{topic}/records", {"partition_id": 0, "key": key})
+    stored = [(it.key(), it.value()) for it in messages(cluster, topic)]
+    assert stored == [(None, "Zoë".encode()), (b"k", None)]
+
+
+def test_stream_has_one_result_for_each_record_in_order(v3, cluster, topic):
+    records = [text_record(str(n)) for n in range(500)]
+    records[7] = {"value": {"type": "BINARY", "data": "not base64!"}}
+    records[9] = text_record("no such partition", partition_id=5)
+    body = "".join(map(json.dumps, records)).encode()
+    # The chunks end within records.
+    chunks = (body[start : start + 1000] for start in range(0, len(body), 1000))
+    response = v3.request("POST", f"/topics/{topic}/records", chunks)
+
+    assert response.status == 200
+    results = parse_all(response.content)
+    failed = {n: it for n, it in enumerate(results) if it["error_code"] != 200}
+    assert list(failed) == [7, 9] and "value" in failed[7]["message"]
+    assert [it["offset"] for it in results if it["error_code"] == 200] == list(range(498))
+    expected = [b"%d" % n for n in range(500) if n not in failed]
+    assert [it.value() for it in messages(cluster, topic)] == expected
+
+
+def test_stream_acknowledges_a_record_before_the_request_ends(v3, topic):
+    url = urlsplit(f"{v3.url}/topics/{topic}/records")
+    head = f"POST {url.path} HTTP/1.1\r\nHost: {url.netloc}\r\nTransfer-Encoding: chunked\r\n"
+    received = bytearray()
+
+    def has_received(text):
+        received.extend(connection.recv(65536))
+        return text in received.replace(b" ", b"")
+
+    with socket.create_connection((url.hostname, url.port), timeout=15) as connection:
+        connection.sendall(f"{head}Content-Type: application/json\r\n\r\n".encode())
+        for offset in range(3):
+            record = json.dumps(text_record("text")).encode()
+            connection.sendall(b"%x\r\n%s\r\n" % (len(record), record))
+            wait_until("the result arrives", lambda: has_received(b'"offset":%d' % offset), 15)
+
+
+def test_unknown_topic_is_reported(v3):
+    result = v3.request("POST", "/topics/missing/records", text_record("text")).json
+    assert str(result["error_code"]).startswith("404") and "missing" in result["message"]

@@ -1,0 +1,138 @@
+"""A subject follows the caller's ACLs on its topic."""
+
+import pytest
+from harness.clients import create_topic
+from harness.gateway import Gateway, gateway_replicas
+from harness.security import sasl_login
+from subjects import avro, field, numbered, referring, register, submit
+
+ALTER_CLUSTER = ("BROKER", "kafka-cluster", "ALTER")
+
+
+@pytest.fixture
+def registry(secured_gateway):
+    return secured_gateway.registry
+
+
+@pytest.fixture
+def subject(secured_cluster, registry, name):
+    """The value subject, with one version, of the topic `name`."""
+    create_topic(secured_cluster, name)
+    register(registry, f"{name}-value", avro(name=name))
+    return f"{name}-value"
+
+
+def reads(subject, body):
+    return [
+        ("GET", f"/subjects/{subject}/versions"),
+        ("GET", f"/subjects/{subject}/versions/1"),
+        ("GET", f"/subjects/{subject}/versions/1/schema"),
+        ("GET", f"/subjects/{subject}/versions/1/referencedby"),
+        ("GET", f"/config/{subject}?defaultToGlobal=true"),
+        ("POST", f"/subjects/{subject}", body),
+        ("POST", f"/compatibility/subjects/{subject}/versions/1", body),
+    ]
+
+
+def writes(subject):
+    return [
+        ("PUT", f"/config/{subject}", {"compatibility": "NONE"}),
+        ("POST", f"/subjects/{subject}/versions", numbered(1)),
+        ("DELETE", f"/config/{subject}"),
+        ("DELETE", f"/subjects/{subject}/versions/1"),
+        ("DELETE", f"/subjects/{subject}"),
+    ]
+
+
+def assert_status(api, requests, status):
+    statuses = {request[:2]: api.request(*request).status for request in requests}
+    assert statuses == dict.fromkeys(statuses, status)
+
+
+def test_requests_need_credentials(registry, issuer, subject):
+    requests = [("GET", "/subjects"), ("GET", "/schemas/ids/1"), *writes(subject)]
+    for api in (registry.anonymous(), registry.as_user("admin", "wrong"), registry.with_token("x")):
+        assert_status(api, requests, 401)
+    assert_status(registry.with_token(issuer.token("admin")), requests, 200)
+
+
+def test_reading_needs_describe_and_writing_needs_write(registry, subject, new_user, name):
+    stranger = registry.as_user(new_user())
+    reader = registry.as_user(new_user(("TOPIC", name, "READ")))
+    writer = registry.as_user(new_user(("TOPIC", name, "WRITE")))
+    assert_status(stranger, reads(subject, avro(name=name)) + writes(subject), 403)
+    assert_status(reader, reads(subject, avro(name=name)), 200)
+    assert_status(reader, writes(subject) + writes(f"{name}-key"), 403)
+    assert_status(writer, writes(subject) + writes(f"{name}-key")[:-1], 200)
+
+
+def test_lookup_by_id_needs_no_acl_and_lists_hide_subjects(registry, subject, new_user):
+    schema_id = registry.get(f"/subjects/{subject}/versions/1")["id"]
+    stranger = registry.as_user(new_user())
+    assert stranger.get(f"/schemas/ids/{schema_id}") == registry.get(f"/schemas/ids/{schema_id}")
+    by_id = f"/schemas/ids/{schema_id}"
+    for path in ("/subjects", "/schemas", f"{by_id}/subjects", f"{by_id}/versions"):
+        assert subject.encode() in registry.request("GET", path).content
+        assert subject.encode() not in stranger.request("GET", path).content, path
+
+
+def test_subject_without_a_topic_is_public_and_written_with_cluster_rights(
+    registry, new_user, name
+):
+    writer = registry.as_user(new_user(("TOPIC", f"{name}-missing", "WRITE")))
+    operator = registry.as_user(new_user(ALTER_CLUSTER))
+    for subject in (f"shop.{name}", f"{name}-missing-value"):
+        assert_status(writer, writes(subject), 403)
+    register(operator, f"shop.{name}", numbered(2))
+    assert_status(writer, reads(f"shop.{name}", numbered(2)), 200)
+    # A Protobuf serialiser registers its imports at every start.
+    register(writer, f"shop.{name}", numbered(2))
+
+
+def test_right_to_create_acls_opens_every_subject(registry, subject, new_user, name):
+    operator = registry.as_user(new_user(ALTER_CLUSTER))
+    assert_status(operator, reads(subject, avro(name=name)) + writes(subject), 200)
+
+
+def test_global_settings_and_imports_need_cluster_rights(registry, subject, new_user, name):
+    writer = registry.as_user(new_user(("TOPIC", name, "WRITE")))
+    requests = [
+        ("PUT", "/config", {"compatibility": "BACKWARD"}),
+        ("PUT", "/mode", {"mode": "READWRITE"}),
+    ]
+    assert_status(writer, [*requests, ("PUT", f"/mode/{name}-key", {"mode": "IMPORT"})], 403)
+    assert_status(registry.as_user(new_user(ALTER_CLUSTER)), requests, 200)
+    registry.call("PUT", f"/mode/{name}-key", {"mode": "IMPORT"})
+    submit(writer, f"{name}-key", numbered(1) | {"id": 2**30, "version": 1}).assert_error(403)
+
+
+def test_reference_does_not_reveal_a_hidden_subject(
+    registry, secured_cluster, subject, new_user, name
+):
+    create_topic(secured_cluster, f"{name}-own")
+    writer = registry.as_user(new_user(("TOPIC", f"{name}-own", "WRITE")))
+    # The reference would also keep the owner from deleting the version.
+    body = referring(avro(field("hidden", name)), name, subject)
+    submit(writer, f"{name}-own-value", body).assert_error(403)
+
+
+def test_forwarded_write_keeps_the_rights_of_the_caller(
+    secured_cluster, subject, new_user, name, tmp_path
+):
+    reader, writer = new_user(("TOPIC", name, "READ")), new_user(("TOPIC", name, "WRITE"))
+    options = {"tls": True, "settings": {"kafkastore.topic": f"_{name}"}}
+    with gateway_replicas(secured_cluster, tmp_path, **options) as replicas:
+        for number, replica in enumerate(replicas * 2, 1):
+            submit(replica.registry.as_user(reader), subject, numbered(0)).assert_error(403)
+            assert register(replica.registry.as_user(writer), subject, numbered(number)) == number
+
+
+def test_documented_acls_suffice_for_the_gateways_principal(
+    secured_cluster, new_user, name, tmp_path
+):
+    topic = f"_{name}"
+    rights = [("TOPIC", topic, it) for it in ("CREATE", "DESCRIBE_CONFIGS", "READ", "WRITE")]
+    user = new_user(*rights, ("TRANSACTIONAL_ID", f"millrace-schema-registry-{topic}", "WRITE"))
+    config = secured_cluster.client_config(sasl_login(user))
+    with Gateway(secured_cluster, tmp_path, {"kafkastore.topic": topic}, config=config) as gateway:
+        assert register(gateway.registry, name, numbered(1)) == 1

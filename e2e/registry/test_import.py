@@ -1,0 +1,62 @@
+"""tools/import-schemas.py."""
+
+from harness.gateway import Gateway
+from harness.security import password
+from harness.systems import REPOSITORY
+from harness.tools import run
+from subjects import (
+    avro,
+    field,
+    json_schema,
+    numbered,
+    protobuf,
+    purge,
+    referring,
+    register,
+    set_level,
+    snapshot,
+)
+
+SCRIPT = REPOSITORY / "tools" / "import-schemas.py"
+
+
+def fill(registry):
+    registry.call("PUT", "/config", {"compatibility": "FULL"})
+    for number in range(4):
+        register(registry, "orders-value", numbered(number))
+    purge(registry, "/subjects/orders-value/versions/1")
+    registry.call("DELETE", "/subjects/orders-value/versions/3")
+    register(registry, "copy", numbered(1))
+    set_level(registry, "incompatible", "NONE")
+    for kind in ("object", "string"):
+        register(registry, "incompatible", json_schema({"type": kind}))
+    # The referenced subjects sort after those that refer to them.
+    register(registry, "z/money.proto", protobuf("message Money {}"))
+    payment = protobuf('import "z/money.proto"; message Payment { Money amount = 1; }')
+    register(registry, "payments", referring(payment, "z/money.proto", "z/money.proto"))
+    register(registry, "user", avro(name="User"))
+    register(registry, "login", referring(avro(field("user", "User")), "User", "user"))
+    for subject in ("login", "user"):
+        registry.call("DELETE", f"/subjects/{subject}")
+
+
+def test_import_copies_everything_and_can_be_repeated(
+    empty_gateway, secured_cluster, name, tmp_path
+):
+    source = empty_gateway.registry
+    fill(source)
+    settings = {"kafkastore.topic": f"_{name}"}
+    with Gateway(secured_cluster, tmp_path / "target", settings, tls=True) as target:
+        command = [SCRIPT, source.url, target.registry_url]
+        environment = {
+            "TARGET_AUTH": f"admin:{password('admin')}",
+            "SSL_CERT_FILE": str(target.ca.certificate),
+        }
+        assert run(command, environment).stdout == "Imported 10 versions of 7 subjects.\n"
+        assert snapshot(target.registry) == snapshot(source)
+
+        last_id = register(source, "orders-value", numbered(5))
+        assert "42205" in run(command, environment, check=False).stderr
+        run([*command, "--force"], environment)
+        assert snapshot(target.registry) == snapshot(source)
+        assert register(target.registry, "orders-value", numbered(6)) > last_id
