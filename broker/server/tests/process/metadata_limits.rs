@@ -38,9 +38,7 @@ async fn alter(
             .with_ops(vec![op])
     });
     let request = AlterClientQuotasRequest::default().with_entries(entries.collect());
-    let connection = client
-        .retry("connect", || client.broker(broker))
-        .await;
+    let connection = client.retry("connect", || client.broker(broker)).await;
     let response = connection.expect("connect").send(&request).await;
     let entry = &response.expect("AlterClientQuotas response").entries[0];
     match ErrorCode::from(entry.error_code) {

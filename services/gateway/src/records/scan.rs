@@ -20,7 +20,7 @@ use tokio::sync::OwnedSemaphorePermit;
 const STEP_WAIT: Duration = Duration::from_millis(250);
 const PERMIT_WAIT: Duration = Duration::from_secs(1);
 
-/// A read has no progress reports, so it must end before a proxy gives up on it.
+/// A read has no progress reports, so it must end before a proxy's timeout.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The most rendered bytes that a read returns, or that any scan holds.

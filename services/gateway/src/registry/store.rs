@@ -213,7 +213,10 @@ impl Store {
         // Checking that first keeps the topic from getting fewer replicas than it should.
         let mut results = Vec::new();
         if self.config.replication_factor.is_none() {
-            let check = NewTopic { replication_factor: None, ..topic.clone() };
+            let check = NewTopic {
+                replication_factor: None,
+                ..topic.clone()
+            };
             results = self.admin.create_topics(&[check], true).await?;
         }
         if results.iter().all(Result::is_ok) {
