@@ -141,7 +141,7 @@ metrics! {
         "Members of the groups that this broker coordinates.",
     GROUP_LAG: Gauge "millrace_group_lag_records" ["group", "topic"]
         "Consumer lag: records between a group's committed offsets and the end of the topic's \
-         partitions, for the partitions that this broker leads.",
+         partitions, for the partitions that have a replica on the coordinator.",
     TRANSACTIONS: Gauge "millrace_transactions" ["state"]
         "Transactional IDs coordinated by this broker, by the state of their latest transaction. \
          Open transactions have the state Ongoing.",
