@@ -262,7 +262,7 @@ fn weight(node: &Node) -> usize {
     texts.map(|text| 1 + text.len() / 32).sum()
 }
 
-/// Rejects references that lead back to a subschema without moving to a property or an item.
+/// Rejects `$ref` cycles that would validate the same value forever, such as `{"$ref": "#"}`.
 /// Removes nodes without incoming edges until none, or only cycles, remain.
 fn check_cycles(nodes: &[Node]) -> Result<(), Error> {
     let mut incoming = vec![0usize; nodes.len()];

@@ -151,7 +151,7 @@ impl StructNames {
     }
 }
 
-/// JSON has no numbers that are not finite, and would turn them into nulls.
+/// NaN and infinity need special handling, because JSON would store them as null.
 pub fn from_double(number: f64) -> Value {
     match number {
         f64::INFINITY => Value::Text("Infinity".to_owned()),

@@ -188,7 +188,7 @@ async fn call_connector(
     let mut clusters = clusters(caller, operation).await?.into_iter();
     let cluster = clusters.find(|cluster| cluster.name == cluster_name);
     let unknown = || ApiError::new(404, format!("{cluster_name} has no connector {name}"));
-    // A URL parser would resolve dots, and so address another resource.
+    // In a URL, the segments `.` and `..` would select another path than this connector's.
     let cluster = cluster
         .filter(|_| !matches!(name, "." | ".."))
         .ok_or_else(unknown)?;
