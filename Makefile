@@ -255,22 +255,16 @@ test-full: test-all tools ## Run `test-all`, more seeds, an hour of chaos, an up
 ##@ Benchmarks (need Java and Maven; see docs/benchmark.md)
 
 .PHONY: bench
-bench: build-dist ## Compare one broker with Apache Kafka and update docs/performance (20 minutes)
+bench: build-dist ## Compare one broker with Apache Kafka and update docs/performance (12 minutes)
 	$(DIST_BUILD) OUT=docs/performance bench/kafka/run.sh
-
-.PHONY: bench-latency
-bench-latency: build-dist ## Compare latency at fixed rates (15 minutes)
-	$(DIST_BUILD) PAGE=latency OUT=docs/performance/latency bench/kafka/run.sh
-
-.PHONY: bench-more
-bench-more: build-dist ## Compare acks levels, codecs, many clients and idle cost (one hour)
-	$(DIST_BUILD) CASES=rebalance PROTOCOLS="range consumer" TIMES=5 bench/kafka/groups.sh 1 \
-		| tee docs/performance/more/groups.md
-	$(DIST_BUILD) PAGE=more OUT=docs/performance/more bench/kafka/run.sh
 
 .PHONY: bench-quick
 bench-quick: tools ## Run three cases and report regressions against docs/performance (3 minutes)
-	$(RELEASE_BUILD) ROUNDS=2 CASES="produce-1KiB-1 produce-1KiB-100 produce-100B-1" bench/kafka/run.sh
+	$(RELEASE_BUILD) ROUNDS=2 CASES="produce-rust consume-rust produce-one" bench/kafka/run.sh
+
+.PHONY: bench-groups
+bench-groups: build-dist ## Compare rebalance times and the cost of 10,000 consumer groups
+	$(DIST_BUILD) bench/kafka/groups.sh
 
 .PHONY: bench-transactions
 bench-transactions: build-dist ## Compare commit rate, commit latency and coordinator failover (6 minutes)

@@ -26,18 +26,29 @@ SYSTEMS = {
     "kafka": "Kafka",
     "kafka-synced": "Kafka, synced",
     "millrace": "Millrace",
-    "file": "a plain file",
 }
 CASES = {
+    # One broker (run.sh).
+    "produce-java": "Java client, 1 KiB, 100 partitions",
+    "produce-rust": "our client, 1 KiB, 100 partitions",
+    "produce-one": "our client, 1 KiB, 1 partition, default batches",
+    "produce-small": "our client, 100 B, 100 partitions",
+    "consume-java": "Java client, 100 partitions, just written",
+    "consume-rust": "our client, 100 partitions, just written",
+    "consume-one": "our client, 1 partition, just written",
+    "consume-old": "our client, 100 partitions, old records",
+    "consume-disk": "our client, 100 partitions, old records from disk",
+    "latency-ack": "until acknowledged, 5,000 records/s",
+    "latency-e2e": "until consumed, one record at a time",
+    "start": "empty directory",
+    "memory-fresh": "after the first record",
+    "memory-peak": "peak while producing and consuming",
+    # Three brokers (bench/replicated).
     "produce-1KiB-1": "1 KiB, 1 partition",
     "produce-1KiB-100": "1 KiB, 100 partitions",
     "produce-1KiB-1000": "1 KiB, 1,000 partitions",
     "produce-100B-1": "100 B, 1 partition",
-    "produce-100B-100": "100 B, 100 partitions",
     "produce-keyed-100": "100 B with keys, in batches of 1 KiB, 100 partitions",
-    "produce-1KiB-1-java": "1 KiB, 1 partition, Kafka's Java client",
-    "produce-peak": "1 KiB, 100 partitions",
-    "produce-acks1-1": "1 KiB, 1 partition, acks=1",
     "produce-acks1-100": "1 KiB, 100 partitions, acks=1",
     "produce-gzip": "1 KiB, 100 partitions, gzip",
     "produce-snappy": "1 KiB, 100 partitions, snappy",
@@ -45,22 +56,12 @@ CASES = {
     "produce-zstd": "1 KiB, 100 partitions, zstd",
     "producers-10": "10 producers, 1 KiB, 100 partitions",
     "producers-100": "100 producers, 1 KiB, 100 partitions",
-    "produce-sustained": "sustained for 30 s, retaining the last 2 GB",
     "latency-5000": "1 KiB, 5,000 records/s, until acknowledged",
-    "latency-one": "100 B, one at a time, until consumed",
     "latency-peak-25": "1 KiB, 100 partitions, at 25 % of the peak",
     "latency-peak-50": "at 50 %",
     "latency-peak-75": "at 75 %",
-    "latency-peak-25-consumed": "until consumed, at 25 %",
-    "latency-peak-50-consumed": "until consumed, at 50 %",
-    "latency-peak-75-consumed": "until consumed, at 75 %",
-    "latency-long": "100,000 records/s for 18 s, while records are sealed out of the shared log",
-    "latency-long-consumed": "the same, until consumed",
     "latency-alone": "1 KiB, 1 partition, 5,000 records/s",
     "latency-beside": "the same, while a consumer reads another topic from disk",
-    "latency-deleting": "1 KiB, 1 partition, 5,000 records/s, while retention deletes 5 GB of another topic",
-    "consume-warm": "1 KiB, 1 partition, just written",
-    "consume-cold": "1 KiB, 1 partition, from disk",
     "consume-100": "1 KiB, 100 partitions, just written",
     "consume-100-cold": "1 KiB, 100 partitions, from disk",
     "consume-20": "20 consumers of the same records",
@@ -73,40 +74,39 @@ CASES = {
             ("join", "one joins"),
         )
     },
-    "start": "empty directory",
-    "start-full": "10 GB on 100 partitions",
-    "topic-made": "created, until all have a leader",
-    "topic-gone": "deleted",
-    "idle-1000": "1,000 partitions",
-    "idle-10000": "10,000 partitions",
     "away": "after missing 300 MB on 100 partitions",
-    "memory-fresh": "after the first record",
-    "memory-peak": "peak while producing and consuming",
-    "memory-idle-1000": "with 1,000 idle partitions",
-    "memory-idle-10000": "with 10,000 idle partitions",
 }
 # Each section is (case name prefix, measure, title).
 SECTIONS = (
     ("produce", "mib", "Producing, MiB/s"),
     ("produce", "cpu", "Broker CPU while producing, seconds per GB"),
     ("produce", "written", "Written to the device, bytes per byte acknowledged"),
+    ("latency", "mean-us", "Latency, mean, µs"),
+    ("latency", "p50-us", "Latency, median, µs"),
+    ("latency", "p99-us", "Latency, 99th percentile, µs"),
+    ("latency", "p999-us", "Latency, 99.9th percentile, µs"),
     ("latency", "mean", "Latency, mean, ms"),
     ("latency", "p99", "Latency, 99th percentile, ms"),
     ("consume", "mib", "Consuming, MiB/s"),
     ("consume", "cpu", "Broker CPU while consuming, seconds per GB"),
     ("rebalance", "ms", "Rebalance time for ten consumers and 900 partitions, ms"),
     ("start", "ms", "Startup time until the first acknowledged record, ms"),
-    ("topic", "ms", "1,000 topics at once, ms"),
     ("away", "ms", "Time for a restarted broker to get back in sync, ms"),
-    ("idle", "core", "Idle broker CPU, percent of a core"),
     ("memory", "rss", "Broker memory (RSS), MiB"),
 )
 HIGHER_IS_BETTER = "mib"
+# The sections of the one-broker page that have a chart. On the cluster page, every section has one.
+ONE_BROKER_CHARTS = {"produce-mib", "produce-cpu", "consume-mib", "consume-cpu", "latency-p99-us"}
+# The rows of the table of ratios by round, as (case, measure, label).
+JAVA_RATIOS = (
+    ("produce-java", "mib", "produce throughput"),
+    ("produce-java", "cpu", "broker CPU for producing"),
+    ("consume-java", "mib", "consume throughput"),
+    ("consume-java", "cpu", "broker CPU for consuming"),
+)
 # Maps each output folder to (title, the command that writes it, the cluster setup).
 PAGES = {
-    "": ("Comparison with Apache Kafka", "make bench", "one broker each"),
-    "latency": ("Latency compared with Apache Kafka", "make bench-latency", "one broker each"),
-    "more": ("More workloads compared with Apache Kafka", "make bench-more", "one broker each"),
+    "": ("Comparison with Apache Kafka", "make bench", "one broker each in the steady state"),
     "cluster": (
         "Three-broker clusters compared with Apache Kafka",
         "make bench-cluster",
@@ -114,7 +114,7 @@ PAGES = {
     ),
 }
 # Markdown files that other benchmarks write into a page's folder, with their section titles.
-EXTRA_SECTIONS = {"failover": "Failover", "groups": "Consumer groups"}
+EXTRA_SECTIONS = {"failover": "Failover"}
 # A ratio must worsen by at least this fraction to count as a regression, even if it varied little.
 MIN_REGRESSION = 0.1
 
@@ -215,6 +215,32 @@ def table(cases):
         )
 
 
+def java_ratio_table(results):
+    """Returns the lines of a table of Millrace's ratio to Kafka in each round of the Java cases."""
+    rows = {}
+    for case, measure, label in JAVA_RATIOS:
+        kafka, millrace = (results.get(case, {}).get(peer, {}).get(measure, {}) for peer in PEERS)
+        if by_round := {r: millrace[r] / kafka[r] for r in millrace if kafka.get(r)}:
+            rows[label] = by_round
+    if not rows:
+        return []
+    rounds = sorted({r for by_round in rows.values() for r in by_round}, key=int)
+    lines = [
+        row(["Millrace to Kafka", *(f"round {r}" for r in rounds), "median"]),
+        "|---" * (len(rounds) + 2) + "|",
+    ]
+    for label, by_round in rows.items():
+        cells = (format_number(by_round[r]) if r in by_round else "-" for r in rounds)
+        lines.append(row([label, *cells, format_number(median(by_round.values()))]))
+    return lines
+
+
+def chart_file(data, prefix, measure):
+    """Returns the file name of a section's chart, or None if the section has no chart."""
+    name = f"{prefix}-{measure}"
+    return f"{name}.svg" if data["page"] or name in ONE_BROKER_CHARTS else None
+
+
 def page(data, has_charts):
     results = data["figures"]
     measures = [measures for by_key in results.values() for measures in by_key.values()]
@@ -223,18 +249,22 @@ def page(data, has_charts):
     yield f"Apache Kafka {data['kafka']} (heap {data['kafka_heap']}) and Millrace {data['millrace']}, {PAGES[data['page']][2]},"
     yield f"on the same machine as the clients: {data['cores']} cores, {data['memory_gib']} GiB."
     yield f"Rounds: {rounds}, on {data['date']}, load average {spread(loads)}. Values are medians with ranges. Ratios are computed per round, and their median is shown."
+    if lines := java_ratio_table(results):
+        yield "\n## Apache Kafka's Java tools, by round\n"
+        yield from lines
     for prefix, measure, title in SECTIONS:
         if cases := section_results(results, prefix, measure):
             yield f"\n## {title}\n"
-            if has_charts:
-                yield f"![{title}]({prefix}-{measure}.svg)\n"
+            if has_charts and (chart := chart_file(data, prefix, measure)):
+                yield f"![{title}]({chart})\n"
             yield from table(cases)
 
 
 def write(folder):
     data = json.loads((folder / "results.json").read_text(encoding="utf-8"))
     for prefix, measure, title in SECTIONS:
-        if cases := section_results(data["figures"], prefix, measure):
+        chart = chart_file(data, prefix, measure)
+        if chart and (cases := section_results(data["figures"], prefix, measure)):
             groups = [
                 (
                     CASES[case],
@@ -245,9 +275,7 @@ def write(folder):
                 )
                 for case, by_key in cases.items()
             ]
-            (folder / f"{prefix}-{measure}.svg").write_text(
-                bars(title, groups, format_number), encoding="utf-8"
-            )
+            (folder / chart).write_text(bars(title, groups, format_number), encoding="utf-8")
     with open(folder / "README.md", "w", encoding="utf-8") as out:
         title, command, _ = PAGES[data["page"]]
         up = "../" if data["page"] else ""
@@ -300,7 +328,7 @@ def main():
         return write(Path(sys.argv[1]))
     data = load_results(*sys.argv[1:4])
     print(*page(data, has_charts=False), sep="\n")
-    if PUBLISHED.exists():
+    if PUBLISHED.exists() and any("kafka" in by_key for by_key in data["figures"].values()):
         old = json.loads(PUBLISHED.read_text(encoding="utf-8"))
         found = list(regressions(data, old))
         print(

@@ -404,10 +404,8 @@ impl TestResults {
 
     /// Counts an acknowledged record. Returns a progress line if a reporting interval has ended.
     fn record_ack(&mut self, bytes: u64, sent_at: Instant, acked_at: Instant) -> Option<String> {
-        let (latency_ms, now_ms) = (
-            ms_between(sent_at, acked_at),
-            ms_between(self.start, acked_at),
-        );
+        let latency = acked_at.saturating_duration_since(sent_at);
+        let now_ms = ms_between(self.start, acked_at);
         self.last_ms = self.last_ms.max(now_ms);
         self.sent += 1;
         self.bytes += bytes;
@@ -415,9 +413,9 @@ impl TestResults {
             let remaining = self.records - self.warmup;
             let begin = || (Stats::new(remaining, u64::MAX, now_ms, true), now_ms);
             let (steady, _) = self.steady.get_or_insert_with(begin);
-            steady.record(bytes, latency_ms, now_ms);
+            steady.record(bytes, latency, now_ms);
         }
-        self.stats.record(bytes, latency_ms, now_ms)
+        self.stats.record(bytes, latency, now_ms)
     }
 
     fn print_summary(&mut self, out: &mut Output) -> std::io::Result<()> {

@@ -1,6 +1,7 @@
 //! Throughput and latency statistics of the producer test, for each reporting window and in total.
 
 use super::MIB;
+use std::time::Duration;
 
 /// Target number of latency samples. Longer tests sample only every n-th record.
 const MAX_SAMPLES: u64 = 500_000;
@@ -20,12 +21,13 @@ pub struct Stats {
 struct Totals {
     records: u64,
     bytes: u64,
-    total_latency_ms: u64,
-    max_latency_ms: u64,
+    total_latency_ms: f64,
+    max_latency_ms: f64,
 }
 
 impl Totals {
-    fn add(&mut self, bytes: u64, latency_ms: u64) {
+    fn add(&mut self, bytes: u64, latency: Duration) {
+        let latency_ms = latency.as_secs_f64() * 1000.0;
         self.records += 1;
         self.bytes += bytes;
         self.total_latency_ms += latency_ms;
@@ -33,7 +35,7 @@ impl Totals {
     }
 
     fn mean_latency_ms(&self) -> f64 {
-        self.total_latency_ms as f64 / self.records as f64
+        self.total_latency_ms / self.records as f64
     }
 }
 
@@ -52,13 +54,13 @@ impl Stats {
     }
 
     /// Counts one record. Returns the window's report line if the window has ended.
-    pub fn record(&mut self, bytes: u64, latency_ms: u64, now_ms: u64) -> Option<String> {
+    pub fn record(&mut self, bytes: u64, latency: Duration, now_ms: u64) -> Option<String> {
         if self.all.records.is_multiple_of(self.sample_every) {
             self.latencies_ms
-                .push(u32::try_from(latency_ms).unwrap_or(u32::MAX));
+                .push(u32::try_from(latency.as_millis()).unwrap_or(u32::MAX));
         }
-        self.all.add(bytes, latency_ms);
-        self.window.add(bytes, latency_ms);
+        self.all.add(bytes, latency);
+        self.window.add(bytes, latency);
         let elapsed_ms = now_ms.saturating_sub(self.window_start_ms);
         if elapsed_ms < self.interval_ms {
             return None;
@@ -73,7 +75,7 @@ impl Stats {
             window.records as f64 / seconds,
             window.bytes as f64 / seconds / MIB,
             window.mean_latency_ms(),
-            window.max_latency_ms as f64,
+            window.max_latency_ms,
         ))
     }
 
@@ -105,7 +107,7 @@ impl Stats {
             } else {
                 self.all.mean_latency_ms()
             },
-            self.all.max_latency_ms as f64,
+            self.all.max_latency_ms,
             percentile(0.5),
             percentile(0.95),
             percentile(0.99),
@@ -119,23 +121,37 @@ mod tests {
     use super::*;
     use expect_test::expect;
 
+    fn ms(millis: u64) -> Duration {
+        Duration::from_millis(millis)
+    }
+
     #[test]
     fn report_lines_match_kafka() {
         let mut stats = Stats::new(4, 1000, 0, false);
-        assert_eq!(stats.record(1 << 20, 10, 500), None);
-        let window = stats.record(1 << 20, 30, 1000).expect("a window");
+        assert_eq!(stats.record(1 << 20, ms(10), 500), None);
+        let window = stats.record(1 << 20, ms(30), 1000).expect("a window");
         expect!["2 records sent, 2.0 records/sec (2.00 MB/sec), 20.0 ms avg latency, 30.0 ms max latency."].assert_eq(&window);
-        assert_eq!(stats.record(1 << 20, 20, 1500), None);
-        assert_eq!(stats.record(1 << 20, 40, 1900), None);
+        assert_eq!(stats.record(1 << 20, ms(20), 1500), None);
+        assert_eq!(stats.record(1 << 20, ms(40), 1900), None);
         expect!["4 records sent, 2.000000 records/sec (2.00 MB/sec), 25.00 ms avg latency, 40.00 ms max latency, 30 ms 50th, 40 ms 95th, 40 ms 99th, 40 ms 99.9th."]
             .assert_eq(&stats.total(0, 2000));
+    }
+
+    #[test]
+    fn mean_and_max_keep_fractions_of_a_millisecond() {
+        let mut stats = Stats::new(2, u64::MAX, 0, false);
+        stats.record(1, Duration::from_micros(300), 0);
+        stats.record(1, Duration::from_micros(900), 0);
+        let line = stats.total(0, 1);
+        let expected = "0.60 ms avg latency, 0.90 ms max latency, 0 ms 50th";
+        assert!(line.contains(expected), "{line}");
     }
 
     #[test]
     fn samples_are_bounded() {
         let mut stats = Stats::new(2_000_000, u64::MAX, 0, true);
         for _ in 0..2_000_000 {
-            stats.record(1, 1, 0);
+            stats.record(1, ms(1), 0);
         }
         assert_eq!(stats.latencies_ms.len(), 500_000);
         assert!(
