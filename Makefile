@@ -295,8 +295,8 @@ bench-partitions: build-dist ## Measure 50,000 partitions on three brokers (3 mi
 	$(DIST_BUILD) TOPICS=500 IDLE_S=30 FAILURES=0 bench/scale/run.sh
 
 .PHONY: bench-engine
-bench-engine: deps ## Compare the replica engine, in process, with a plain file
-	cargo bench $(WORKSPACE) --bench engine
+bench-engine: deps ## Compare the replica engine, in process, with a plain file (BENCH=--help)
+	cargo bench $(WORKSPACE) --bench engine -- $(BENCH)
 
 .PHONY: bench-cluster
 bench-cluster: build-dist ## Compare three-broker clusters: throughput, failover, scale (hours)

@@ -36,11 +36,11 @@ impl RecordSource {
         }
     }
 
-    /// Returns whether the consumer knows which partitions to read.
-    pub fn has_partitions(&self) -> bool {
+    /// Returns when the consumer last joined its group, if it has one.
+    pub fn joined_at(&self) -> Option<std::time::Instant> {
         match self {
-            RecordSource::Standalone(consumer) => consumer.positions().next().is_some(),
-            RecordSource::Member(member) => member.is_member(),
+            RecordSource::Standalone(_) => None,
+            RecordSource::Member(member) => member.joined_at(),
         }
     }
 

@@ -71,6 +71,7 @@ mod produce;
 mod push_telemetry;
 mod remove_raft_voter;
 mod response_errors;
+mod response_frame;
 mod sasl_authenticate;
 mod sasl_handshake;
 mod sync_group;
@@ -92,15 +93,14 @@ pub use produce::DeferredAppends;
 pub use table::SERVED;
 pub use throttle::{Mute, watch_quotas as follow_quotas};
 
-use bytes::{Buf as _, Bytes};
+use bytes::Bytes;
 use memory::RequestMemory;
 use millrace_common::budget::Reservation;
 use millrace_security::{Access, AuditLog, SaslSession};
 use millrace_wire::frame::RequestHeader;
 use millrace_wire::messages;
-use millrace_wire::{
-    ApiKey, CheckedRequest, ErrorCode, FrameParts, encode_response, encode_response_zero_copy,
-};
+use millrace_wire::{ApiKey, CheckedRequest, ErrorCode, encode_response, encode_response_framing};
+use response_frame::{FramePart, ResponseFrame};
 use std::future::Future;
 use std::net::SocketAddr;
 use std::pin::Pin;
@@ -191,6 +191,8 @@ impl RequestContext {
 /// The result of an API handler.
 pub(crate) enum Reply<R> {
     Response(R),
+    /// A response whose records fields are all empty, and the contents of those fields in order.
+    WithRecords(R, Vec<FramePart>),
     /// The client expects no response.
     NoResponse,
     /// Close the connection, for the given reason.
@@ -202,7 +204,7 @@ pub(crate) enum Reply<R> {
 pub enum RequestOutcome {
     Response {
         /// The complete response frame.
-        frame: FrameParts,
+        frame: ResponseFrame,
         /// Memory reservations to release once the frame has been sent.
         reservations: Vec<Reservation>,
     },
@@ -298,10 +300,10 @@ async fn admit_and_decode<R: messages::traits::Request>(
 /// Pairs an encoded response with the reservations that cover it.
 async fn respond(
     ctx: &RequestContext,
-    frame: Result<FrameParts, String>,
+    frame: Result<ResponseFrame, String>,
 ) -> Result<RequestOutcome, String> {
     let frame = frame?;
-    let reservations = ctx.reservations_for(frame.remaining()).await;
+    let reservations = ctx.reservations_for(frame.remaining_bytes()).await;
     let reservations = reservations.map_err(|error| error.to_string())?;
     Ok(RequestOutcome::Response {
         frame,
@@ -314,11 +316,21 @@ fn encode<M: messages::traits::Encodable>(
     version: i16,
     correlation_id: i32,
     response: &M,
-    payloads: Vec<Bytes>,
-) -> Result<FrameParts, String> {
-    let frame = match payloads.is_empty() {
-        true => encode_response(api, version, correlation_id, response).map(FrameParts::from),
-        false => encode_response_zero_copy(api, version, correlation_id, response, payloads),
+    records: Vec<FramePart>,
+) -> Result<ResponseFrame, String> {
+    let lengths = Vec::from_iter(records.iter().map(FramePart::remaining_bytes));
+    let interleave = |framing: Vec<Bytes>| {
+        let records = records
+            .into_iter()
+            .filter(|part| part.remaining_bytes() > 0);
+        let records = records.chain([FramePart::default()]);
+        let parts = framing.into_iter().map(FramePart::Ready).zip(records);
+        parts.flat_map(<[FramePart; 2]>::from).collect()
+    };
+    let frame = match lengths.is_empty() {
+        true => encode_response(api, version, correlation_id, response).map(ResponseFrame::from),
+        false => encode_response_framing(api, version, correlation_id, response, &lengths)
+            .map(interleave),
     };
     frame.map_err(|error| {
         // A broker bug: the handler built a response that this version cannot represent.

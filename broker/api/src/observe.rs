@@ -2,7 +2,6 @@
 
 use super::response_errors::ResponseErrors;
 use super::{Broker, Caller, RequestContext, RequestOutcome, ResponseFuture};
-use bytes::Buf as _;
 use millrace_wire::ApiKey;
 use millrace_wire::frame::RequestHeader;
 use millrace_wire::messages::StrBytes;
@@ -59,7 +58,7 @@ impl RequestObservation {
         let requests = &self.broker.metrics.requests;
         match outcome {
             RequestOutcome::Response { frame, .. } => {
-                requests.responded(self.api, elapsed, frame.remaining())
+                requests.responded(self.api, elapsed, frame.remaining_bytes())
             }
             RequestOutcome::NoResponse => requests.responded(self.api, elapsed, 0),
             RequestOutcome::Close(_) => {

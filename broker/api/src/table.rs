@@ -42,7 +42,7 @@ macro_rules! denial {
 
 macro_rules! apis {
     ($(
-        $api:ident: $request:ident => $module:ident $(after $barrier:ident)? $(around $payloads:ident)?,
+        $api:ident: $request:ident => $module:ident $(after $barrier:ident)?,
         [$($rule:ident($($operation:ident, $kind:ident $(, $field:ident)?)?)),+];
     )*) => {
         /// The supported APIs, in ascending key order.
@@ -73,19 +73,19 @@ macro_rules! apis {
                             super::$module::handle(&ctx, request).await
                         }
                     };
-                    let frame = match reply {
-                        Reply::Response(mut response) => {
-                            throttle::finish(&ctx, &mut response);
-                            observe::count_errors(&ctx, api, &response);
-                            let payloads = std::iter::empty()$(.chain(super::$module::$payloads(&mut response)))?.collect();
-                            encode(api, ctx.version, correlation_id, &response, payloads)
-                        }
+                    let (mut response, records) = match reply {
+                        Reply::Response(response) => (response, Vec::new()),
+                        Reply::WithRecords(response, records) => (response, records),
                         Reply::NoResponse => {
                             throttle::mute(&ctx);
                             return RequestOutcome::NoResponse;
                         }
-                        Reply::Close(reason) => Err(reason),
+                        Reply::Close(reason) => return RequestOutcome::Close(reason),
                     };
+                    throttle::finish(&ctx, &mut response);
+                    observe::count_errors(&ctx, api, &response);
+                    let frame = encode(api, ctx.version, correlation_id, &response, records);
+                    drop(response);
                     respond(&ctx, frame).await.unwrap_or_else(RequestOutcome::Close)
                 }),)*
                 other => close(format!("{other} is not supported")),
@@ -96,7 +96,7 @@ macro_rules! apis {
 
 apis! {
     Produce: ProduceRequest => produce, [handler(Write, TransactionalId), handler(Write, Topic)];
-    Fetch: FetchRequest => fetch around take_records,
+    Fetch: FetchRequest => fetch,
         [handler(Read, Topic), handler(ClusterAction, Cluster)];
     ListOffsets: ListOffsetsRequest => list_offsets, [handler(Describe, Topic)];
     Metadata: MetadataRequest => metadata,

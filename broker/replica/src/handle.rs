@@ -1,6 +1,7 @@
 //! [`PartitionHandle`], a cloneable handle for appending to, reading from and waiting on one local
 //! replica.
 
+use super::deferred_read::DeferredRead;
 use super::log_dir_host::LogDirHost;
 use super::shared::SharedPartition;
 use bytes::Bytes;
@@ -241,6 +242,37 @@ impl PartitionHandle {
             .shared
             .with_log_dir(|log_dir| log_dir.read_cached(group, range));
         read.ok()?
+    }
+
+    /// Selects at most `max_bytes` of batches that start at `from`, to be read later. Never blocks.
+    /// Returns `None` if [`PartitionHandle::read`] has to be used instead.
+    pub fn defer_read(
+        &self,
+        from: Offset,
+        isolation: FetchIsolation,
+        max_bytes: u64,
+    ) -> Option<DeferredRead> {
+        // A deferred read cannot report an error for its partition alone.
+        if self.shared.corruption.get().is_some() {
+            return None;
+        }
+        let range = self.range(from, isolation, max_bytes).ok()?;
+        let group = self.shared.group;
+        let planned = self
+            .shared
+            .with_log_dir(|log_dir| log_dir.plan_read(group, range));
+        Some(DeferredRead {
+            planned: planned.ok()??,
+            handle: self.clone(),
+            isolation,
+        })
+    }
+
+    /// Returns whether the record at `offset` has left the shared log.
+    pub fn is_sealed(&self, offset: Offset) -> bool {
+        let group = self.shared.group;
+        self.shared
+            .with_log_dir(|log_dir| log_dir.is_sealed(group, offset))
     }
 
     /// Reads whole batches, from the batch that contains `from` up to the offset selected by

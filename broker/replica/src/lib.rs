@@ -17,6 +17,7 @@
 mod catch_up;
 pub mod compaction;
 mod corruption;
+mod deferred_read;
 mod deletion;
 mod failure;
 mod fencing;
@@ -38,6 +39,7 @@ mod unclean_election;
 mod unpin;
 
 pub use catch_up::ImportError;
+pub use deferred_read::{DeferredRead, DeferredReadError, next_offset};
 pub use handle::{AppendError, PartitionHandle, ReadError};
 pub use maintenance::MaintenanceOptions;
 pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};

@@ -1,11 +1,11 @@
 //! A wrapper around one RocksDB database. The parent module decides which column families it holds.
 
 use super::settings;
+use super::sst::SstWriter;
 use bytes::Bytes;
 use millrace_storage::column_families::{Error, MIN_FREE_BYTES_FOR_RUNS};
 use rocksdb::{
-    ColumnFamily, ColumnFamilyDescriptor, DB, DBRawIterator, ErrorKind, Options, SstFileWriter,
-    WriteBatch,
+    ColumnFamily, ColumnFamilyDescriptor, DB, DBRawIterator, ErrorKind, Options, WriteBatch,
 };
 use std::fs;
 use std::io;
@@ -18,10 +18,8 @@ pub(super) const INGEST_DIR: &str = "ingest";
 /// Longer than any suffix by which two real keys differ. See [`predecessor_key`].
 const PREDECESSOR_PADDING: usize = 64;
 
-/// An SST file is synced each time this many bytes are written, because the `rocksdb` crate does
-/// not pass `bytes_per_sync` to its file writer. Otherwise a file system with ordered journaling
-/// would write the whole file during the next log sync.
-const SYNC_INTERVAL_BYTES: usize = 1 << 20;
+/// The free space is checked each time this many bytes of an SST file are written.
+const FREE_SPACE_CHECK_INTERVAL_BYTES: usize = 1 << 20;
 
 pub(super) struct Database {
     pub db: DB,
@@ -141,41 +139,28 @@ impl Database {
     /// are no rows.
     pub fn write_table(
         &self,
-        options: &Options,
+        block_bytes: usize,
         rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
     ) -> Result<Option<StagedTable>, Error> {
         self.check_free_space(MIN_FREE_BYTES_FOR_RUNS)?;
         let number = self.next_file.fetch_add(1, Ordering::Relaxed);
         let file = StagedFile(self.path.join(INGEST_DIR).join(format!("{number}.sst")));
-        let mut last: Option<Vec<u8>> = None;
-        let mut writer = SstFileWriter::create(options);
-        writer.open(&file.0).map_err(|error| self.error(error))?;
-        let io = |error: io::Error| self.io_error(error.to_string());
-        let written = fs::File::open(&file.0).map_err(io)?;
-        let mut unsynced = 0;
-        for (position, (key, value)) in rows.enumerate() {
-            if last.as_ref().is_some_and(|last| *last >= key) {
-                return Err(self.io_error(format!(
-                    "cannot ingest row {position}: keys must be strictly ascending"
-                )));
-            }
-            writer
-                .put(&key, &value)
-                .map_err(|error| self.error(error))?;
-            unsynced += value.len();
-            if unsynced >= SYNC_INTERVAL_BYTES {
-                written.sync_data().map_err(io)?;
-                unsynced = 0;
+        let io = |error: io::Error| file_error(&self.path, "write", &file.0, &error);
+        let mut writer = SstWriter::create(&file.0, block_bytes).map_err(io)?;
+        let mut unchecked = 0;
+        for (key, value) in rows {
+            writer.put(&key, &value).map_err(io)?;
+            unchecked += value.len();
+            if unchecked >= FREE_SPACE_CHECK_INTERVAL_BYTES {
+                unchecked = 0;
                 // Stop before the disk is full, which would fail a concurrent flush.
                 self.check_free_space(MIN_FREE_BYTES_FOR_RUNS)?;
             }
-            last = Some(key);
         }
-        if last.is_none() {
+        if writer.is_empty() {
             return Ok(None);
         }
-        writer.finish().map_err(|error| self.error(error))?;
-        let bytes = writer.file_size();
+        let bytes = writer.finish().map_err(io)?;
         Ok(Some(StagedTable { file, bytes }))
     }
 

@@ -11,7 +11,8 @@ pub(super) type FailureCallback = Box<dyn Fn(&Error) + Send + Sync>;
 
 /// The `rocksdb` crate exposes no error numbers, so errors are told apart by their text.
 const IO_ERRORS: [&str; 2] = ["IO error", "os error"];
-const LACK_OF_RESOURCES: [&str; 3] = [
+const LACK_OF_RESOURCES: [&str; 4] = [
+    "Cannot allocate memory",
     "No space left on device",
     "Disk quota exceeded",
     "Too many open files",

@@ -1,8 +1,8 @@
 //! The RocksDB implementation of the column families.
 //!
 //! Records are ingested as finished SST files, so RocksDB's write-ahead log and memtables are not
-//! on the data path. Durability relies on this behavior of RocksDB 11.8: `SstFileWriter::Finish`
-//! syncs the file, an ingest with `move_files` syncs the file again along with its directory, and
+//! on the data path. [`sst`] writes and syncs the files. Durability relies on this behavior of
+//! RocksDB 11.8: an ingest with `move_files` syncs the file again along with its directory, and
 //! every change to the set of files is synced to the manifest before the call returns.
 //!
 //! The main database holds the metadata rows and the record column families, which are never
@@ -19,6 +19,7 @@ mod inspect;
 mod model;
 mod packed;
 mod settings;
+mod sst;
 #[cfg(test)]
 mod tests;
 mod trash;
@@ -33,7 +34,7 @@ use millrace_storage::column_families::{
     RowChange,
 };
 use packed::PackedFamily;
-use rocksdb::{Cache, ColumnFamilyDescriptor, LiveFile, Options, WriteBatch};
+use rocksdb::{Cache, ColumnFamilyDescriptor, LiveFile, WriteBatch};
 use std::path::Path;
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use trash::Trash;
@@ -48,7 +49,6 @@ pub struct RocksColumnFamilies {
     live_files: Mutex<Option<Vec<LiveFile>>>,
     main: Database,
     packed: Vec<PackedFamily>,
-    records: Options,
     block_cache: Cache,
     /// One lock per record column family. It keeps an ingest from running concurrently with a range
     /// drop that rewrites a file.
@@ -96,7 +96,6 @@ impl RocksColumnFamilies {
             live_files: Mutex::default(),
             main,
             packed,
-            records: settings::records(&cache),
             block_cache: cache.clone(),
             family_lock: (0..RECORD_FAMILIES).map(|_| Mutex::new(())).collect(),
             on_failure: OnceLock::new(),
@@ -193,7 +192,7 @@ impl RocksColumnFamilies {
             }
         };
         let cf = self.main.cf(&name(family))?;
-        let Some(table) = self.main.write_table(&self.records, rows)? else {
+        let Some(table) = self.main.write_table(settings::RECORDS_BLOCK_BYTES, rows)? else {
             return Ok(0);
         };
         self.main.check_free_space(MIN_FREE_BYTES_FOR_ROWS)?;

@@ -28,7 +28,6 @@ pub(super) struct PackedFamily {
     path: PathBuf,
     settings: RocksSettings,
     cache: Cache,
-    options: Options,
     /// Write-locked while the database is reopened. `None` if reopening failed.
     database: RwLock<Option<Database>>,
     /// The ranges dropped since the last flush, which are lost if the database stops and must then
@@ -65,7 +64,6 @@ impl PackedFamily {
             path,
             settings: *settings,
             cache: cache.clone(),
-            options: settings::packed(cache),
             database: RwLock::new(Some(database)),
             dropped: Mutex::default(),
             quarantined: AtomicBool::new(false),
@@ -79,7 +77,8 @@ impl PackedFamily {
     }
 
     pub fn ingest(&self, rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>) -> Result<u64, Error> {
-        let table = self.read(|database, _| database.write_table(&self.options, rows))?;
+        let table =
+            self.read(|database, _| database.write_table(settings::PACKED_BLOCK_BYTES, rows))?;
         let Some(table) = table else {
             return Ok(0);
         };

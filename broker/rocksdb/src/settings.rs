@@ -8,6 +8,10 @@ use rocksdb::{
 const KIB: usize = 1 << 10;
 const MIB: usize = 1 << 20;
 
+/// The size of a data block, which is the unit of reading and of checksums.
+pub(super) const RECORDS_BLOCK_BYTES: usize = 64 * KIB;
+pub(super) const PACKED_BLOCK_BYTES: usize = 16 * KIB;
+
 /// The configurable RocksDB settings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct RocksSettings {
@@ -65,7 +69,7 @@ pub(super) fn cache(settings: &RocksSettings) -> Cache {
 /// Options for record column families. Their files are ingested, disjoint and never compacted
 /// automatically. The memtable holds at most a tombstone that is about to be flushed.
 pub(super) fn records(cache: &Cache) -> Options {
-    let mut options = family(&table(cache, 64 * KIB));
+    let mut options = family(&table(cache, RECORDS_BLOCK_BYTES));
     options.set_write_buffer_size(64 * KIB);
     options.set_disable_auto_compactions(true);
     options
@@ -74,7 +78,7 @@ pub(super) fn records(cache: &Cache) -> Options {
 /// Options for packed column families. Each ingested file interleaves runs of many partitions, and
 /// compaction sorts them.
 pub(super) fn packed(cache: &Cache) -> Options {
-    let mut options = family(&table(cache, 16 * KIB));
+    let mut options = family(&table(cache, PACKED_BLOCK_BYTES));
     options.set_write_buffer_size(64 * KIB);
     options.set_target_file_size_base(16 * MIB as u64);
     // Too many overlapping files stall writes to the whole database, so stall only as a last

@@ -32,6 +32,7 @@ pub mod log;
 pub mod log_dir;
 pub mod moving;
 mod placement;
+pub mod planned_read;
 pub mod read;
 pub mod reserve;
 pub mod retention;

@@ -77,6 +77,12 @@ impl LogDir {
         }
     }
 
+    /// Returns whether the record at `offset` has left the shared log. Never waits for the disk.
+    pub fn is_sealed(&self, group: GroupId, offset: Offset) -> bool {
+        self.group(group)
+            .is_ok_and(|group| group.log.pieces(offset, offset, 0).is_none())
+    }
+
     /// Returns the first batch with a timestamp of at least `timestamp_ms`, or an earlier batch of
     /// the same entry.
     pub fn read_by_timestamp(

@@ -489,6 +489,14 @@ fn chunks(entries: &[(Offset, EntryRef)]) -> impl Iterator<Item = &[(Offset, Ent
 }
 
 fn read_rows(group: &GroupStorage, entries: &[(Offset, EntryRef)]) -> Result<Vec<Row>, Error> {
+    if EntryRef::are_large(entries) {
+        // Each entry gets a buffer of its own, which needs no further copy.
+        let read = |(base, entry): &(Offset, EntryRef)| {
+            let key = keys::record(group.log.id(), 0, *base);
+            Ok((key, group.log.read(entry)?))
+        };
+        return entries.iter().map(read).collect();
+    }
     let mut rows = Vec::with_capacity(entries.len());
     group.log.read_all(entries, &mut |found| {
         let data = match found {

@@ -246,19 +246,18 @@ async fn consume(
     let interrupted = tokio::signal::ctrl_c();
     tokio::pin!(interrupted);
     while read.records < max_records {
-                // Until the group is joined, poll briefly, so that the first fetch does not count as
-        // joining.
-        let wait = Duration::from_millis(if joined_after.is_some() { 100 } else { 1 });
         let polled = tokio::select! {
             biased;
             _ = &mut interrupted => {
                 read.is_interrupted = true;
                 break;
             }
-            polled = consumer.poll(wait) => polled?,
+            polled = consumer.poll(Duration::from_millis(100)) => polled?,
         };
-        if joined_after.is_none() && consumer.has_partitions() {
-            joined_after = Some(start.elapsed());
+        if joined_after.is_none()
+            && let Some(joined_at) = consumer.joined_at()
+        {
+            joined_after = Some(joined_at.saturating_duration_since(start));
             window_join_time = joined_after;
         }
         if !polled.is_empty() {

@@ -2,7 +2,7 @@
 //! is decoded.
 
 use crate::messages::traits::{Decodable, Encodable, Request};
-use crate::{ApiKey, Error, FrameParts, check, frame, varint};
+use crate::{ApiKey, Error, check, frame, varint};
 use bytes::{BufMut, Bytes, BytesMut};
 use std::marker::PhantomData;
 
@@ -121,16 +121,17 @@ fn schema_violation(api: ApiKey, version: i16, body: &[u8]) -> Option<Error> {
     }
 }
 
-/// Encodes a response frame without copying its payloads. The caller must have replaced every bytes
-/// or records field of `response` with an empty (not null) value, and passes the original values in
-/// order as `payloads`.
-pub fn encode_response_zero_copy<M: Encodable>(
+/// Encodes a response frame except for its payloads, which the caller sends without copying them.
+/// Every bytes or records field of `response` must be empty (not null), and `payload_lengths` gives
+/// their real lengths in order. Returns the bytes before each payload that is not empty, and those
+/// after the last one.
+pub fn encode_response_framing<M: Encodable>(
     api: ApiKey,
     version: i16,
     correlation_id: i32,
     response: &M,
-    payloads: Vec<Bytes>,
-) -> Result<FrameParts, Error> {
+    payload_lengths: &[usize],
+) -> Result<Vec<Bytes>, Error> {
     let unwritable = |reason: &str| Error::Unwritable {
         api,
         version,
@@ -139,7 +140,7 @@ pub fn encode_response_zero_copy<M: Encodable>(
     let frame = encode_response(api, version, correlation_id, response)?;
     let body_start = frame::LENGTH_BYTES + frame::response_header_bytes(api, version);
     let positions = check::bytes_field_positions(api, version, &frame[body_start..])?;
-    if positions.len() != payloads.len() {
+    if positions.len() != payload_lengths.len() {
         return Err(unwritable(
             "the number of payloads differs from the number of bytes fields",
         ));
@@ -147,37 +148,31 @@ pub fn encode_response_zero_copy<M: Encodable>(
     let is_flexible = api.is_flexible(version);
     let empty_bytes = if is_flexible { 1 } else { 4 };
     // `framing` holds everything except the payloads, including their real length prefixes.
-    let mut framing = BytesMut::with_capacity(frame.len() + 4 * payloads.len());
-    let mut ends = Vec::with_capacity(payloads.len());
+    let mut framing = BytesMut::with_capacity(frame.len() + 4 * payload_lengths.len());
+    let mut ends = Vec::with_capacity(payload_lengths.len());
     let mut at = 0;
-    for (position, bytes) in positions.into_iter().zip(&payloads) {
+    for (position, &length) in positions.into_iter().zip(payload_lengths) {
         let position = body_start + position;
         framing.put_slice(&frame[at..position]);
         match is_flexible {
-            true => varint::put_unsigned(&mut framing, bytes.len() as u64 + 1),
-            false => framing.put_i32(bytes.len() as i32),
+            true => varint::put_unsigned(&mut framing, length as u64 + 1),
+            false => framing.put_i32(length as i32),
         }
-        ends.push(framing.len());
+        if length > 0 {
+            ends.push(framing.len());
+        }
         at = position + empty_bytes;
     }
     framing.put_slice(&frame[at..]);
-    let payload_bytes: usize = payloads.iter().map(Bytes::len).sum();
+    let payload_bytes: usize = payload_lengths.iter().sum();
     let length = framing.len() - frame::LENGTH_BYTES + payload_bytes;
     let length = i32::try_from(length).map_err(|_| unwritable("the frame is too long"))?;
     framing[..frame::LENGTH_BYTES].copy_from_slice(&length.to_be_bytes());
     let framing = framing.freeze();
-    let mut parts = FrameParts::default();
-    let mut at = 0;
-    for (end, bytes) in ends.into_iter().zip(payloads) {
-        // An empty payload needs no part of its own, so its length prefix joins the next slice.
-        if !bytes.is_empty() {
-            parts.push(framing.slice(at..end));
-            parts.push(bytes);
-            at = end;
-        }
-    }
-    parts.push(framing.slice(at..));
-    Ok(parts)
+    ends.push(framing.len());
+    let mut start = 0;
+    let up_to = |end| framing.slice(std::mem::replace(&mut start, end)..end);
+    Ok(ends.into_iter().map(up_to).collect())
 }
 
 /// Computes the message's size, starts a frame with `begin` and encodes the message into it.

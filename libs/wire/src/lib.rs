@@ -54,7 +54,7 @@ pub use batch::{Batch, BatchHeader};
 pub use builder::{BatchBuilder, BatchSettings};
 pub use codec::{
     CheckedRequest, decode_request, decode_response, encode_request, encode_response,
-    encode_response_zero_copy,
+    encode_response_framing,
 };
 pub use compression::Compression;
 pub use error::Error;

@@ -4,7 +4,7 @@
 //! partition has an error or a redirect to report, or `max_wait_ms` has elapsed.
 //!
 //! - [`session`] implements incremental fetch sessions (KIP-227).
-//! - [`read`] reads the partitions.
+//! - [`read`] reads the partitions, or defers that until the response is sent.
 //! - [`read_ahead`] prefetches the records that a client is likely to request next.
 //! - [`replica_selector`] redirects consumers to a follower in their rack (KIP-392).
 
@@ -17,8 +17,7 @@ pub use read_ahead::ReadAhead;
 pub use session::FetchSessions;
 
 use super::memory;
-use super::{Reply, RequestContext, code, topics};
-use bytes::Bytes;
+use super::{FramePart, Reply, RequestContext, code, topics};
 use futures_util::future::select_all;
 use millrace_common::injected::{self, InjectedBug};
 use millrace_metadata::acls::Operation;
@@ -26,7 +25,7 @@ use millrace_partition::FetchIsolation;
 use millrace_quota::QuotaKind;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_response::{
-    FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint, PartitionData,
+    FetchableTopicResponse, LeaderIdAndEpoch, NodeEndpoint,
 };
 use millrace_wire::messages::metadata_response::MetadataResponseBroker;
 use millrace_wire::messages::traits::Encodable as _;
@@ -54,7 +53,7 @@ const READ_COMMITTED: i8 = 1;
 /// If a response has fewer record bytes than this, they are copied into the frame.
 const MIN_ZERO_COPY_BYTES: usize = 32 << 10;
 
-/// Soft limit on a response's size. A response is read fully into memory before it is sent, so
+/// Soft limit on a response's size. Records that are not deferred are read before any is sent, so
 /// several smaller responses reach the client sooner than one large one.
 const SOFT_MAX_RESPONSE_BYTES: u64 = 8 << 20;
 
@@ -138,7 +137,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
         response.session_id = ctx.broker.sessions.end_throttled(fetch_context);
         return Reply::Response(response);
     }
-    Reply::Response(build_response(ctx, fetch_context, parts))
+    build_response(ctx, fetch_context, parts)
 }
 
 /// Returns the soft limit on the response size, raised if the request's `min_bytes` or
@@ -157,10 +156,11 @@ fn exceeds_quota(ctx: &RequestContext, parts: &[PartitionResult]) -> bool {
     if !ctx.has_quota(QuotaKind::Fetch) && !ctx.has_quota(QuotaKind::Request) {
         return false;
     }
-    let has_records =
-        |part: &&PartitionResult| part.data.records.as_ref().is_some_and(|r| !r.is_empty());
-    let size = |part: &PartitionResult| part.data.compute_size(ctx.version).unwrap_or(0);
-    let bytes = parts.iter().filter(has_records).map(size).sum();
+    let with_records = parts.iter().filter(|part| part.record_bytes() > 0);
+    let size = |part: &PartitionResult| {
+        part.data.compute_size(ctx.version).unwrap_or(0) + part.record_bytes()
+    };
+    let bytes = with_records.map(size).sum();
     ctx.charge_bytes(QuotaKind::Fetch, bytes);
     ctx.charge_time();
     let exceeds_quota = ctx.is_throttled();
@@ -194,10 +194,7 @@ async fn fetch(
     let (min_bytes, deadline) = (plan.min_bytes, plan.deadline);
     loop {
         let (partitions, respond_now) = look_up(ctx, plan, limits);
-        let available: u64 = partitions
-            .iter()
-            .map(|partition| partition.readable_bytes(limits))
-            .sum();
+        let available = read::readable_bytes(&partitions, limits, min_bytes);
         let timed_out = Instant::now() >= deadline || ctx.broker.stopping.is_cancelled();
         if timed_out
             || respond_now
@@ -283,7 +280,7 @@ fn build_response(
     ctx: &RequestContext,
     fetch_context: FetchContext,
     mut parts: Vec<PartitionResult>,
-) -> FetchResponse {
+) -> Reply<FetchResponse> {
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let has_leader_hints = add_leader_hints(ctx, &mut parts, by_id);
     if ctx.version < FIRST_VERSION_WITH_STORAGE_ERROR {
@@ -296,7 +293,24 @@ fn build_response(
     let (session_id, parts) = ctx.broker.sessions.end(fetch_context, parts);
     let mut response = FetchResponse::default();
     response.session_id = session_id;
-    for PartitionResult { key, data, .. } in parts {
+    let is_deferred = |part: &PartitionResult| matches!(part.records, FramePart::Deferred(_));
+    let should_copy = !parts.iter().any(is_deferred)
+        && parts
+            .iter()
+            .map(PartitionResult::record_bytes)
+            .sum::<usize>()
+            < MIN_ZERO_COPY_BYTES;
+    let mut separate_records = Vec::new();
+    for PartitionResult {
+        key,
+        mut data,
+        records,
+    } in parts
+    {
+        match records {
+            FramePart::Ready(records) if should_copy => data.records = Some(records),
+            records => separate_records.push(records),
+        }
         let is_same = |topic: &FetchableTopicResponse| match by_id {
             true => topic.topic_id == key.id,
             false => topic.topic == key.name,
@@ -316,7 +330,7 @@ fn build_response(
     if has_leader_hints && ctx.version >= FIRST_VERSION_WITH_ENDPOINTS {
         response.node_endpoints = endpoints(ctx);
     }
-    response
+    Reply::WithRecords(response, separate_records)
 }
 
 /// Adds the current leader, if known, to partitions that failed with a leadership error (KIP-951).
@@ -348,23 +362,6 @@ fn add_leader_hints(ctx: &RequestContext, parts: &mut [PartitionResult], by_id: 
         }
     }
     has_leader_hints
-}
-
-/// Takes the records out of a response, so that they can be sent without copying. Returns an empty
-/// list if they are small enough that copying is faster.
-pub fn take_records(response: &mut FetchResponse) -> Vec<Bytes> {
-    let topics = response.responses.iter();
-    let partitions = topics.flat_map(|topic| &topic.partitions);
-    let bytes = partitions.map(|partition| partition.records.as_ref().map_or(0, Bytes::len));
-    if bytes.sum::<usize>() < MIN_ZERO_COPY_BYTES {
-        return Vec::new();
-    }
-    let topics = response.responses.iter_mut();
-    let partitions = topics.flat_map(|topic| &mut topic.partitions);
-    let take = |partition: &mut PartitionData| partition.records.replace(Bytes::new());
-    partitions
-        .map(|partition| take(partition).unwrap_or_default())
-        .collect()
 }
 
 fn endpoints(ctx: &RequestContext) -> Vec<NodeEndpoint> {

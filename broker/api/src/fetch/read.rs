@@ -3,9 +3,9 @@
 use super::replica_selector::RackSelector;
 use super::session::FetchTarget;
 use super::{PartitionKey, RequestContext, read_ahead};
-use crate::Broker;
 use crate::api_error::ApiError;
 use crate::topics::{self, LocalReplica};
+use crate::{Broker, FramePart};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use millrace_cluster::reconcile::HostedTopics;
@@ -13,7 +13,7 @@ use millrace_common::budget::MEDIUM_CLASS_BYTES;
 use millrace_common::ids::Offset;
 use millrace_metadata::BrokerId;
 use millrace_partition::{FetchIsolation, Positions, WaitError};
-use millrace_replica::ReadError;
+use millrace_replica::{ReadError, next_offset};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData,
@@ -107,7 +107,15 @@ enum LookupState {
 /// One partition of a response.
 pub struct PartitionResult {
     pub key: PartitionKey,
+    /// `data.records` is empty. The records are in `records`.
     pub data: PartitionData,
+    pub records: FramePart,
+}
+
+impl PartitionResult {
+    pub fn record_bytes(&self) -> usize {
+        self.records.remaining_bytes()
+    }
 }
 
 impl LookupState {
@@ -201,7 +209,7 @@ impl PartitionLookup {
     }
 
     /// Estimates the readable bytes. An exact figure would require the read itself.
-    pub fn readable_bytes(&self, limits: &FetchLimits) -> u64 {
+    fn readable_bytes(&self, limits: &FetchLimits) -> u64 {
         match &self.state {
             LookupState::Readable(replica) if self.has_records(limits) => {
                 let limit = replica.positions.at(limits.mark);
@@ -260,6 +268,18 @@ fn diverging(
     }
 }
 
+/// Estimates the readable bytes of all partitions. Stops counting once they exceed `enough`.
+pub fn readable_bytes(partitions: &[PartitionLookup], limits: &FetchLimits, enough: u64) -> u64 {
+    let mut bytes = 0;
+    for partition in partitions {
+        bytes += partition.readable_bytes(limits);
+        if bytes > enough {
+            break;
+        }
+    }
+    bytes
+}
+
 /// Reads the partitions in order until the request's byte limit is reached. The first batch of the
 /// first non-empty partition is returned even if it exceeds the limit (KIP-74).
 pub async fn read_all(
@@ -268,10 +288,7 @@ pub async fn read_all(
     limits: &FetchLimits,
 ) -> Vec<PartitionResult> {
     let mut remaining = limits.max_bytes;
-    let readable: u64 = partitions
-        .iter()
-        .map(|partition| partition.readable_bytes(limits))
-        .sum();
+    let readable = readable_bytes(&partitions, limits, remaining);
     // Reserve memory for all partitions at once. Two requests that each hold some and wait for more
     // would deadlock.
     if readable > 0 {
@@ -292,6 +309,7 @@ pub async fn read_all(
     let mut progress = ResponseProgress {
         remaining,
         is_first: true,
+        has_deferred_records: false,
         is_oversubscribed: readable > remaining && partitions.len() > 1,
     };
     let mut parts = Vec::with_capacity(partitions.len());
@@ -321,6 +339,8 @@ struct ResponseProgress {
     remaining: u64,
     /// No earlier partition returned records.
     is_first: bool,
+    /// An earlier partition's records are deferred, so later ones in the shared log will be too.
+    has_deferred_records: bool,
     /// The response has no room for all partitions.
     is_oversubscribed: bool,
 }
@@ -352,7 +372,8 @@ impl ResponseProgress {
             fills_response,
         }: PartitionRead,
     ) -> PartitionResult {
-        let bytes = part.data.records.as_ref().map_or(0, Bytes::len) as u64;
+        let bytes = part.record_bytes() as u64;
+        self.has_deferred_records |= matches!(part.records, FramePart::Deferred(_));
         self.is_first &= bytes == 0;
         self.remaining = match fills_response {
             true => 0,
@@ -391,7 +412,7 @@ async fn read_partition(
     data.records = Some(Bytes::new());
     // Only `read_committed` consumers get this list.
     data.aborted_transactions = None;
-    let mut fills_response = false;
+    let (mut records, mut fills_response) = (FramePart::default(), false);
     match state {
         LookupState::Failed(error) => set_error(&mut data, error),
         LookupState::Diverges {
@@ -427,8 +448,9 @@ async fn read_partition(
                 mark: limits.mark,
                 max_bytes,
             };
-            match add_records(ctx, &replica, range, progress, &mut data).await {
-                Ok(is_truncated) => {
+            match read_records(ctx, &replica, range, progress, &mut data).await {
+                Ok((read, is_truncated)) => {
+                    records = read;
                     fills_response =
                         is_truncated && progress.remaining < limits.max_bytes / NEARLY_FULL_DIVISOR
                 }
@@ -447,68 +469,83 @@ async fn read_partition(
             }
         }
     }
-    let part = PartitionResult { key, data };
+    let part = PartitionResult { key, data, records };
     PartitionRead {
         part,
         fills_response,
     }
 }
 
-/// Adds the records that fit in the response. Returns whether the read was cut short by the
-/// response's size limit.
-async fn add_records(
+/// Reads the records that fit in the response, and adds their aborted transactions to `data`. Also
+/// returns whether the read was cut short by the response's size limit.
+async fn read_records(
     ctx: &RequestContext,
     replica: &LocalReplica,
     mut range: read_ahead::ReadRange,
     progress: ResponseProgress,
     data: &mut PartitionData,
-) -> Result<bool, ApiError> {
+) -> Result<(FramePart, bool), ApiError> {
     let (from, limit) = (range.from, replica.positions.at(range.mark));
     if limit <= from {
-        return Ok(false);
+        return Ok(Default::default());
     }
     if range.max_bytes.min(progress.remaining) == 0 && !progress.is_first {
-        prefetch(ctx, replica, range);
-        return Ok(false);
+        if !progress.has_deferred_records || replica.handle.is_sealed(from) {
+            prefetch(ctx, replica, range);
+        }
+        return Ok(Default::default());
     }
     let is_limited = progress.remaining < range.max_bytes;
     range.max_bytes = range.max_bytes.min(progress.remaining);
-    let records = read(ctx, replica, range, progress.is_first).await?;
-    replica.topic.counters.fetched(records.len());
-    replica.handle.count_fetched(records.len());
-    if !progress.is_oversubscribed {
-        prefetch_next(ctx, replica, range, &records);
-    }
+    let records = read(ctx, replica, range, progress).await?;
+    replica.topic.counters.fetched(records.remaining_bytes());
+    replica.handle.count_fetched(records.remaining_bytes());
+    let to = match &records {
+        FramePart::Deferred(records) => records.end_offset(),
+        FramePart::Ready(records) => {
+            if !progress.is_oversubscribed {
+                prefetch_next(ctx, replica, range, records);
+            }
+            next_offset(records, from)
+        }
+    };
     if range.mark == FetchIsolation::LastStable {
-        data.aborted_transactions = Some(aborted_transactions(replica, from, &records).await?);
+        data.aborted_transactions = Some(aborted_transactions(replica, from, to).await?);
     }
-    let is_truncated = is_limited && next_offset(&records, from) < limit;
-    data.records = Some(records);
-    Ok(is_truncated)
+    Ok((records, is_limited && to < limit))
 }
 
-/// Reads records from a prefetch, from memory, or else from disk on a blocking thread. Returns
-/// nothing if the first batch exceeds `max_bytes`, unless `is_first` is set.
+/// Takes records from the tail cache, defers their read, takes them from a prefetch, or else reads
+/// them on a blocking thread. Returns nothing if the first batch exceeds `max_bytes`, unless
+/// it is the response's first batch.
 async fn read(
     ctx: &RequestContext,
     replica: &LocalReplica,
     range: read_ahead::ReadRange,
-    is_first: bool,
-) -> Result<Bytes, ApiError> {
+    progress: ResponseProgress,
+) -> Result<FramePart, ApiError> {
     let read_ahead::ReadRange {
         from,
         mark,
         max_bytes,
         ..
     } = range;
-    let fitting = |records: Bytes| match records.len() as u64 > max_bytes && !is_first {
-        true => Bytes::new(),
-        false => records,
+    let fitting = |records: Bytes| match records.len() as u64 > max_bytes && !progress.is_first {
+        true => FramePart::default(),
+        false => FramePart::Ready(records),
     };
-    if let Some(records) = ctx.caller.read_ahead.take(range).await {
+    let prefetch = ctx.caller.read_ahead.take(range);
+    if let Some(records) = replica.handle.read_cached(from, mark, max_bytes) {
         return Ok(fitting(records));
     }
-    if let Some(records) = replica.handle.read_cached(from, mark, max_bytes) {
+    // Do not defer for a consumer that is far behind on a few partitions. Prefetching overlaps the
+    // read with that consumer's work, which a deferred read cannot do.
+    if let Some(records) = replica.handle.defer_read(from, mark, max_bytes)
+        && (progress.is_oversubscribed || records.end_offset() >= replica.positions.at(mark))
+    {
+        return Ok(FramePart::Deferred(Box::new(records)));
+    }
+    if let Some(records) = prefetch.await {
         return Ok(fitting(records));
     }
     let handle = replica.handle.clone();
@@ -552,19 +589,11 @@ fn prefetch_threshold(range: &read_ahead::ReadRange) -> u64 {
     (range.max_bytes / 2).max(MIN_READ_AHEAD_BYTES)
 }
 
-/// Returns the offset that the client will fetch next.
-fn next_offset(records: &Bytes, from: Offset) -> Offset {
-    let batches = millrace_wire::batch::split(records.clone()).flatten();
-    let last = batches.last();
-    last.map_or(from, |batch| Offset(batch.header().next_offset()))
-}
-
 fn set_error(data: &mut PartitionData, error: ErrorCode) {
     data.error_code = error.code();
     data.high_watermark = -1;
     data.last_stable_offset = -1;
     data.log_start_offset = -1;
-    data.records = Some(Bytes::new());
     // Kafka returns an empty list for these errors.
     if matches!(
         error,
@@ -592,9 +621,8 @@ fn set_positions(data: &mut PartitionData, positions: &Positions) {
 async fn aborted_transactions(
     replica: &LocalReplica,
     from: Offset,
-    records: &Bytes,
+    to: Offset,
 ) -> Result<Vec<AbortedTransaction>, ApiError> {
-    let to = next_offset(records, from);
     let found = match replica.handle.view().all_aborted_in(from, to) {
         Some(found) => found,
         None => {

@@ -112,22 +112,22 @@ impl ReadAhead {
         }
     }
 
-    /// Returns the prefetched records if they start at the requested offset and fit its size limit.
-    /// Otherwise the partition's prefetch is discarded.
-    pub async fn take(&self, range: ReadRange) -> Option<Bytes> {
-        let prefetch = {
-            let prefetches = &mut self.lock().prefetches;
-            let is_same_partition = |prefetch: &Prefetch| prefetch.range.group == range.group;
-            let index = prefetches.iter().position(is_same_partition)?;
-            prefetches.swap_remove(index)
-        };
+    /// Removes the partition's prefetch. The future returns its records if they start at the
+    /// requested offset and fit its size limit.
+    pub fn take(&self, range: ReadRange) -> impl Future<Output = Option<Bytes>> + use<> {
+        let prefetches = &mut self.lock().prefetches;
+        let is_same_partition = |prefetch: &Prefetch| prefetch.range.group == range.group;
+        let index = prefetches.iter().position(is_same_partition);
         let position = |range: &ReadRange| (range.from, range.mark);
-        if position(&prefetch.range) != position(&range)
-            || prefetch.range.max_bytes > range.max_bytes
-        {
-            return None;
+        let is_usable = |prefetch: &Prefetch| {
+            position(&prefetch.range) == position(&range)
+                && prefetch.range.max_bytes <= range.max_bytes
+        };
+        let prefetch = index.map(|index| prefetches.swap_remove(index));
+        let prefetch = prefetch.filter(is_usable);
+        async move {
+            let (records, _) = prefetch?.task.await.ok()??;
+            (!records.is_empty()).then_some(records)
         }
-        let (records, _) = prefetch.task.await.ok()??;
-        (!records.is_empty()).then_some(records)
     }
 }

@@ -351,10 +351,7 @@ impl Session {
             high_watermark: data.high_watermark,
             log_start: data.log_start_offset,
         };
-        let has_records = data
-            .records
-            .as_ref()
-            .is_some_and(|records| !records.is_empty());
+        let has_records = part.record_bytes() > 0;
         let is_failed = data.error_code != 0;
         let is_new = cached.last_sent != Some(current);
         // After an error, the positions are sent again.

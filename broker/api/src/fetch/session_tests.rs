@@ -40,7 +40,6 @@ fn part(
 ) -> PartitionResult {
     let mut data = PartitionData::default();
     data.high_watermark = high_watermark;
-    data.records = Some(Bytes::from_static(records.as_bytes()));
     PartitionResult {
         key: PartitionKey {
             name: name(topic),
@@ -48,6 +47,7 @@ fn part(
             partition,
         },
         data,
+        records: crate::FramePart::Ready(Bytes::from_static(records.as_bytes())),
     }
 }
 

@@ -7,7 +7,7 @@
 use super::frame::{self, ReadFrameError};
 use super::limits::ConnectionLimits;
 use super::login::ClientStream;
-use crate::{Broker, Caller, RequestOutcome, ResponseFuture, StartedFlag};
+use crate::{Broker, Caller, RequestOutcome, ResponseFrame, ResponseFuture, StartedFlag};
 use bytes::Buf as _;
 use futures_util::future::poll_immediate;
 use millrace_common::budget::Reservation;
@@ -30,6 +30,10 @@ const MAX_IN_FLIGHT: usize = 32;
 /// How long a client may leave a response unread while other requests wait for its memory. Short
 /// pauses are normal, since Java clients only read inside `poll()`.
 const CONTENDED_WRITE_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// A connection that sends a large response lets other tasks run after this many chunks, which take
+/// about half a millisecond.
+const CHUNKS_PER_YIELD: usize = 4;
 
 /// Controls whether other requests may run alongside a request. Held until its response is written.
 enum PipelineGuard {
@@ -294,7 +298,7 @@ async fn next_outcome(
 /// request is read while they are collected.
 #[derive(Default)]
 struct ResponseBatch {
-    frames: FrameParts,
+    frames: ResponseFrame,
     memory: Vec<Reservation>,
     guards: Vec<PipelineGuard>,
 }
@@ -310,6 +314,7 @@ impl ResponseBatch {
         match write(writer, self.frames, write_timeout, is_contended).await {
             Ok(WriteResult::Complete) => Ok(true),
             Err(_) => Ok(false),
+            Ok(WriteResult::Unreadable(reason)) => Err(reason),
             Ok(WriteResult::TooSlow) => Err(
                 "the client read a response too slowly while other requests waited for its memory"
                     .to_owned(),
@@ -330,27 +335,43 @@ enum WriteResult {
     TimedOut,
     TimedOutContended,
     TooSlow,
+    /// The records that the response announced could not be read.
+    Unreadable(String),
 }
 
 /// Writes `frame`, and stops if the client reads nothing for `write_timeout`. A shorter timeout
 /// applies while `is_contended` is true.
 async fn write(
     writer: &mut (impl AsyncWrite + Unpin),
-    mut frame: FrameParts,
+    mut frame: ResponseFrame,
     write_timeout: Duration,
     is_contended: impl Fn() -> bool,
 ) -> io::Result<WriteResult> {
     let mut stalled_for = Duration::ZERO;
-    let deadline = Instant::now() + frame::contended_time_limit(frame.remaining());
-    let mut is_flushed = !frame.has_remaining();
+    let mut deadline = Instant::now() + frame::contended_time_limit(frame.remaining_bytes());
+    let (mut chunk, mut chunks) = (FrameParts::default(), 0usize);
+    let mut is_flushed = frame.is_empty();
     while !is_flushed {
+        if !chunk.has_remaining() && !frame.is_empty() {
+            chunks += 1;
+            if chunks.is_multiple_of(CHUNKS_PER_YIELD) {
+                tokio::task::yield_now().await;
+            }
+            let started = Instant::now();
+            chunk = match frame.next_chunk().await {
+                Ok(chunk) => chunk,
+                Err(reason) => return Ok(WriteResult::Unreadable(reason)),
+            };
+            // A slow disk does not count against the client.
+            deadline += started.elapsed();
+        }
         if Instant::now() > deadline && is_contended() {
             return Ok(WriteResult::TooSlow);
         }
         let step = CONTENDED_WRITE_TIMEOUT.min(write_timeout);
         let progress = async {
-            match frame.has_remaining() {
-                true => writer.write_buf(&mut frame).await.map(Some),
+            match chunk.has_remaining() {
+                true => writer.write_buf(&mut chunk).await.map(Some),
                 // TLS buffers what the socket has not accepted yet.
                 false => writer.flush().await.map(|()| None),
             }
@@ -383,7 +404,7 @@ mod tests {
 
     async fn write_to_stalled_client(reservation: &Reservation) -> (WriteResult, Duration) {
         let (_client, mut server) = tokio::io::duplex(10);
-        let frame = FrameParts::from(BytesMut::zeroed(100));
+        let frame = ResponseFrame::from(BytesMut::zeroed(100));
         let start_time = tokio::time::Instant::now();
         let written = write(&mut server, frame, WRITE_TIMEOUT, || {
             reservation.has_waiters()
@@ -399,7 +420,7 @@ mod tests {
     /// second, and the writer's result if it has finished.
     async fn written_before(third: ResponseFuture) -> (Vec<u8>, Option<Result<(), String>>) {
         let respond = |bytes: &str| -> ResponseFuture {
-            let (frame, reservation) = (FrameParts::from(BytesMut::from(bytes)), Vec::new());
+            let (frame, reservation) = (ResponseFrame::from(BytesMut::from(bytes)), Vec::new());
             Box::pin(std::future::ready(RequestOutcome::Response {
                 frame,
                 reservations: reservation,

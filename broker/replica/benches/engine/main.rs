@@ -8,6 +8,7 @@
 mod load;
 mod raw;
 mod report;
+mod send;
 
 use load::{Bench, Workload};
 use report::{Ratio, median};
@@ -20,13 +21,14 @@ use std::time::Duration;
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
 const HELP: &str = "\
-engine benchmarks: [--dir DIR] [--seconds S] [--rounds N] [append|sustained|latency|retention|cold|open|idle]... 
+engine benchmarks: [--dir DIR] [--seconds S] [--rounds N] [append|sustained|latency|retention|cold|send|open|idle]...
   append     synced appends inside the log budget, batch sizes by partitions, against a plain file
              [--sizes BYTES,...] [--partitions N,...] [--window BYTES]: bytes in flight; the engine rejects more than its queues hold
   sustained  writes of several log budgets with sealing and retention on, and bytes written per byte acknowledged
   latency    p99 of appends at a fixed rate against fdatasync at that size and rate
   retention  p99 of appends before, while and after 5 GB of old records are dropped
   cold       reading a partition that is not in memory, against a plain file
+  send       ways to send cached records to a socket, without the engine
   open       opening with 1,000 partitions and 5 GB of data
   idle       10,000 idle partitions: memory and opening time
 with no name, all benchmarks run";
@@ -66,6 +68,9 @@ fn main() {
     }
     if is_selected("cold") {
         cold(&options);
+    }
+    if is_selected("send") {
+        send::compare(&options.dir, options.rounds);
     }
     if is_selected("open") {
         open(&options);
@@ -181,8 +186,10 @@ fn sustained(options: &Options) {
         "\n## sustained over three budgets of {} MiB, sealing and retention on",
         budget_bytes >> 20
     );
-    println!("| batch | partitions | MB/s | of a plain file | written per byte | MB dropped |");
-    println!("|---|---|---|---|---|---|");
+    println!(
+        "| batch | partitions | MB/s | of a plain file | CPU s/GB | written per byte | MB dropped |"
+    );
+    println!("|---|---|---|---|---|---|---|");
     for (batch_bytes, partitions) in [
         (16 << 10, 1),
         (16 << 10, 100),
@@ -190,7 +197,7 @@ fn sustained(options: &Options) {
         (64 << 10, 1000),
     ] {
         let mut ratio = Ratio::default();
-        let (mut amplification, mut expired) = (Vec::new(), Vec::new());
+        let (mut amplification, mut expired, mut cpu) = (vec![], vec![], vec![]);
         for _ in 0..options.rounds.min(3) {
             let bench = Bench::new(
                 &options.dir,
@@ -202,16 +209,18 @@ fn sustained(options: &Options) {
             );
             bench.set_retention_bytes(2 * budget_bytes / partitions);
             let run = bench.run_with_retention(4 * budget_bytes);
+            cpu.push(run.cpu_seconds_per_gb());
             expired.push(run.expired_bytes as f64 / 1e6);
             let raw = raw::append_bytes(&options.dir, run.group_bytes(), 4 * budget_bytes);
             ratio.push(run.bytes_per_second(), raw);
             amplification.push((run.log_bytes + run.column_family_bytes) as f64 / run.bytes as f64);
         }
         println!(
-            "| {} | {partitions} | {} | {} | {:.3} | {:.0} |",
+            "| {} | {partitions} | {} | {} | {:.1} | {:.3} | {:.0} |",
             size(batch_bytes),
             ratio.megabytes(),
             ratio.text(),
+            median(&cpu),
             median(&amplification),
             median(&expired)
         );

@@ -70,6 +70,13 @@ pub fn cpu_seconds() -> f64 {
     (ticks(11) + ticks(12)) / 100.0
 }
 
+/// Returns the calling thread's CPU time.
+pub fn thread_cpu_seconds() -> f64 {
+    let stat = std::fs::read_to_string("/proc/thread-self/schedstat").unwrap_or_default();
+    let nanos = stat.split(' ').next().and_then(|nanos| nanos.parse().ok());
+    nanos.unwrap_or(f64::NAN) / 1e9
+}
+
 pub fn idle_cpu_percent(time: Duration) -> f64 {
     let (cpu, start) = (cpu_seconds(), Instant::now());
     std::thread::sleep(time);

@@ -7,6 +7,9 @@ use millrace_wire::messages::fetch_request::ForgottenTopic;
 use millrace_wire::messages::{
     DeleteRecordsRequest, DeleteTopicsRequest, FetchRequest, FetchResponse,
 };
+use std::fs::File;
+use std::os::unix::fs::FileExt as _;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 /// Returns the record values of each partition in a response.
@@ -329,32 +332,98 @@ fn total_bytes(fetched: &[(i32, Vec<String>)]) -> usize {
     values.map(String::len).sum()
 }
 
-/// Partitions that did not fit in a response are read ahead, whether or not the client lists them
-/// first in its next request.
+fn log_segments(broker: &Broker) -> Vec<PathBuf> {
+    let files = std::fs::read_dir(broker.directory().join("log")).unwrap();
+    let paths = files.map(|file| file.unwrap().path());
+    paths
+        .filter(|path| path.extension() == Some("log".as_ref()))
+        .collect()
+}
+
+fn evict_log_from_page_cache(broker: &Broker) {
+    for path in log_segments(broker) {
+        let file = File::open(path).unwrap();
+        rustix::fs::fadvise(file, 0, None, rustix::fs::Advice::DontNeed).unwrap();
+    }
+}
+
+/// Fetches the whole backlog, and calls `after_send` between each request and its response.
+async fn check_backlog(
+    client: &mut Client,
+    mut request: FetchRequest,
+    rotates_partitions: bool,
+    after_send: impl Fn(),
+) {
+    let mut remaining = BACKLOG_PARTITIONS as usize * BACKLOG_BATCHES;
+    while remaining > 0 {
+        client.send(11, &request).await;
+        after_send();
+        let response = fetched_values(&client.receive::<FetchRequest>(11).await);
+        assert!((1..=8 << 20).contains(&total_bytes(&response)));
+        let requested = &mut request.topics[0].partitions;
+        for (requested, (partition, values)) in requested.iter_mut().zip(response) {
+            for value in values {
+                assert!(value == backlog_value(partition, requested.fetch_offset as usize));
+                requested.fetch_offset += 1;
+                remaining -= 1;
+            }
+        }
+        if rotates_partitions {
+            requested.sort_by_key(|requested| requested.fetch_offset);
+        }
+    }
+}
+
+/// Records in memory are read while the response is sent. Those on disk are read ahead, whether or
+/// not the client lists their partitions first in its next request.
 #[tokio::test(flavor = "multi_thread")]
 async fn large_backlog_is_fetched_completely_in_bounded_responses() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;
-    let from_the_start = create_backlog(&mut client).await;
+    let request = create_backlog(&mut client).await;
+    check_backlog(&mut client, request.clone(), true, || ()).await;
+    // A restart empties the tail cache.
+    let broker = broker.restart().await;
+    let mut client = broker.connect().await;
+    client.wait_for_leaders("t").await;
+    check_backlog(&mut client, request.clone(), true, || ()).await;
     for rotates_partitions in [true, false] {
-        let mut request = from_the_start.clone();
-        let mut remaining = BACKLOG_PARTITIONS as usize * BACKLOG_BATCHES;
-        while remaining > 0 {
-            let response = fetched_values(&client.call(11, &request).await);
-            assert!((1..=8 << 20).contains(&total_bytes(&response)));
-            let requested = &mut request.topics[0].partitions;
-            for (requested, (partition, values)) in requested.iter_mut().zip(response) {
-                for value in values {
-                    assert!(value == backlog_value(partition, requested.fetch_offset as usize));
-                    requested.fetch_offset += 1;
-                    remaining -= 1;
-                }
-            }
-            if rotates_partitions {
-                requested.sort_by_key(|requested| requested.fetch_offset);
-            }
+        let evict = || evict_log_from_page_cache(&broker);
+        check_backlog(&mut client, request.clone(), rotates_partitions, evict).await;
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn corrupt_batch_is_never_sent_and_fails_only_its_partition() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    client.create_topic("t", 2, &[]).await;
+    for (partition, offset) in [(0, 0), (0, 1), (1, 0)] {
+        let records = batch(&[&backlog_value(partition, offset)]);
+        client.produce("t", partition, records).await;
+    }
+    let broker = broker.restart().await;
+    let mut client = broker.connect().await;
+    client.wait_for_leaders("t").await;
+    let pattern = &backlog_value(0, 1).into_bytes()[..64];
+    for path in log_segments(&broker) {
+        let file = File::options().read(true).write(true).open(path).unwrap();
+        let mut start = vec![0; 1 << 20];
+        file.read_exact_at(&mut start, 0).unwrap();
+        if let Some(at) = start.windows(64).position(|bytes| bytes == pattern) {
+            file.write_all_at(b"x", at as u64).unwrap();
         }
     }
+
+    // A response that has announced the batch is cut short.
+    let request = two_partition_fetch(0, 0);
+    client.send(11, &request).await;
+    let first = client.read_frame().await;
+    assert!(first.is_none_or(|frame| frame.len() < 2 * backlog_value(0, 0).len()));
+    let response = broker.connect().await.call(11, &request).await;
+    let corrupt = &response.responses[0].partitions[0];
+    assert_ne!(error(corrupt.error_code), ErrorCode::None);
+    assert!(fetched_values(&response) == [(0, vec![]), (1, vec![backlog_value(1, 0)])]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

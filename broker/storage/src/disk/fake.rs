@@ -302,6 +302,10 @@ impl DiskFile for FakeFile {
         Ok(())
     }
 
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> bool {
+        self.read_at(buffer, offset).is_ok()
+    }
+
     fn sync(&self) -> io::Result<()> {
         let (state, power_fails) = self.disk.begin_mutation()?;
         if power_fails {

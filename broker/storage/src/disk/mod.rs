@@ -45,6 +45,11 @@ pub trait DiskFile: Send + Sync {
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()>;
     /// Fills `buffer`. Reading past the end fails with `UnexpectedEof`.
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()>;
+    /// Fills `buffer` from the page cache. Returns false if the read would wait for the disk or
+    /// fails, or if the file cannot tell.
+    fn read_cached_at(&self, _buffer: &mut [u8], _offset: u64) -> bool {
+        false
+    }
     /// Makes earlier writes durable (fdatasync).
     fn sync(&self) -> io::Result<()>;
     /// Truncates the file or extends it with zeros. Durable on return.

@@ -90,6 +90,10 @@ impl DiskFile for VolatileCacheFile {
         Ok(())
     }
 
+    fn read_cached_at(&self, buffer: &mut [u8], offset: u64) -> bool {
+        self.file.read_cached_at(buffer, offset) && self.read_at(buffer, offset).is_ok()
+    }
+
     fn sync(&self) -> io::Result<()> {
         self.write_out()?;
         self.file.sync()

@@ -8,12 +8,17 @@ use bytes::Bytes;
 use millrace_common::ids::Offset;
 use raft::eraftpb::HardState;
 
+/// From this average size on, one system call for each entry costs less than the extra copy that
+/// reading several at once needs.
+const LARGE_ENTRY_BYTES: u64 = 8 << 10;
+
 /// An entry's cached data, or its location on disk.
 pub(crate) enum EntryRef {
     Cached(Bytes),
     OnDisk {
         index: u64,
         location: RecordLocation,
+        data_len: u32,
     },
 }
 
@@ -24,11 +29,25 @@ pub(crate) enum EntryData<'a> {
 }
 
 impl EntryRef {
+    /// Returns whether the entries should be read one by one.
+    pub(crate) fn are_large(entries: &[(Offset, EntryRef)]) -> bool {
+        let bytes: u64 = entries.iter().map(|(_, entry)| entry.data_len()).sum();
+        bytes >= LARGE_ENTRY_BYTES * entries.len() as u64
+    }
+
     /// Returns an upper bound on the size of the entry's data.
     pub(crate) fn len(&self) -> u64 {
         match self {
             EntryRef::Cached(data) => data.len() as u64,
             EntryRef::OnDisk { location, .. } => u64::from(location.len),
+        }
+    }
+
+    /// Returns the exact size of the entry's data.
+    pub(crate) fn data_len(&self) -> u64 {
+        match self {
+            EntryRef::Cached(data) => data.len() as u64,
+            EntryRef::OnDisk { data_len, .. } => u64::from(*data_len),
         }
     }
 }
@@ -226,6 +245,16 @@ impl GroupLog {
         removed_entries
     }
 
+    /// Returns the data of one entry.
+    pub(crate) fn read(&self, entry: &EntryRef) -> Result<Bytes, log::Error> {
+        match entry {
+            EntryRef::Cached(data) => Ok(data.clone()),
+            EntryRef::OnDisk {
+                index, location, ..
+            } => Ok(self.reader().read(*location, self.id(), *index)?.data),
+        }
+    }
+
     /// Calls `visit` with the data of each entry until it returns false. Reads from disk reuse one
     /// buffer, so `visit` must copy the data that it keeps.
     pub(crate) fn read_all(
@@ -244,7 +273,9 @@ impl GroupLog {
             }
             let on_disk = |(_, entry): &(Offset, EntryRef)| match entry {
                 EntryRef::Cached(_) => None,
-                EntryRef::OnDisk { index, location } => Some((*index, *location)),
+                EntryRef::OnDisk {
+                    index, location, ..
+                } => Some((*index, *location)),
             };
             let run: Vec<(u64, RecordLocation)> = rest.iter().map_while(on_disk).collect();
             rest = &rest[run.len()..];
@@ -273,10 +304,14 @@ fn entry_ref(slots: &Slots, index: u64) -> Option<(Offset, EntryRef)> {
     let base = slots.next_offset_at(index - 1);
     let entry = match slots.data(index) {
         Some(data) => EntryRef::Cached(data.clone()),
-        None => EntryRef::OnDisk {
-            index,
-            location: slots.get(index)?.location()?,
-        },
+        None => {
+            let slot = slots.get(index)?;
+            EntryRef::OnDisk {
+                index,
+                location: slot.location()?,
+                data_len: slot.data_len,
+            }
+        }
     };
     Some((base, entry))
 }

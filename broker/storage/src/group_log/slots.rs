@@ -15,8 +15,12 @@ pub(super) struct Slot {
     pub next_offset: Offset,
     pub max_timestamp_ms: i64,
     /// The location in the shared log. A `len` of 0 means that the entry has not been written yet.
-    position: Position,
+    /// `segment`, `offset` and `len` are separate, because a [`RecordLocation`] has padding.
+    segment: u64,
+    offset: u32,
     len: u32,
+    /// The size of the entry's data, without the log's framing.
+    pub data_len: u32,
     pub has_records: bool,
 }
 
@@ -46,13 +50,17 @@ pub(super) enum StoredEntry {
 impl Slot {
     pub fn location(&self) -> Option<RecordLocation> {
         (self.len > 0).then_some(RecordLocation {
-            position: self.position,
+            position: Position {
+                segment: self.segment,
+                offset: self.offset,
+            },
             len: self.len,
         })
     }
 
     fn set_location(&mut self, location: RecordLocation) {
-        self.position = location.position;
+        self.segment = location.position.segment;
+        self.offset = location.position.offset;
         self.len = location.len;
     }
 }
@@ -203,11 +211,11 @@ impl Slots {
             term: entry.term,
             next_offset: records.map_or(expected, |header| header.next_offset()),
             max_timestamp_ms: records.map_or(-1, |header| header.max_timestamp_ms),
-            position: Position {
-                segment: 0,
-                offset: 0,
-            },
+            segment: 0,
+            offset: 0,
             len: 0,
+            // The log rejects a larger entry when it is written.
+            data_len: u32::try_from(entry.data.len()).unwrap_or(u32::MAX),
             has_records: records.is_some(),
         });
         Ok(())

@@ -87,7 +87,7 @@ impl GroupLog {
         result
     }
 
-    pub(super) fn reader(&self) -> &LogReader {
+    pub(crate) fn reader(&self) -> &LogReader {
         let reader = self.shared.reader.get();
         reader.expect("the shared log is opened before any read")
     }

@@ -45,6 +45,32 @@ impl LogReader {
         self.entry(&segment, location, &bytes, 0, group, index)
     }
 
+    /// Like [`LogReader::read`], but never waits for the disk. Returns `None` if the entry is not
+    /// in the page cache, or if `read` would fail.
+    pub fn read_cached(
+        &self,
+        location: RecordLocation,
+        group: GroupId,
+        index: u64,
+    ) -> Option<Entry> {
+        let segment = self.segment(location).ok()?;
+        let mut bytes = vec![0; location.len as usize];
+        let offset = u64::from(location.position.offset);
+        segment
+            .file
+            .read_cached_at(&mut bytes, offset)
+            .then_some(())?;
+        self.entry(&segment, location, &bytes.into(), 0, group, index)
+            .ok()
+    }
+
+    /// Returns whether the first byte at `location` is in the page cache.
+    pub fn is_cached(&self, location: RecordLocation) -> bool {
+        let offset = u64::from(location.position.offset);
+        self.segment(location)
+            .is_ok_and(|segment| segment.file.read_cached_at(&mut [0], offset))
+    }
+
     /// Calls `visit` with the data of each of `entries` (index and location) until it returns
     /// false. Entries that are close together are fetched in one read.
     pub fn read_entries(

@@ -6,6 +6,7 @@ mod crash;
 mod harness;
 mod log_dir;
 mod moving;
+mod planned_read;
 mod relocation;
 mod replicas;
 mod writer;

@@ -12,7 +12,7 @@ use millrace_wire::messages::{
 };
 use millrace_wire::{
     ApiKey, Error, FrameParts, decode_request, decode_response, encode_request, encode_response,
-    encode_response_zero_copy,
+    encode_response_framing,
 };
 use std::io::IoSlice;
 
@@ -92,7 +92,7 @@ fn fetch_response(lengths: [usize; 4]) -> (FetchResponse, Vec<Bytes>) {
 }
 
 #[test]
-fn zero_copy_encoding_produces_the_same_frame() {
+fn framing_and_payloads_make_up_the_same_frame() {
     for version in 4..=18 {
         for lengths in [
             [0, 1, 126, 127],
@@ -107,14 +107,14 @@ fn zero_copy_encoding_produces_the_same_frame() {
             for partition in topics.flat_map(|topic| &mut topic.partitions) {
                 partition.records = Some(Bytes::new());
             }
-            let encode = |taken| {
-                let api = ApiKey::Fetch;
-                encode_response_zero_copy(api, version, 5, &response, taken)
-            };
-            assert!(encode(records[..3].to_vec()).is_err());
-            let mut parts = encode(records).unwrap();
-            assert_eq!(parts.remaining(), whole.len());
-            let written = parts.copy_to_bytes(whole.len());
+            let encode =
+                |lengths| encode_response_framing(ApiKey::Fetch, version, 5, &response, lengths);
+            assert!(encode(&lengths[..3]).is_err());
+            let framing = encode(&lengths).unwrap();
+            let payloads = records.into_iter().filter(|bytes| !bytes.is_empty());
+            let payloads = payloads.chain([Bytes::new()]);
+            let parts = framing.into_iter().zip(payloads);
+            let written = Vec::from_iter(parts.flat_map(<[Bytes; 2]>::from)).concat();
             assert!(written == whole, "version {version}, {lengths:?}");
         }
     }

@@ -120,6 +120,7 @@ pub struct GroupConsumer {
     /// The heartbeat task, if one is running.
     heartbeats: JoinSet<()>,
     committed_at: Instant,
+    joined_at: Option<Instant>,
     /// The last committed offsets, used to skip redundant commits.
     committed: BTreeMap<TopicPartition, i64>,
     join_reason: &'static str,
@@ -155,6 +156,7 @@ impl GroupConsumer {
             joining: JoinSet::new(),
             heartbeats: JoinSet::new(),
             committed_at: Instant::now(),
+            joined_at: None,
             committed: BTreeMap::new(),
             join_reason: "need to join the group",
         }
@@ -163,6 +165,11 @@ impl GroupConsumer {
     /// Returns whether this consumer is currently a group member, with or without partitions.
     pub fn is_member(&self) -> bool {
         self.membership.is_some()
+    }
+
+    /// Returns when this consumer last joined the group.
+    pub fn joined_at(&self) -> Option<std::time::Instant> {
+        self.joined_at.map(Instant::into_std)
     }
 
     /// Returns the partitions currently assigned to this member.
@@ -423,6 +430,7 @@ impl GroupConsumer {
         );
         self.heartbeats.spawn(heartbeat_task);
         self.membership = Some(joined.membership);
+        self.joined_at = Some(Instant::now());
         Ok(())
     }
 

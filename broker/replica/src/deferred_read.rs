@@ -1,0 +1,68 @@
+//! Records that a fetch response has announced, and that are read while the response is sent.
+
+use super::handle::{PartitionHandle, ReadError};
+use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_partition::FetchIsolation;
+use millrace_storage::planned_read::PlannedRead;
+
+/// Whole batches with a known offset range and total size. It returns exactly those batches, or
+/// fails.
+pub struct DeferredRead {
+    pub(super) handle: PartitionHandle,
+    pub(super) isolation: FetchIsolation,
+    pub(super) planned: PlannedRead,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum DeferredReadError {
+    #[error(transparent)]
+    Read(#[from] ReadError),
+    #[error("the records at offset {0} were compacted or replaced")]
+    Changed(Offset),
+}
+
+impl DeferredRead {
+    pub fn remaining_bytes(&self) -> usize {
+        self.planned.remaining_bytes() as usize
+    }
+
+    /// Returns the offset after the last batch.
+    pub fn end_offset(&self) -> Offset {
+        self.planned.end_offset()
+    }
+
+    /// Returns the next batches if that needs no disk I/O. Otherwise use
+    /// [`DeferredRead::read_rest`].
+    pub fn read_cached(&mut self) -> Option<Bytes> {
+        self.planned.read_cached()
+    }
+
+    /// Reads all remaining batches from wherever they are now. Blocks on disk I/O.
+    pub fn read_rest(self) -> Result<Vec<Bytes>, DeferredReadError> {
+        let (mut from, mut remaining) = (self.planned.position(), self.planned.remaining_bytes());
+        let mut parts = Vec::new();
+        while from < self.end_offset() {
+            let records = self.handle.read(from, self.isolation, remaining)?;
+            remaining = match remaining.checked_sub(records.len() as u64) {
+                Some(remaining) if !records.is_empty() => remaining,
+                _ => return Err(DeferredReadError::Changed(from)),
+            };
+            from = next_offset(&records, from);
+            parts.push(records);
+        }
+        // Later batches must not take the place of removed ones, because the response lists only
+        // the aborted transactions of the planned range.
+        match remaining == 0 && from == self.end_offset() {
+            true => Ok(parts),
+            false => Err(DeferredReadError::Changed(self.planned.position())),
+        }
+    }
+}
+
+/// Returns the offset after the last batch of `records`, or `from` if there is none.
+pub fn next_offset(records: &Bytes, from: Offset) -> Offset {
+    let batches = millrace_wire::batch::split(records.clone()).flatten();
+    let last = batches.last();
+    last.map_or(from, |batch| Offset(batch.header().next_offset()))
+}

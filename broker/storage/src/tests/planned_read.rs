@@ -1,0 +1,113 @@
+//! A planned read returns the same bytes as a direct read, or nothing.
+
+use super::harness::{Harness, group, options};
+use crate::disk::Disk as _;
+use crate::log_dir::LogDirOptions;
+use crate::planned_read::PlannedRead;
+use crate::read::ReadRange;
+use millrace_common::ids::Offset;
+
+const RECORD_BYTES: usize = 4500;
+
+/// Writes six entries of two records each. Each fills a segment, and the last two are cached.
+fn harness() -> Harness {
+    let harness = Harness::with(LogDirOptions {
+        cache_bytes: 20 << 10,
+        ..options()
+    });
+    harness.create(&[1]);
+    for _ in 0..6 {
+        harness.append(1, 2, RECORD_BYTES).expect("append");
+    }
+    harness
+}
+
+fn range(from: i64, upto: i64, max_bytes: u64) -> ReadRange {
+    ReadRange {
+        from: Offset(from),
+        upto: Offset(upto),
+        max_bytes,
+    }
+}
+
+fn plan(harness: &Harness, range: ReadRange) -> Option<PlannedRead> {
+    let planned = harness.log_dir.plan_read(group(1), range);
+    planned.expect("the group exists")
+}
+
+#[test]
+fn planned_size_and_bytes_equal_those_of_a_direct_read() {
+    let harness = harness();
+    for (range, end) in [
+        (range(0, 12, 1 << 20), 12),
+        (range(4, 12, 20_000), 8),
+        (range(2, 6, 1 << 20), 6),
+        // The entry with offsets 6 and 7 is only partly below the limit.
+        (range(2, 7, 1 << 20), 6),
+    ] {
+        let direct = harness.log_dir.read(group(1), range).expect("read");
+        let mut planned = plan(&harness, range).expect("the entries are large and in memory");
+        assert_eq!(planned.end_offset(), Offset(end));
+        assert_eq!(planned.remaining_bytes(), direct.len() as u64);
+        let parts = Vec::from_iter(std::iter::from_fn(|| planned.read_cached()));
+        assert!(parts.concat() == direct, "{range:?}");
+        assert_eq!(planned.remaining_bytes(), 0);
+    }
+}
+
+#[test]
+fn only_whole_large_entries_are_planned() {
+    let harness = harness();
+    assert!(
+        plan(&harness, range(1, 12, 1 << 20)).is_none(),
+        "starts inside an entry"
+    );
+    assert!(
+        plan(&harness, range(0, 1, 1 << 20)).is_none(),
+        "ends inside the first entry"
+    );
+    assert!(
+        plan(&harness, range(0, 12, 100)).is_none(),
+        "the first entry is too large"
+    );
+    assert!(
+        plan(&harness, range(12, 12, 1 << 20)).is_none(),
+        "at the end"
+    );
+    harness.append(1, 1, 100).expect("append");
+    assert!(
+        plan(&harness, range(12, 13, 1 << 20)).is_none(),
+        "a small entry"
+    );
+}
+
+#[test]
+fn recycled_segment_is_not_read() {
+    let harness = harness();
+    let mut planned = plan(&harness, range(0, 12, 1 << 20)).expect("a plan");
+    assert!(planned.read_cached().is_some());
+    assert!(!harness.log_dir.is_sealed(group(1), Offset(2)));
+    for _ in 0..3 {
+        harness.seal(&[1]).expect("seal");
+        harness.append(1, 2, RECORD_BYTES).expect("append");
+    }
+    assert!(planned.read_cached().is_none());
+    assert_eq!(planned.position(), Offset(2));
+    assert!(harness.log_dir.is_sealed(group(1), Offset(2)));
+    assert!(plan(&harness, range(2, 12, 1 << 20)).is_none(), "sealed");
+}
+
+#[test]
+fn entry_that_is_corrupted_after_planning_is_not_returned() {
+    let harness = harness();
+    let mut planned = plan(&harness, range(0, 12, 1 << 20)).expect("a plan");
+    let mut names = harness.disk.list().expect("list");
+    names.retain(|name| name.ends_with(".log"));
+    names.sort();
+    harness.disk.flip_bit(&names[1], 8000, 0);
+    assert!(planned.read_cached().is_some());
+    assert!(planned.read_cached().is_none());
+    let rest = range(planned.position().0, 12, 1 << 20);
+    let read = harness.log_dir.read(group(1), rest);
+    assert!(read.expect_err("a corrupt entry").is_corruption());
+}
