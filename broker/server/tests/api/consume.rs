@@ -8,6 +8,7 @@ use millrace_wire::messages::{
     DeleteRecordsRequest, DeleteTopicsRequest, FetchRequest, FetchResponse,
 };
 use std::fs::File;
+use std::io::Read as _;
 use std::os::unix::fs::FileExt as _;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -408,8 +409,8 @@ async fn corrupt_batch_is_never_sent_and_fails_only_its_partition() {
     let pattern = &backlog_value(0, 1).into_bytes()[..64];
     for path in log_segments(&broker) {
         let file = File::options().read(true).write(true).open(path).unwrap();
-        let mut start = vec![0; 1 << 20];
-        file.read_exact_at(&mut start, 0).unwrap();
+        let mut start = Vec::new();
+        (&file).take(1 << 20).read_to_end(&mut start).unwrap();
         if let Some(at) = start.windows(64).position(|bytes| bytes == pattern) {
             file.write_all_at(b"x", at as u64).unwrap();
         }
