@@ -255,7 +255,7 @@ test-full: test-all tools ## Run `test-all`, more seeds, an hour of chaos, an up
 ##@ Benchmarks (need Java and Maven; see docs/benchmark.md)
 
 .PHONY: bench
-bench: build-dist ## Compare one broker with Apache Kafka and update docs/performance (12 minutes)
+bench: build-dist ## Compare one broker with Apache Kafka and update docs/performance (15 minutes)
 	$(DIST_BUILD) OUT=docs/performance bench/kafka/run.sh
 
 .PHONY: bench-quick

@@ -6,7 +6,7 @@
 #   bench/kafka/run.sh     prints the tables to stdout and progress to stderr
 #
 # Environment (defaults in brackets):
-#   ROUNDS [3]           each round runs every case once on each broker
+#   ROUNDS [5]           each round runs every case once on each broker
 #   CASES [all]          space-separated names from ALL_CASES below; a consumer of new records also
 #                        runs its producer
 #   SYSTEMS [kafka millrace]
@@ -29,7 +29,7 @@ export KAFKA_HEAP=${KAFKA_HEAP:-1G}
 
 ALL_CASES="produce-java consume-java produce-rust consume-rust produce-one consume-one"
 ALL_CASES+=" produce-small consume-old consume-disk latency-ack latency-e2e"
-ROUNDS=${ROUNDS:-3} CASES=${CASES:-$ALL_CASES} SYSTEMS=${SYSTEMS:-kafka millrace} SCALE=${SCALE:-1}
+ROUNDS=${ROUNDS:-5} CASES=${CASES:-$ALL_CASES} SYSTEMS=${SYSTEMS:-kafka millrace} SCALE=${SCALE:-1}
 RESULTS=$WORK/results.tsv CLIENT_OUTPUT=$WORK/client-output
 
 scaled() { awk -v value="$1" -v scale="$SCALE" 'BEGIN { printf "%.0f", value * scale }'; }
