@@ -1,6 +1,6 @@
 //! A frame held as a list of buffers, so that records can be sent without copying them.
 
-use bytes::{Buf, Bytes, BytesMut};
+use bytes::{Buf, Bytes};
 use std::collections::VecDeque;
 use std::io::IoSlice;
 
@@ -18,19 +18,6 @@ impl FrameParts {
             self.remaining += part.len();
             self.parts.push_back(part);
         }
-    }
-
-    pub fn append(&mut self, mut other: FrameParts) {
-        self.remaining += other.remaining;
-        self.parts.append(&mut other.parts);
-    }
-}
-
-impl From<BytesMut> for FrameParts {
-    fn from(bytes: BytesMut) -> FrameParts {
-        let mut parts = FrameParts::default();
-        parts.push(bytes.freeze());
-        parts
     }
 }
 

@@ -1,6 +1,6 @@
 //! Decides the content of the Secret that the gateway's pods mount.
 //!
-//! Values from other Secrets are copied into it, so one hash tells when the pods must restart.
+//! Values from other Secrets are copied into this Secret. The pods restart when its hash changes.
 
 use super::plan::GatewayPlan;
 use crate::api::listener::AuthenticationType;
