@@ -4,6 +4,9 @@ from harness.admin import Admin
 from harness.clients import create_topic, produce
 
 THROTTLE = "leader.replication.throttled.rate"
+STALLABLE = {"leader.replication.throttled.replicas": "*"}
+# Drains still run, so they are the only cause of any move.
+PAUSED = {"millrace.balancer.enabled": "false"}
 
 
 def fill(cluster, topic, mib):
@@ -15,8 +18,7 @@ def fill(cluster, topic, mib):
 
 def create_stallable_topic(cluster, topic, partitions, **placement):
     """Creates a balanced topic whose moves `stall_moves` affects."""
-    config = {"leader.replication.throttled.replicas": "*"}
-    create_topic(cluster, topic, partitions, config, **placement)
+    create_topic(cluster, topic, partitions, STALLABLE, **placement)
     Admin(cluster).wait_until_balanced()
 
 

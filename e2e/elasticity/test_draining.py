@@ -16,6 +16,7 @@ from harness.clients import (
     verified_writes,
 )
 from slow_moves import (
+    PAUSED,
     create_stallable_topic,
     fill,
     release_moves,
@@ -24,8 +25,6 @@ from slow_moves import (
 )
 
 ERASE_LINE = "\r\x1b[2K"
-# Drains still run, so they are the only cause of any move.
-PAUSED = {"millrace.balancer.enabled": "false"}
 
 
 @pytest.mark.parametrize(

@@ -147,8 +147,7 @@ fn target_replicas(
     let Some(replicas) = replicas else {
         // Kafka sends no error message in this case.
         let none = || ApiError::new(ErrorCode::NoReassignmentInProgress, "");
-        let in_progress = !partition.adding.is_empty();
-        return in_progress.then_some(None).ok_or_else(none);
+        return partition.is_reassigning().then_some(None).ok_or_else(none);
     };
     let target: Vec<i32> = replicas.iter().map(|id| id.0).collect();
     check_assignment(image, &target).map_err(|rejection| {

@@ -105,7 +105,7 @@ async fn add(
         }
         None => {
             let first = known.partitions.first();
-            let replicas = first.map_or(1, |first| first.replicas.len());
+            let replicas = first.map_or(1, |first| first.target_members().count());
             Placement::automatic(replicas as u16, uuid::random().as_u128() as u64)
         }
     };

@@ -41,6 +41,8 @@ async fn describe(
         .map(|broker| node(&image, &report, broker))
         .collect();
     response.pinned_topics = pinned.map(|topic| text(&*topic.name)).collect();
+    let blocked = report.plan.blocked_reassignments.values();
+    response.blocked_reassignments = blocked.map(|blocked| text(&*blocked.explanation)).collect();
     response.moves = report
         .plan
         .moves

@@ -71,7 +71,7 @@ fn partition_reassignment(index: i32, partition: &Partition) -> OngoingPartition
     let mut response = OngoingPartitionReassignment::default();
     response.partition_index = index;
     response.replicas = ids(&partition.replicas);
-    response.adding_replicas = sorted(&partition.adding);
+    response.adding_replicas = sorted(&Vec::from_iter(partition.incoming_replicas()));
     response.removing_replicas = sorted(&partition.removing);
     response
 }

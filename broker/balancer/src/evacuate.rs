@@ -1,12 +1,16 @@
 //! Moves all replicas off draining and dead brokers, or explains why that is not possible.
 
 use crate::model::{Model, Node, NodeRole};
-use crate::{Blocker, Mobility};
+use crate::{BlockedReassignment, Blocker, Mobility};
+use millrace_common::ports::GroupId;
 use millrace_metadata::BrokerId;
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
-pub fn run(model: &mut Model<'_>) -> BTreeMap<BrokerId, Blocker> {
+pub fn run(
+    model: &mut Model<'_>,
+    reassignments: &BTreeMap<GroupId, BlockedReassignment>,
+) -> BTreeMap<BrokerId, Blocker> {
     let mut replicas = Vec::new();
     for (from, node) in model.nodes.iter().enumerate() {
         if let NodeRole::Evacuated(goal) = node.role {
@@ -39,44 +43,41 @@ pub fn run(model: &mut Model<'_>) -> BTreeMap<BrokerId, Blocker> {
             continue;
         }
         let blocker = blocked.entry(id).or_default();
-        blocker.replicas += 1;
+        // The replicas of a blocked reassignment are counted below.
+        let group = model.partitions[partition].current().group;
+        blocker.replicas += usize::from(!reassignments.contains_key(&group));
         if blocker.reason.is_empty() || (target.is_none() && !blocker.lacks_capacity) {
             blocker.lacks_capacity = target.is_none();
             blocker.reason = explain(model, &targets, partition, from);
         }
     }
-    report_stalled_moves(model, &mut blocked);
+    report_blocked_reassignments(model, reassignments, &mut blocked);
     blocked
 }
 
-/// Reports the replicas whose move waits for a broker that is down. Cancelling it would discard the
-/// progress on a broker that is only restarting.
-fn report_stalled_moves(model: &Model<'_>, blocked: &mut BTreeMap<BrokerId, Blocker>) {
+/// Reports the replicas that cannot leave because their partition's reassignment is blocked.
+/// Cancelling it would discard the progress on a broker that is only restarting.
+fn report_blocked_reassignments(
+    model: &Model<'_>,
+    reassignments: &BTreeMap<GroupId, BlockedReassignment>,
+    blocked: &mut BTreeMap<BrokerId, Blocker>,
+) {
     let is_evacuated = |node: &&Node| matches!(node.role, NodeRole::Evacuated(_));
     let evacuated =
         BTreeSet::from_iter(model.nodes.iter().filter(is_evacuated).map(|node| node.id));
-    for node in model
-        .nodes
-        .iter()
-        .filter(|node| !node.is_up && !is_evacuated(node))
-    {
-        let partitions = node.partitions.iter().map(|at| &model.partitions[*at]);
-        for partition in partitions.filter(|it| it.current().adding.contains(&node.id)) {
-            for id in partition
-                .current()
-                .removing
-                .iter()
-                .filter(|id| evacuated.contains(id))
-            {
-                let blocker = blocked.entry(*id).or_default();
-                blocker.replicas += 1;
-                if blocker.reason.is_empty() {
-                    blocker.reason = format!(
-                        "partition {}-{} is moving to broker {}, which is down; start that broker, or \
-                         cancel the reassignment",
-                        partition.topic.name, partition.index, node.id
-                    );
-                }
+    for partition in model.partitions.iter().map(|partition| partition.current()) {
+        let Some(reassignment) = reassignments.get(&partition.group) else {
+            continue;
+        };
+        for id in partition
+            .replicas
+            .iter()
+            .filter(|id| evacuated.contains(id))
+        {
+            let blocker = blocked.entry(*id).or_default();
+            blocker.replicas += 1;
+            if blocker.reason.is_empty() {
+                blocker.reason.clone_from(&reassignment.explanation);
             }
         }
     }
@@ -84,11 +85,15 @@ fn report_stalled_moves(model: &Model<'_>, blocked: &mut BTreeMap<BrokerId, Bloc
 
 /// A reassignment that adds a replica on an evacuated broker is cancelled. If that would change the
 /// number of replicas and the broker is up, it completes instead, and the replica is moved later.
+/// A reassignment that waits for an evacuated broker that is down is cancelled too.
 fn should_cancel(model: &Model<'_>, partition: usize, from: usize) -> bool {
     let (subject, node) = (&model.partitions[partition], &model.nodes[from]);
     let current = subject.current();
-    current.adding.contains(&node.id)
-        && (!node.is_up || current.original_replicas().len() == subject.replicas.len())
+    if current.adding.contains(&node.id) {
+        return !node.is_up || current.original_replicas().len() == subject.replicas.len();
+    }
+    let is_awaited = subject.wait.is_some_and(|wait| wait.broker == node.id);
+    is_awaited && !node.is_up && current.is_reassigning() && !current.is_cancelled()
 }
 
 /// Prefers a new rack, and then the fewest replicas of a wide topic, replicas, leaders and bytes.

@@ -27,8 +27,10 @@ mod swaps;
 mod test_cluster;
 #[cfg(test)]
 mod tests;
+mod waits;
 
 pub use schedule::take_startable;
+pub use waits::{BlockedReassignment, ReassignmentWait, WaitReason};
 
 use millrace_common::ports::GroupId;
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
@@ -70,6 +72,8 @@ pub enum BrokerStatus {
 pub struct PartitionStatus {
     pub load: PartitionLoad,
     pub mobility: Mobility,
+    /// The replica that a reassignment in progress waits for, according to the leader.
+    pub wait: Option<ReassignmentWait>,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,6 +103,8 @@ pub struct Plan {
     pub moves: Vec<Move>,
     /// The draining and dead brokers that have replicas which cannot be moved.
     pub blocked: BTreeMap<BrokerId, Blocker>,
+    #[serde(default)]
+    pub blocked_reassignments: BTreeMap<GroupId, BlockedReassignment>,
     /// The load of each broker before the moves, with the reassignments in progress completed.
     pub totals: BTreeMap<BrokerId, BrokerTotals>,
 }
@@ -153,7 +159,8 @@ pub fn plan(input: &PlannerInput<'_>) -> Plan {
         .iter()
         .map(|node| (node.id, node.totals))
         .collect();
-    let blocked = evacuate::run(&mut model);
+    let blocked_reassignments = waits::blocked_reassignments(&model);
+    let blocked = evacuate::run(&mut model, &blocked_reassignments);
     if input.is_balancing && model.is_stable() {
         racks::run(&mut model);
         replicas::run(&mut model);
@@ -165,6 +172,7 @@ pub fn plan(input: &PlannerInput<'_>) -> Plan {
     Plan {
         moves: model.into_moves(),
         blocked,
+        blocked_reassignments,
         totals,
     }
 }

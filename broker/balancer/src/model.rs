@@ -3,6 +3,7 @@
 
 use crate::{
     BrokerStatus, BrokerTotals, Goal, MAX_MOVES, Mobility, Move, PartitionLoad, PlannerInput,
+    ReassignmentWait,
 };
 use millrace_metadata::{BrokerId, BrokerState, Partition, Topic};
 use std::collections::{BTreeMap, HashMap};
@@ -45,6 +46,7 @@ pub struct PartitionModel<'a> {
     pub replicas: Vec<usize>,
     pub load: PartitionLoad,
     pub mobility: Mobility,
+    pub wait: Option<ReassignmentWait>,
 }
 
 impl<'a> PartitionModel<'a> {
@@ -135,6 +137,7 @@ impl<'a> Model<'a> {
                     index,
                     replicas,
                     load: status.load,
+                    wait: status.wait,
                     mobility: status.mobility.min(limit),
                 });
             }

@@ -1,6 +1,7 @@
 //! Decides which planned moves start now.
 
-use crate::Move;
+use crate::{BlockedReassignment, Move};
+use millrace_common::ports::GroupId;
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::BTreeMap;
 
@@ -8,19 +9,22 @@ use std::collections::BTreeMap;
 const MAX_STARTS_PER_ROUND: usize = 100;
 
 /// Removes and returns the moves that can start without any broker filling more than
-/// `max_per_broker` replicas at a time. Reassignments that an administrator started count too.
+/// `max_per_broker` replicas at a time. Reassignments that an administrator started count too. A
+/// blocked one counts only for the broker that blocks it, so that it does not hold up other moves.
 pub fn take_startable(
     queue: &mut Vec<Move>,
     image: &MetadataImage,
+    blocked: &BTreeMap<GroupId, BlockedReassignment>,
     max_per_broker: usize,
 ) -> Vec<Move> {
     let mut filling: BTreeMap<BrokerId, usize> = BTreeMap::new();
-    for broker in image
-        .topics
-        .reassigning()
-        .flat_map(|partition| &partition.adding)
-    {
-        *filling.entry(*broker).or_default() += 1;
+    for partition in image.topics.reassigning() {
+        let blocked = blocked.get(&partition.group);
+        let counts =
+            |broker: &BrokerId| blocked.is_none_or(|blocked| blocked.broker == Some(*broker));
+        for broker in partition.incoming_replicas().filter(counts) {
+            *filling.entry(broker).or_default() += 1;
+        }
     }
     let startable = queue.extract_if(.., |planned| {
         let is_busy = |broker| {

@@ -203,12 +203,7 @@ impl TestCluster {
     /// Completes the partition's reassignment, if it has one.
     pub fn complete(&mut self, id: Uuid, partition: u32) {
         let current = self.partition(id, partition as usize);
-        let peers = current.with_reassignment_completed().peers;
-        self.submit(MetadataCommand::EndReassignment {
-            id,
-            partition,
-            peers,
-        });
+        self.submit(MetadataCommand::end_reassignment(id, partition, &current));
     }
 
     /// Executes plans until one is empty, and returns all of their moves.

@@ -5,7 +5,9 @@
 mod properties;
 
 use crate::test_cluster::{GIB, MIB, TestCluster};
-use crate::{BrokerStatus, Goal, Mobility, Move, PartitionLoad, take_startable};
+use crate::{
+    BrokerStatus, Goal, Mobility, Move, PartitionLoad, ReassignmentWait, WaitReason, take_startable,
+};
 use millrace_metadata::{BrokerId, BrokerState, MetadataCommand};
 use uuid::Uuid;
 
@@ -172,8 +174,7 @@ fn drain_cancels_a_reassignment_to_the_broker() {
 
 #[test]
 fn drain_waits_for_a_reassignment_whose_cancellation_would_change_the_replication_factor() {
-    // The second case changes its target, after which brokers 0, 1 and 2 count as original.
-    let cases: [&[&[BrokerId]]; 2] = [&[&[0, 1, 3]], &[&[0, 2], &[0, 3]]];
+    let cases: [&[&[BrokerId]]; 2] = [&[&[0, 1, 3]], &[&[0, 1, 2], &[0, 1, 3]]];
     for targets in cases {
         let mut cluster = TestCluster::new(4);
         let topic = cluster.create_topic_on(vec![vec![0, 1]], true);
@@ -194,6 +195,33 @@ fn drain_waits_for_a_reassignment_whose_cancellation_would_change_the_replicatio
         assert_eq!(replicas.len(), targets[0].len());
         assert_eq!(cluster.replicas(3), 0);
     }
+}
+
+#[test]
+fn blocked_reassignment_is_explained_and_cancelled_once_its_blocker_is_drained() {
+    let mut cluster = TestCluster::new(5);
+    let topic = cluster.create_topic_on(vec![vec![0, 1, 2]], true);
+    reassign(&mut cluster, topic, &[0, 2]);
+    cluster.statuses.insert(2, BrokerStatus::Down);
+    cluster.status_mut(topic, 0).wait = Some(ReassignmentWait {
+        broker: 2,
+        reason: WaitReason::Down,
+    });
+    cluster.set_state(0, BrokerState::Draining);
+    let plan = cluster.plan();
+    assert_eq!((plan.moves.len(), plan.blocked_reassignments.len()), (0, 1));
+    assert!(
+        plan.blocked[&0]
+            .reason
+            .contains("topic0-0 waits for broker 2, which is down")
+    );
+
+    cluster.set_state(2, BrokerState::Draining);
+    cluster.converge();
+    assert_eq!(
+        [0, 1, 2, 3, 4].map(|id| cluster.replicas(id)),
+        [0, 1, 0, 1, 1]
+    );
 }
 
 #[test]
@@ -309,14 +337,20 @@ fn broker_fills_a_limited_number_of_replicas_at_a_time() {
     let mut cluster = grown_from_three(4, 12);
     let mut queue = cluster.plan().moves;
     assert_eq!(copied_replicas(&queue), 9);
-    let started = take_startable(&mut queue, &cluster.image(), 2);
+    let started = take_startable(&mut queue, &cluster.image(), &[].into(), 2);
     assert_eq!(copied_replicas(&started), 2);
     assert_eq!(queue.len(), 7, "moves that copy nothing never wait");
     for planned in &started {
         cluster.submit(planned.command());
     }
-    assert_eq!(take_startable(&mut queue, &cluster.image(), 2), []);
+    assert_eq!(
+        take_startable(&mut queue, &cluster.image(), &[].into(), 2),
+        []
+    );
     let copying = started.iter().find(|it| it.added().count() == 1).unwrap();
     cluster.complete(copying.topic_id, copying.partition);
-    assert_eq!(take_startable(&mut queue, &cluster.image(), 2).len(), 1);
+    assert_eq!(
+        take_startable(&mut queue, &cluster.image(), &[].into(), 2).len(),
+        1
+    );
 }

@@ -2,6 +2,7 @@
 //! the metadata and the peer connections, and the table of connected brokers.
 
 use crate::connections::dispatcher::BrokerInfo;
+use millrace_balancer::ReassignmentWait;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{self as replica, Engine};
@@ -27,6 +28,8 @@ pub(crate) struct Context {
     pub connectivity_changes: AtomicU64,
     /// Incremented after local replicas have changed their roles or have been reconciled.
     pub replica_changes: AtomicU64,
+    /// The waiting reassignments of the partitions that this broker leads, as of the last check.
+    pub reassignment_waits: Mutex<Vec<(GroupId, ReassignmentWait)>>,
     /// Keeps an older set of metadata routes from overwriting a newer set.
     pub routes_lock: Mutex<()>,
     pub peers: OnceLock<Peers>,

@@ -138,6 +138,7 @@ impl Cluster {
             down_since: Default::default(),
             connectivity_changes: Default::default(),
             replica_changes: Default::default(),
+            reassignment_waits: Default::default(),
             routes_lock: Default::default(),
             peers: OnceLock::new(),
             engine: OnceLock::new(),

@@ -112,6 +112,10 @@ pub enum MetadataCommand {
         id: Uuid,
         partition: u32,
         peers: Vec<PeerId>,
+        /// The partition's `last_peer` as its leader saw it. A delayed command thus has no effect
+        /// after the target has changed, even if it has changed back. Older releases omit it.
+        #[serde(default)]
+        last_peer: Option<PeerId>,
     },
     /// Makes the replica on `survivor` the partition's only voter from `term` on, and replaces all
     /// other replicas. Rejected unless the partition is still as it was `surveyed`.
@@ -133,6 +137,18 @@ pub enum MetadataCommand {
     /// Creates the cluster's first users. It has no effect if the cluster has ever had one, so
     /// restarting or reformatting a broker never restores a deleted user.
     BootstrapScram(ScramChanged),
+}
+
+impl MetadataCommand {
+    /// Returns the command that completes the reassignment which `current` has in progress.
+    pub fn end_reassignment(id: Uuid, partition: u32, current: &Partition) -> MetadataCommand {
+        MetadataCommand::EndReassignment {
+            id,
+            partition,
+            peers: current.target_members().map(|(peer, _)| peer).collect(),
+            last_peer: Some(current.last_peer),
+        }
+    }
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]

@@ -114,6 +114,17 @@ impl MetadataHandle {
         Ok(output)
     }
 
+    /// Returns once the local image has every change that was committed before this call.
+    pub async fn catch_up(&self) -> Result<(), MetadataError> {
+        // This command changes nothing but is written to the log, so a deposed controller cannot
+        // complete it.
+        let barrier = MetadataCommand::MarkCreated {
+            broker: -1,
+            topics: Default::default(),
+        };
+        self.submit_with_retries(barrier).await.map(drop)
+    }
+
     async fn submit_with_retries(
         &self,
         command: MetadataCommand,

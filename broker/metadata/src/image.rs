@@ -109,7 +109,8 @@ pub struct Partition {
     pub peers: Vec<PeerId>,
     /// The highest peer ID ever assigned in this partition. IDs are never reused.
     pub last_peer: PeerId,
-    /// The members of `replicas` that a reassignment in progress is adding and removing.
+    /// The members of `replicas` that a reassignment in progress is adding and removing. A replica
+    /// is in both lists if it was added for a target that has since been changed or cancelled.
     pub adding: Vec<BrokerId>,
     pub removing: Vec<BrokerId>,
     /// Whether the partition still has its initial replicas. If so, a broker that creates its
@@ -706,6 +707,23 @@ impl Partition {
         !self.adding.is_empty() || !self.removing.is_empty()
     }
 
+    /// Returns whether the reassignment in progress only undoes an earlier, unfinished one.
+    pub fn is_cancelled(&self) -> bool {
+        self.is_reassigning() && self.adding == self.removing
+    }
+
+    /// Returns the new replicas that remain once the reassignment completes.
+    pub fn incoming_replicas(&self) -> impl Iterator<Item = BrokerId> {
+        let added = self.adding.iter().copied();
+        added.filter(|broker| !self.removing.contains(broker))
+    }
+
+    /// Returns the number of replicas before or after the reassignment, whichever is lower. It caps
+    /// `min.insync.replicas`, so that a reassignment does not make the partition reject writes.
+    pub fn replication_factor(&self) -> usize {
+        self.replicas.len() - self.adding.len().max(self.removing.len())
+    }
+
     /// Returns the replicas from before the current reassignment, which are restored if it is
     /// cancelled.
     pub fn original_replicas(&self) -> Vec<BrokerId> {
@@ -740,9 +758,11 @@ impl Partition {
         }
         let all = next.replicas.iter().copied();
         next.removing = all.clone().filter(|id| !target.contains(id)).collect();
-        next.adding = all
-            .filter(|id| target.contains(id) && !original.contains(id))
-            .collect();
+        next.adding = all.filter(|id| !original.contains(id)).collect();
+        // Skipping a peer ID invalidates any `EndReassignment` that was sent for an earlier target.
+        if self.is_reassigning() {
+            next.last_peer = next.last_peer.max(self.last_peer + 1);
+        }
         next
     }
 

@@ -322,9 +322,7 @@ fn change_for(
                     placement::check_one(image, &target)?;
                     target
                 }
-                // A reassignment that only removes replicas cannot be cancelled, because some may
-                // already be deleted.
-                None if !current.adding.is_empty() => current.original_replicas(),
+                None if current.is_reassigning() => current.original_replicas(),
                 None => return Err(MetadataRejection::NoReassignment),
             };
             let record = reassign(image, id, partition, &target)?;
@@ -374,11 +372,14 @@ fn change_for(
             id,
             partition,
             peers,
+            last_peer,
         } => {
             let current = partition_of(image, &id, partition)?;
             let next = current.with_reassignment_completed();
             // The target may have changed again in the meantime.
-            let is_target = current.is_reassigning() && next.peers == peers;
+            let is_target = current.is_reassigning()
+                && next.peers == peers
+                && last_peer.is_none_or(|seen| seen == current.last_peer);
             Ok((
                 is_target.then(|| reassignment_change(id, partition, &next)),
                 MetadataOutput::Done,
@@ -550,7 +551,10 @@ fn add_partitions(
             "the partition count is already {existing}: the new count must be higher"
         )));
     }
-    let replication_factor = topic.partitions.first().map(|first| first.replicas.len());
+    let replication_factor = topic
+        .partitions
+        .first()
+        .map(|first| first.target_members().count());
     let replicas = assign_replicas(
         image,
         existing,

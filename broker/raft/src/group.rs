@@ -493,6 +493,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             last_index: raft.raft_log.last_index(),
             membership: raft.prs().conf().to_conf_state(),
             is_membership_durable: is_leader
+                && !raft.has_pending_conf()
                 && raft.raft_log.applied >= self.membership_confirm_index,
             progress,
         }

@@ -41,8 +41,8 @@ pub struct RaftStatus {
     pub persisted: u64,
     pub last_index: u64,
     pub membership: ConfState,
-    /// Whether this replica is the leader and a majority has persisted that the current membership
-    /// is committed. From then on, former members are no longer needed.
+    /// Whether this replica is the leader, has no membership change in flight, and a majority has
+    /// persisted that the current membership is committed. Former members are then not needed.
     pub is_membership_durable: bool,
     /// Sorted by peer ID. Empty unless this replica is the leader.
     pub progress: Vec<PeerProgress>,

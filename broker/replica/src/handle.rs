@@ -463,6 +463,16 @@ impl PartitionHandle {
         receiver.await.unwrap_or(Err(RaftError::Stopped))
     }
 
+    /// Returns the replica's raft status, or `None` if it has stopped or its worker is overloaded.
+    pub async fn raft_status(&self) -> Option<millrace_raft::RaftStatus> {
+        let (sender, receiver) = oneshot::channel();
+        let group = self.group();
+        let _ = self.shared.call(move |worker| {
+            let _ = sender.send(worker.status(group));
+        });
+        receiver.await.ok()?
+    }
+
     /// Returns the replica's log directory, or `None` after the engine has shut down.
     pub fn directory(&self) -> Option<String> {
         self.shared.host().ok().map(|host| host.path.clone())

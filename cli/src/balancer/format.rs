@@ -89,6 +89,8 @@ pub fn blocker(node: &BalancerNode) -> Option<String> {
 
 fn blockers(balancer: &BalancerDescription) -> String {
     let lines = balancer.nodes.iter().filter_map(blocker);
+    let reassignments = balancer.blocked_reassignments.iter();
+    let lines = lines.chain(reassignments.map(|reason| format!("Blocked: {reason}")));
     lines.map(|line| format!("\n{line}\n")).collect()
 }
 

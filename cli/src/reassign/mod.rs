@@ -363,6 +363,31 @@ async fn verify(client: &Client, args: &Args, out: &mut Output) -> Result<(), Fa
     throttle::clear(client, &plan, &replicas, out).await
 }
 
+type DirectoryMap = BTreeMap<TopicPartition, String>;
+
+/// Returns the log directories of a broker's current replicas and of its future replicas. Both are
+/// empty unless the broker is among the `live` ones.
+async fn replica_directories(
+    client: &Client,
+    live: &BrokerRacks,
+    broker: i32,
+) -> Result<(DirectoryMap, DirectoryMap), Failure> {
+    let (mut current, mut future) = (DirectoryMap::new(), DirectoryMap::new());
+    if live.contains_key(&broker) {
+        for directory in client.describe_log_dirs(broker).await? {
+            for replica in directory.replicas {
+                let paths = if replica.is_future {
+                    &mut future
+                } else {
+                    &mut current
+                };
+                paths.insert(replica.partition, directory.path.clone());
+            }
+        }
+    }
+    Ok((current, future))
+}
+
 /// Prints the status of each log directory move. Returns whether any is still in progress.
 async fn verify_directories(
     client: &Client,
@@ -372,20 +397,7 @@ async fn verify_directories(
     let known = broker_racks(client).await?;
     let mut is_moving = false;
     for (broker, requested) in requested_directories(plan) {
-        let mut current_dirs: BTreeMap<TopicPartition, String> = BTreeMap::new();
-        let mut future_dirs: BTreeMap<TopicPartition, String> = BTreeMap::new();
-        if known.contains_key(&broker) {
-            for directory in client.describe_log_dirs(broker).await? {
-                for replica in directory.replicas {
-                    let dirs = if replica.is_future {
-                        &mut future_dirs
-                    } else {
-                        &mut current_dirs
-                    };
-                    dirs.insert(replica.partition, directory.path.clone());
-                }
-            }
-        }
+        let (current_dirs, future_dirs) = replica_directories(client, &known, broker).await?;
         for (tp, target) in requested {
             let text = match (current_dirs.get(&tp), future_dirs.get(&tp)) {
                 (_, Some(to)) if *to == target => {
@@ -419,39 +431,86 @@ async fn verify_directories(
 async fn cancel(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
     let plan = read_plan(args)?;
     let moving = client.list_reassignments().await?;
-    let active: Vec<&TopicPartition> = plan.keys().filter(|tp| moving.contains_key(tp)).collect();
-    if active.is_empty() {
+    let active = plan.keys().filter(|tp| moving.contains_key(tp));
+    let targets = BTreeMap::from_iter(active.map(|tp| (tp.clone(), None)));
+    if targets.is_empty() {
         writeln!(
             out,
             "None of the specified partition reassignments are active."
         )?;
     } else {
-        let targets = active.iter().map(|tp| ((*tp).clone(), None)).collect();
+        let (mut cancelled, mut failed) = (Vec::new(), Vec::new());
         for (tp, result) in client.alter_reassignments(&targets, true).await? {
             match result {
-                Ok(()) => {}
-                // The reassignment finished in the meantime.
-                Err(error) if error.code() == Some(ErrorCode::NoReassignmentInProgress) => {}
-                Err(error) => {
-                    return Err(Failure::on_stderr(format!(
-                        "cannot cancel the reassignment of {tp}: {}",
-                        describe_error(&error)
-                    )));
-                }
+                Ok(()) => cancelled.push(tp),
+                Err(error) => failed.push(format!("{tp}: {}", describe_error(&error))),
             }
         }
-        writeln!(
-            out,
-            "Successfully cancelled partition reassignment{} for: {}",
-            if active.len() == 1 { "" } else { "s" },
-            join(&active, ",")
-        )?;
+        report_cancelled(client, cancelled, out).await?;
+        if !failed.is_empty() {
+            return Err(Failure::on_stderr(format!(
+                "some reassignments could not be cancelled:\n{}",
+                failed.join("\n")
+            )));
+        }
     }
+    cancel_directory_moves(client, &plan, out).await?;
     if args.has("preserve-throttles") {
         return Ok(());
     }
     let replicas = current_replicas(client, &topics_of(&plan)).await?;
     throttle::clear(client, &plan, &replicas, out).await
+}
+
+async fn report_cancelled(
+    client: &Client,
+    mut cancelled: Vec<TopicPartition>,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    if cancelled.is_empty() {
+        return Ok(());
+    }
+    writeln!(
+        out,
+        "Successfully cancelled partition reassignment{} for: {}",
+        if cancelled.len() == 1 { "" } else { "s" },
+        join(&cancelled, ",")
+    )?;
+    let moving = client.list_reassignments().await?;
+    cancelled.retain(|tp| moving.contains_key(tp));
+    if !cancelled.is_empty() {
+        writeln!(
+            out,
+            "Warning: the original replicas of {} are not restored yet. `millrace-balancer.sh \
+             status` shows what blocks that.",
+            join(&cancelled, ",")
+        )?;
+    }
+    Ok(())
+}
+
+/// Cancels the plan's moves between log directories, by requesting each replica's current one.
+async fn cancel_directory_moves(
+    client: &Client,
+    plan: &ReassignmentPlan,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let known = broker_racks(client).await?;
+    for (broker, requested) in requested_directories(plan) {
+        let (mut current, future) = replica_directories(client, &known, broker).await?;
+        current.retain(|tp, _| requested.contains_key(tp) && future.contains_key(tp));
+        if current.is_empty() {
+            continue;
+        }
+        for (tp, result) in client.alter_replica_log_dirs(broker, &current).await? {
+            result?;
+            writeln!(
+                out,
+                "Cancelled the log directory move of replica {tp}-{broker}."
+            )?;
+        }
+    }
+    Ok(())
 }
 
 async fn list_active(client: &Client, out: &mut Output) -> Result<(), Failure> {

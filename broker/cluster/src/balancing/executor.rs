@@ -39,6 +39,9 @@ const COOLDOWN_INTERVALS: u32 = 60;
 /// polling cannot keep the controller busy.
 const EVALUATION_REUSE_FACTOR: u32 = 20;
 
+/// The maximum number of blocked reassignments that a status response explains.
+const MAX_LISTED_REASSIGNMENTS: usize = 100;
+
 pub(super) struct Executor {
     pub context: Arc<Context>,
     pub metadata: MetadataHandle,
@@ -72,6 +75,8 @@ struct Term {
 #[derive(Default, PartialEq)]
 struct Conditions {
     is_enabled: bool,
+    tolerance_percent: u32,
+    dead_broker_timeout_ms: i64,
     /// The state of each broker, and whether it is up and accepts replicas.
     brokers: Vec<(BrokerId, BrokerState, bool, bool)>,
 }
@@ -135,6 +140,9 @@ impl Executor {
                 current = None;
                 self.counters.queued_moves.store(0, Ordering::Relaxed);
                 self.counters.blocked_replicas.store(0, Ordering::Relaxed);
+                self.counters
+                    .blocked_reassignments
+                    .store(0, Ordering::Relaxed);
                 continue;
             };
             config.update(&image);
@@ -167,6 +175,8 @@ impl Executor {
         };
         let conditions = Conditions {
             is_enabled: term.config.balancer_enabled,
+            tolerance_percent: term.config.balancer_tolerance_percent,
+            dead_broker_timeout_ms: term.config.balancer_dead_broker_timeout_ms,
             brokers: brokers.map(|broker| describe(broker.id)).collect(),
         };
         if conditions != term.conditions {
@@ -211,6 +221,17 @@ impl Executor {
                 "cannot move all replicas off a draining or dead broker"
             );
         }
+        let reassignments = plan.blocked_reassignments.len() as u64;
+        let counter = &self.counters.blocked_reassignments;
+        if counter.swap(reassignments, Ordering::Relaxed) == 0
+            && let Some(first) = plan.blocked_reassignments.values().next()
+        {
+            tracing::warn!(
+                reassignments,
+                reason = first.explanation,
+                "reassignments are blocked"
+            );
+        }
         if let Some(first) = plan.moves.first() {
             let bytes: u64 = plan.moves.iter().map(|planned| planned.bytes).sum();
             tracing::info!(
@@ -229,13 +250,15 @@ impl Executor {
     }
 
     async fn start_moves(&self, term: &mut Term) {
-        if term.queue.is_empty() {
+        let Some((evaluation, _)) = term.evaluation.as_ref().filter(|_| !term.queue.is_empty())
+        else {
             return;
-        }
+        };
         let image = self.metadata.image();
         let startable = planner::take_startable(
             &mut term.queue,
             &image,
+            &evaluation.blocked_reassignments,
             term.config.balancer_max_moves_per_broker,
         );
         let start = async |planned: Move| {
@@ -315,6 +338,7 @@ impl Executor {
                 brokers: &brokers,
                 partition: &|group| PartitionStatus {
                     load: load.partitions.get(&group).copied().unwrap_or_default(),
+                    wait: load.waits.get(&group).copied(),
                     mobility: mobility(&leadership, &image, group)
                         .min(limits.get(&group).copied().unwrap_or_default()),
                 },
@@ -332,6 +356,7 @@ impl Executor {
             let summary = Plan {
                 moves: Vec::new(),
                 blocked: plan.blocked.clone(),
+                blocked_reassignments: plan.blocked_reassignments.clone(),
                 totals: plan.totals.clone(),
             };
             let reusable_for = began_at
@@ -371,7 +396,7 @@ impl Executor {
         request: BalancerRequest,
         status: &RaftStatus,
     ) -> BalancerResult {
-        let plan = match (request, &term.evaluation) {
+        let mut plan = match (request, &term.evaluation) {
             (
                 BalancerRequest::Describe {
                     include_moves: false,
@@ -394,6 +419,8 @@ impl Executor {
                 Plan::default()
             }
         };
+        let blocked = plan.blocked_reassignments.into_iter();
+        plan.blocked_reassignments = blocked.take(MAX_LISTED_REASSIGNMENTS).collect();
         let image = self.metadata.image();
         let members = &status.membership;
         let is_voter =
@@ -454,7 +481,7 @@ impl Executor {
             return Ok(());
         }
         tracing::info!(?brokers, "draining brokers");
-        term.evaluation = None;
+        (term.evaluation, term.planned_at) = (None, None);
         let command = MetadataCommand::SetBrokerStates {
             brokers,
             state: BrokerState::Draining,

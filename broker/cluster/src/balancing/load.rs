@@ -1,10 +1,10 @@
 //! The size and traffic of each partition. Leaders report them, and the controller averages them.
 
 use crate::connections::dispatcher::{LOAD_REPORT, decode, encode};
-use crate::context::Context;
+use crate::context::{Context, lock};
 use crate::reconcile::EffectiveConfig;
 use futures_util::future::join_all;
-use millrace_balancer::PartitionLoad;
+use millrace_balancer::{PartitionLoad, ReassignmentWait};
 use millrace_common::ports::GroupId;
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
@@ -25,6 +25,9 @@ pub(crate) struct LoadReport {
     /// The size and the bytes written and read per second of each partition that the broker leads.
     /// Empty partitions are omitted.
     partitions: Vec<(GroupId, u64, u64, u64)>,
+    /// The waiting reassignments of the partitions that the broker leads.
+    #[serde(default)]
+    waits: Vec<(GroupId, ReassignmentWait)>,
 }
 
 pub(super) struct LoadReporter {
@@ -43,11 +46,15 @@ impl LoadReporter {
     pub async fn report(&self) -> Option<LoadReport> {
         let mut state = self.state.clone().try_lock_owned().ok()?;
         let (engine, image) = (self.context.engine()?, self.context.metadata.get()?.image());
+        let waits = lock(&self.context.reassignment_waits).clone();
         let report = tokio::task::spawn_blocking(move || {
             let (config, reported_at) = &mut *state;
             config.update(&image);
             let elapsed = std::mem::replace(reported_at, Instant::now()).elapsed();
-            measure(&engine, config.current(), elapsed)
+            LoadReport {
+                waits,
+                ..measure(&engine, config.current(), elapsed)
+            }
         });
         tokio::time::timeout(REPORT_TIMEOUT, report)
             .await
@@ -93,6 +100,7 @@ fn measure(engine: &Engine, config: &BrokerConfig, elapsed: Duration) -> LoadRep
     LoadReport {
         available_bytes: available.sum(),
         partitions: partitions.collect(),
+        waits: Vec::new(),
     }
 }
 
@@ -102,6 +110,7 @@ pub(super) struct ClusterLoad {
     /// Has only the brokers that responded to the last request.
     pub available_bytes: BTreeMap<BrokerId, u64>,
     pub partitions: HashMap<GroupId, PartitionLoad>,
+    pub waits: HashMap<GroupId, ReassignmentWait>,
 }
 
 impl ClusterLoad {
@@ -137,6 +146,10 @@ impl ClusterLoad {
                 .map(|(id, report)| (*id, report.available_bytes))
                 .collect(),
             partitions,
+            waits: reports
+                .values()
+                .flat_map(|report| report.waits.clone())
+                .collect(),
         }
     }
 }
@@ -153,6 +166,7 @@ mod tests {
                 LoadReport {
                     available_bytes: 9,
                     partitions: partitions.to_vec(),
+                    waits: Vec::new(),
                 },
             )])
         };

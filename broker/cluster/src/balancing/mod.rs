@@ -71,6 +71,7 @@ struct Counters {
     started_moves: AtomicU64,
     queued_moves: AtomicU64,
     blocked_replicas: AtomicU64,
+    blocked_reassignments: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -78,6 +79,7 @@ pub struct BalancerStats {
     pub started_moves: u64,
     pub queued_moves: u64,
     pub blocked_replicas: u64,
+    pub blocked_reassignments: u64,
 }
 
 pub struct Balancer {
@@ -150,6 +152,7 @@ impl Balancer {
         BalancerStats {
             started_moves: self.counters.started_moves.load(Ordering::Relaxed),
             queued_moves: self.counters.queued_moves.load(Ordering::Relaxed),
+            blocked_reassignments: self.counters.blocked_reassignments.load(Ordering::Relaxed),
             blocked_replicas: self.counters.blocked_replicas.load(Ordering::Relaxed),
         }
     }

@@ -2,7 +2,9 @@
 //! with the metadata, and rebuilding corrupt replicas.
 
 pub mod members;
+pub mod planner;
 mod rebuild;
+mod reconfigure;
 mod tracker;
 
 use crate::context::Context;

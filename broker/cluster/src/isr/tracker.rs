@@ -6,10 +6,12 @@
 
 use super::IsrManager;
 use super::members;
-use crate::context::Context;
+use super::planner::{MembershipPlanner, MembershipStep};
+use super::reconfigure::MetadataRefresh;
+use crate::context::{Context, lock};
 use crate::leadership::leaders::LeaderAndIsr;
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_metadata::{BrokerId, MetadataCommand, MetadataImage};
+use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_partition::Role;
 use millrace_raft::RaftStatus;
 use millrace_replica::Engine;
@@ -18,16 +20,12 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
-use uuid::Uuid;
 
 /// How often follower progress is checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a check waits for the next raft worker to report.
 pub(super) const WORKER_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// After this many failed transfers, a leader that is to be removed removes itself.
-const MAX_HANDOVERS: u32 = 4;
 
 /// Follower progress for one partition that this broker leads.
 struct IsrTracker {
@@ -41,8 +39,9 @@ struct IsrTracker {
     last_index: u64,
     /// When each replica was last known to be caught up.
     caught_up: HashMap<PeerId, Instant>,
-    /// How often this leader has tried to hand over because it is to be removed.
-    handovers: u32,
+    /// When this broker first saw that it leads in `term`.
+    leader_since: Instant,
+    planner: MembershipPlanner,
 }
 
 impl IsrTracker {
@@ -54,7 +53,8 @@ impl IsrTracker {
             term,
             last_index: 0,
             caught_up: HashMap::new(),
-            handovers: 0,
+            leader_since: Instant::now(),
+            planner: MembershipPlanner::default(),
         }
     }
 
@@ -95,6 +95,7 @@ struct LedPartitions {
     /// The context's counters at the last listing.
     connectivity_changes: u64,
     replica_changes: u64,
+    metadata_refresh: MetadataRefresh,
 }
 
 impl LedPartitions {
@@ -145,34 +146,13 @@ impl IsrManager {
         });
     }
 
-    /// Asks the active controller to complete a reassignment. The command is idempotent.
-    fn complete_reassignment(&self, id: Uuid, partition: u32, peers: Vec<PeerId>) {
-        let Some(metadata) = self.context.metadata.get().cloned() else {
-            return;
-        };
-        self.context.tasks.spawn(async move {
-            let command = MetadataCommand::EndReassignment {
-                id,
-                partition,
-                peers,
-            };
-            if let Err(error) = metadata.submit(command).await {
-                tracing::warn!(
-                    topic = %id,
-                    partition,
-                    %error,
-                    "cannot record the completion of a reassignment"
-                );
-            }
-        });
-    }
-
     /// Updates the ISR and drives membership changes for the partitions led by this broker.
     async fn check_followers(&self, led: &mut LedPartitions) {
         let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
         else {
             return;
         };
+        let fresh_as_of = led.metadata_refresh.fresh_as_of();
         let image = metadata.image();
         led.refresh(&self.context, &engine, &image);
         let (sender, mut statuses) = mpsc::unbounded_channel();
@@ -181,8 +161,9 @@ impl IsrManager {
         });
         let now = Instant::now();
         let mut updates = Vec::new();
+        let mut waits = Vec::new();
         // A worker that hangs on its disk must not stop ISR updates for the other directories.
-        while let Ok(Some((group, mut status))) =
+        while let Ok(Some((group, status))) =
             tokio::time::timeout(WORKER_TIMEOUT, statuses.recv()).await
         {
             // This replica became the leader after `members` was collected.
@@ -193,8 +174,7 @@ impl IsrManager {
             let tracker = tracker.or_insert_with(|| IsrTracker::new(members.clone(), status.term));
             tracker.members = members.clone();
             if tracker.term != status.term {
-                tracker.term = status.term;
-                tracker.caught_up.clear();
+                *tracker = IsrTracker::new(members.clone(), status.term);
             }
             let is_up = |peer: PeerId| {
                 let mut members = members.iter();
@@ -202,35 +182,24 @@ impl IsrManager {
             };
             tracker.update(&status, is_up, now);
             tracker.is_settled = false;
-            for progress in &mut status.progress {
-                // Raft is slow to notice that a peer is down.
-                progress.is_active &= progress.peer == status.peer || is_up(progress.peer);
-            }
             // Use the image instead of `members`, which may come from an older image and list
             // replicas that are about to be deleted.
-            let Some((topic, index, partition)) = image.locate_group(group) else {
+            let Some(partition) = image.partition_of(group) else {
                 continue;
             };
-            let desired: Vec<PeerId> = partition.target_members().map(|(peer, _)| peer).collect();
-            let leaving = members
-                .iter()
-                .filter(|(_, broker)| self.leadership.health.is_leaving(*broker, self.context.me));
-            let leaving: Vec<PeerId> = leaving.map(|(peer, _)| *peer).collect();
-            let is_converged = members::is_converged(&status, &desired);
-            let change = members::next_change(&status, &desired, &leaving);
-            let is_changing = change.is_some();
-            let successor = change
-                .as_ref()
-                .and_then(|it| members::successor(&status, &desired, it));
-            if let Some(successor) = successor.filter(|_| tracker.handovers < MAX_HANDOVERS) {
-                tracker.handovers += 1;
-                engine.transfer_leadership(group, successor);
-            } else if let Some(change) = change {
-                tracing::info!(%group, ?change, "changing partition membership");
-                engine.change_members(group, change);
-            } else if partition.is_reassigning() && is_converged {
-                self.complete_reassignment(topic, index, desired);
+            if fresh_as_of >= Some(tracker.leader_since) {
+                tracker.planner.metadata_refreshed();
             }
+            let broker_problem = |broker| self.broker_problem(broker);
+            let step = tracker
+                .planner
+                .next_step(&status, partition, broker_problem);
+            let is_converged =
+                step == MembershipStep::Idle && members::is_converged(&status, &partition.peers);
+            if let MembershipStep::Wait(wait) = step {
+                waits.push((group, wait));
+            }
+            self.take_step(&engine, &image, group, step, &mut led.metadata_refresh);
             let in_sync = members.iter().filter(|(peer, broker)| {
                 self.context.is_up(*broker) && tracker.is_in_sync(*peer, now, self.max_replica_lag)
             });
@@ -245,7 +214,7 @@ impl IsrManager {
                 let alive = members
                     .iter()
                     .filter(|(_, broker)| self.context.is_up(*broker));
-                tracker.is_settled = is_converged && !is_changing && alive.count() == in_sync.len();
+                tracker.is_settled = is_converged && alive.count() == in_sync.len();
                 let leader = LeaderAndIsr {
                     term: status.term,
                     broker: self.context.me,
@@ -255,6 +224,7 @@ impl IsrManager {
             }
             led.is_settled &= tracker.is_settled;
         }
+        *lock(&self.context.reassignment_waits) = waits;
         self.leadership.update_isr(updates);
     }
 }

@@ -4,6 +4,8 @@
 
 use super::Leadership;
 use super::election_slots::is_own_slot;
+use crate::isr::members::delays_shutdown;
+use futures_util::{StreamExt as _, stream};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId, GROUP};
 use millrace_partition::Role;
@@ -32,6 +34,13 @@ const POLLS_PER_ATTEMPT: usize = 10;
 /// new leader immediately, whereas a disconnected client first backs off.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_millis(200);
 
+/// How long the other brokers need to learn that this broker is shutting down. Until then, a leader
+/// may start a membership change that relies on this broker's vote.
+const SHUTDOWN_NOTICE_PERIOD: Duration = Duration::from_millis(300);
+
+/// The maximum number of raft status requests that a shutdown has in the workers' queues.
+const MAX_STATUS_REQUESTS: usize = 64;
+
 /// The brokers that are eligible to receive a leadership.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum TransferTargets {
@@ -54,15 +63,16 @@ impl Leadership {
     }
 
     /// Performs a controlled shutdown. Transfers every leadership that has an eligible target,
-    /// waits to be demoted in two-replica groups, and gives clients time to learn about the new
-    /// leaders from this broker.
+    /// waits to be demoted where a majority depends on its vote, and gives clients time to learn
+    /// about the new leaders from this broker.
     pub(crate) async fn controlled_shutdown(&self) {
         let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
         else {
             return;
         };
         self.health.mark_leaving();
-        let deadline = Instant::now() + LEADER_TRANSFER_TIMEOUT;
+        let started_at = Instant::now();
+        let deadline = started_at + LEADER_TRANSFER_TIMEOUT;
         for poll in 0_usize.. {
             // Give each target some time to catch up before trying the next.
             let attempt = poll.is_multiple_of(POLLS_PER_ATTEMPT);
@@ -77,7 +87,12 @@ impl Leadership {
                 self.transfer_metadata_leadership(&engine, metadata, attempt, TransferTargets::All);
             let transfer = tokio::time::timeout_at(deadline.into(), transfer);
             let leads_metadata = transfer.await.unwrap_or(true);
-            let needed = self.needed_votes(&engine);
+            let at_risk = self.partitions_at_risk(&engine, &metadata.image());
+            let mut needed = at_risk.len();
+            if started_at.elapsed() >= SHUTDOWN_NOTICE_PERIOD {
+                let count = tokio::time::timeout_at(deadline.into(), self.needed_votes(at_risk));
+                needed = count.await.unwrap_or(needed);
+            }
             if led == 0 && !leads_metadata && needed == 0 {
                 if poll > 0 {
                     tokio::time::sleep(SHUTDOWN_GRACE_PERIOD).await;
@@ -98,28 +113,44 @@ impl Leadership {
         }
     }
 
-    /// Returns the number of two-replica partitions in which the other replica still needs this
-    /// broker's vote.
-    fn needed_votes(&self, engine: &Engine) -> usize {
-        let partitions = engine.partitions().into_iter();
-        let is_needed = |handle: &PartitionHandle| {
-            let members = handle.members();
-            let mut others = members
-                .iter()
-                .filter(|(_, broker)| *broker != self.context.me);
-            let Some((_, other)) = others.next().filter(|_| members.len() == 2) else {
-                return false;
-            };
-            let is_alive = self.context.up().contains_key(other)
-                && !self.health.is_leaving(*other, self.context.me);
-            // The other replica may be the leader without having announced it yet.
-            let leader = self.leaders.get(handle.group());
-            let leader = leader.filter(|leader| leader.broker == *other);
-            is_alive
-                && handle.positions().role != Role::Leader
-                && leader.is_none_or(|leader| leader.in_sync.contains(&self.context.me))
+    fn is_staying(&self, broker: BrokerId) -> bool {
+        self.context.is_up(broker) && !self.health.is_leaving(broker, self.context.me)
+    }
+
+    /// Returns the local partitions that could continue on other brokers, but may need a membership
+    /// change for that. Three or more in-sync replicas that are not being reassigned need none.
+    fn partitions_at_risk(
+        &self,
+        engine: &Engine,
+        image: &metadata::MetadataImage,
+    ) -> Vec<PartitionHandle> {
+        let mut partitions = engine.partitions();
+        partitions.retain(|handle| {
+            image.partition_of(handle.group()).is_some_and(|partition| {
+                let leader = self.leaders.get(partition.group);
+                let in_sync = leader.map_or(0, |leader| leader.in_sync.len());
+                (partition.is_reassigning() || in_sync < partition.replicas.len().max(3))
+                    && partition.replicas.iter().any(|id| self.is_staying(*id))
+            })
+        });
+        partitions
+    }
+
+    /// Returns the number of `partitions` that still need this broker to keep their majority.
+    async fn needed_votes(&self, partitions: Vec<PartitionHandle>) -> usize {
+        let is_needed = |handle: PartitionHandle| async move {
+            let is_staying = |peer| handle.broker_of(peer).is_some_and(|id| self.is_staying(id));
+            let status = handle.raft_status().await;
+            handle.fault().is_none()
+                && status.is_none_or(|status| delays_shutdown(&status, is_staying))
         };
-        partitions.filter(is_needed).count()
+        let answers = stream::iter(partitions)
+            .map(is_needed)
+            .buffer_unordered(MAX_STATUS_REQUESTS);
+        answers
+            .filter(|is_needed| std::future::ready(*is_needed))
+            .count()
+            .await
     }
 
     /// Handles a broker going down: its followers here drop it as their leader and start elections.

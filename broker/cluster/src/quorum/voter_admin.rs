@@ -9,7 +9,7 @@
 
 use super::Quorum;
 use crate::connections::dispatcher::{CHANGE_VOTERS, decode, encode};
-use crate::isr::members::{is_caught_up, single};
+use crate::isr::members::{has_live_majority, is_caught_up, single};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, Broker, BrokerId, MetadataCommand};
 use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus};
@@ -142,6 +142,7 @@ impl Quorum {
             }
             VoterChange::Remove(old) => {
                 let replica = voter_to_remove(&voters, old, status.membership.voters.len())?;
+                self.check_majority_without(replica, old.broker, &status)?;
                 // The replica stays a learner, like that of every other broker.
                 let single = single(ConfChangeType::AddLearnerNode, replica);
                 (old.broker, true, single)
@@ -160,6 +161,29 @@ impl Quorum {
             .map_err(from_membership_error)?;
         tracing::info!(?change, "metadata quorum voters changed manually");
         Ok(())
+    }
+
+    fn check_majority_without(
+        &self,
+        replica: PeerId,
+        broker: BrokerId,
+        status: &RaftStatus,
+    ) -> Result<(), VoterChangeError> {
+        let mut remaining = status.membership.voters.clone();
+        remaining.retain(|voter| *voter != replica);
+        let is_up = |peer| peer == status.peer || self.context.is_connected(peer);
+        if has_live_majority(&remaining, is_up) {
+            return Ok(());
+        }
+        remaining.retain(|voter| !is_up(*voter));
+        let down = remaining
+            .iter()
+            .filter_map(|voter| self.context.broker_of(*voter));
+        Err(VoterChangeError::Invalid(format!(
+            "without the vote of broker {broker}, the metadata quorum would have no majority: \
+             first start or remove the voters that are down, {:?}",
+            Vec::from_iter(down)
+        )))
     }
 
     fn check_can_vote(

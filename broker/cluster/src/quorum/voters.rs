@@ -1,6 +1,6 @@
 //! Pure functions that choose the voters of the metadata quorum.
 
-use crate::isr::members::single;
+use crate::isr::members::{has_live_majority, single};
 use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType};
@@ -166,7 +166,7 @@ pub fn plan_handover(
             .filter(|voter| *voter != old)
             .chain(new),
     );
-    let has_majority = after.iter().filter(|voter| is_up(**voter)).count() > after.len() / 2;
+    let has_majority = has_live_majority(&after, is_up);
     let changes = std::iter::once(single(ConfChangeType::AddLearnerNode, old)).chain(promotion);
     has_majority.then(|| VoteHandover::Change(changes.collect()))
 }

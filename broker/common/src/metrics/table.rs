@@ -283,6 +283,9 @@ metrics! {
         "Moves of replicas or preferred leaders that this node started as the active controller.",
     BALANCER_QUEUED: Gauge "millrace_balancer_queued_moves" []
         "Planned moves that have not started yet. 0 unless this node is the active controller.",
+    BLOCKED_REASSIGNMENTS: Gauge "millrace_balancer_blocked_reassignments" []
+        "Reassignments, including manual ones, that wait for a leader or for a broker that is \
+         down or unhealthy. 0 unless this node is the active controller.",
     BALANCER_BLOCKED: Gauge "millrace_balancer_blocked_replicas" []
         "Replicas on draining or dead brokers that cannot be moved. 0 unless this node is the \
          active controller.",

@@ -147,6 +147,7 @@ fn broker_with_replicas_is_neither_unregistered_nor_made_a_dedicated_controller(
         assert_eq!(converted.unwrap_err(), expected);
     }
     let end = MetadataCommand::EndReassignment {
+        last_peer: None,
         id,
         partition: 0,
         peers: vec![2],

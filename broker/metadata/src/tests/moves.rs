@@ -103,11 +103,7 @@ fn move_is_a_reassignment_that_does_not_pin_even_if_cancelled() {
     assert!(controller.image().topics.reassigning().eq([&moving]));
 
     controller.submit(reassign(id, None)).unwrap();
-    let end = MetadataCommand::EndReassignment {
-        id,
-        partition: 0,
-        peers: vec![1, 2],
-    };
+    let end = MetadataCommand::end_reassignment(id, 0, &partition(&controller, id));
     controller.submit(end).unwrap();
     assert_eq!(partition(&controller, id).replicas, [0, 1]);
     assert_eq!(controller.image().topics.reassigning().count(), 0);
@@ -152,5 +148,36 @@ fn move_can_only_cancel_a_reassignment_in_progress() {
         .submit(move_unpinned(id, &[0, 2, 1], &[0, 1]))
         .unwrap();
     let cancelled = partition(&controller, id);
-    assert_eq!((cancelled.adding, cancelled.removing), (vec![], vec![2]));
+    assert!(cancelled.is_cancelled());
+    assert_eq!(cancelled.removing, [2]);
+}
+
+#[test]
+fn cancellation_restores_the_replicas_from_before_the_first_target() {
+    let histories: [&[Option<&[BrokerId]>]; 3] = [
+        &[Some(&[0])],
+        &[Some(&[0, 2]), Some(&[0, 3])],
+        &[Some(&[0, 2]), None],
+    ];
+    for targets in histories {
+        let (mut controller, id) = cluster_with("a");
+        for target in targets.iter().chain([&None]) {
+            controller.submit(reassign(id, *target)).unwrap();
+        }
+        let ended = partition(&controller, id).with_reassignment_completed();
+        assert_eq!(ended.replicas, [0, 1], "{targets:?}");
+    }
+}
+
+#[test]
+fn delayed_completion_is_ignored_after_the_target_changed_and_changed_back() {
+    for target in [&[2, 3][..], &[0]] {
+        let (mut controller, id) = cluster_with("a");
+        controller.submit(reassign(id, Some(target))).unwrap();
+        let delayed = MetadataCommand::end_reassignment(id, 0, &partition(&controller, id));
+        controller.submit(reassign(id, None)).unwrap();
+        controller.submit(reassign(id, Some(target))).unwrap();
+        controller.submit(delayed).unwrap();
+        assert!(partition(&controller, id).is_reassigning(), "{target:?}");
+    }
 }

@@ -54,7 +54,7 @@ impl PartitionCounts {
         // As in Kafka, replicas that are being added do not count as missing.
         let assigned = replicas - partition.adding.len().min(replicas);
         self.under_replicated += u64::from(in_sync < assigned);
-        self.under_min_isr += u64::from(in_sync < min_in_sync.min(replicas));
+        self.under_min_isr += u64::from(in_sync < min_in_sync.min(partition.replication_factor()));
         let preferred = partition.replicas.first();
         let is_imbalanced = preferred.is_some_and(|id| *id != view.me && view.up.contains(id));
         self.imbalanced += u64::from(is_imbalanced);
@@ -124,6 +124,10 @@ pub fn cluster(
         ),
         MetricFamily::single(&table::BALANCER_MOVES, balancer.started_moves),
         MetricFamily::single(&table::BALANCER_QUEUED, balancer.queued_moves),
+        MetricFamily::single(
+            &table::BLOCKED_REASSIGNMENTS,
+            balancer.blocked_reassignments,
+        ),
         MetricFamily::single(&table::BALANCER_BLOCKED, balancer.blocked_replicas),
     ]);
     metadata(families, quorum);

@@ -88,12 +88,35 @@ impl World {
     }
 
     pub fn round(&mut self) -> CheckResult {
-        for broker in 0..self.brokers.len() {
-            if !self.brokers[broker].is_up() {
-                return violation(format!(
-                    "broker {broker} is down although faults have stopped"
-                ));
+        if let Some(broker) = self.brokers.iter().position(|broker| !broker.is_up()) {
+            return violation(format!(
+                "broker {broker} is down although faults have stopped"
+            ));
+        }
+        self.round_of_running_brokers()
+    }
+
+    fn running_brokers(&self) -> Vec<usize> {
+        Vec::from_iter((0..self.brokers.len()).filter(|broker| self.brokers[*broker].is_up()))
+    }
+
+    /// Completes all writes and delivers all messages, including those that result.
+    pub fn deliver_all(&mut self) -> CheckResult {
+        let running = self.running_brokers();
+        for _ in 0..MAX_MESSAGES_PER_ROUND {
+            for broker in &running {
+                self.flush(*broker)?;
             }
+            match self.network.take_oldest() {
+                Some(in_flight) => self.deliver(in_flight)?,
+                None => break,
+            }
+        }
+        Ok(())
+    }
+
+    pub fn round_of_running_brokers(&mut self) -> CheckResult {
+        for broker in self.running_brokers() {
             match self.plan.is_full_cluster {
                 true => self.refresh_cluster_liveness(broker)?,
                 false => self.refresh_liveness(broker)?,
@@ -101,21 +124,16 @@ impl World {
             self.running(broker).worker.tick();
             self.drive_worker(broker)?;
         }
-        for _ in 0..MAX_MESSAGES_PER_ROUND {
-            for broker in 0..self.brokers.len() {
-                self.flush(broker)?;
-            }
-            match self.network.take_oldest() {
-                Some(in_flight) => self.deliver(in_flight)?,
-                None => break,
-            }
-        }
+        self.deliver_all()?;
         for producer in 0..self.clients.producers.len() {
             self.produce_more(producer, false)?;
         }
         self.run_admin_client(false)?;
         if self.plan.is_full_cluster {
-            return (0..self.brokers.len()).try_for_each(|broker| self.run_cluster_tasks(broker));
+            return self
+                .running_brokers()
+                .into_iter()
+                .try_for_each(|broker| self.run_cluster_tasks(broker));
         }
         for group in self.groups() {
             self.reconcile(group)?;

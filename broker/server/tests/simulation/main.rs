@@ -23,7 +23,8 @@
 //! - The events are in `produce.rs`, `reads.rs`, `delivery.rs`, `maintenance.rs` (log writes,
 //!   sealing, compaction), `control.rs` (membership), `metadata.rs` (topics and producer IDs),
 //!   `snapshot_transfer.rs`, `faults.rs` and `corruption.rs`.
-//! - `cluster/` implements full-cluster mode. Its `balancing.rs` balances and drains brokers.
+//! - `cluster/` implements full-cluster mode. Its `balancing.rs` balances and drains brokers, and
+//!   its `administration.rs` checks that membership changes keep partitions available.
 //! - `oracle/` checks the safety invariants. Its `history.rs` tracks every record, key and
 //!   transaction.
 //! - `uncommitted_tail.rs` checks that a group without a quorum does not make the log grow.
@@ -70,6 +71,7 @@ const SEEDS: u64 = 500;
 const SEEDS_EXHAUSTIVE: u64 = 10_000;
 /// A full-cluster run does much more work per seed, so it uses fewer seeds.
 const SEEDS_FULL_CLUSTER: u64 = 10;
+const SEEDS_ADMINISTRATION: u64 = 60;
 const SEEDS_UNCOMMITTED_TAIL: u64 = 40;
 const SEEDS_TRANSACTIONS: u64 = 150;
 /// The simulation must detect each injected bug within this many seeds.
@@ -85,6 +87,7 @@ fn seed_count(scenario: Scenario) -> u64 {
     let is_exhaustive = std::env::var_os("MILLRACE_TEST_FULL").is_some();
     env_number("MILLRACE_SEEDS").unwrap_or(match (is_exhaustive, scenario.is_full_cluster) {
         (true, _) => SEEDS_EXHAUSTIVE,
+        (false, true) if scenario.has_administration => SEEDS_ADMINISTRATION,
         (false, true) => SEEDS_FULL_CLUSTER,
         (false, false) if scenario.has_uncommitted_tail => SEEDS_UNCOMMITTED_TAIL,
         (false, false) if scenario.has_transactions => SEEDS_TRANSACTIONS,
@@ -97,9 +100,12 @@ fn run(seed: u64, scenario: Scenario) -> Result<(), (String, Trace)> {
     let trace = Trace::default();
     let result = catch_unwind(AssertUnwindSafe(|| {
         let mut world = World::new(seed, scenario, trace.clone())?;
-        match scenario.has_transactions {
-            true => transactions::run(&mut world)?,
-            false => world.run()?,
+        if scenario.has_transactions {
+            transactions::run(&mut world)?;
+        } else if scenario.has_administration {
+            world.run_administration()?;
+        } else {
+            world.run()?;
         }
         if scenario.has_uncommitted_tail {
             world.run_with_uncommitted_tail()?;
@@ -182,6 +188,13 @@ fn with_balancer() -> Scenario {
     }
 }
 
+fn administration() -> Scenario {
+    Scenario {
+        has_administration: true,
+        ..with_balancer()
+    }
+}
+
 fn uncommitted_tail() -> Scenario {
     Scenario {
         has_uncommitted_tail: true,
@@ -236,10 +249,15 @@ fn balancing_and_draining_keep_acknowledged_writes() {
     check(with_balancer());
 }
 
+#[test]
+fn membership_changes_keep_a_live_majority_and_finish_or_name_their_blocker() {
+    check(administration());
+}
+
 /// Replays `MILLRACE_SEED`. Also set `MILLRACE_BROKERS` if the failure names a broker count, and
-/// `MILLRACE_FULL_CLUSTER`, `MILLRACE_BALANCER`, `MILLRACE_UNCOMMITTED_TAIL` or
-/// `MILLRACE_TRANSACTIONS` for those scenarios. Without a seed, checks determinism by running
-/// several seeds twice and comparing their traces.
+/// `MILLRACE_FULL_CLUSTER`, `MILLRACE_BALANCER`, `MILLRACE_ADMINISTRATION`,
+/// `MILLRACE_UNCOMMITTED_TAIL` or `MILLRACE_TRANSACTIONS` for those scenarios. Without a seed,
+/// checks determinism by running several seeds twice and comparing their traces.
 #[test]
 fn replay() {
     let mut scenario =
@@ -249,6 +267,9 @@ fn replay() {
     scenario.has_transactions = env_number("MILLRACE_TRANSACTIONS").is_some();
     if env_number("MILLRACE_BALANCER").is_some() {
         scenario = with_balancer();
+    }
+    if env_number("MILLRACE_ADMINISTRATION").is_some() {
+        scenario = administration();
     }
     match env_number("MILLRACE_SEED") {
         Some(seed) => {
@@ -291,6 +312,7 @@ fn assert_detected(bug: InjectedBug) {
         InjectedBug::ReadAboveCommit | InjectedBug::ForgottenVote | InjectedBug::EmptyVoter => {
             simulated_placement(Some(3))
         }
+        InjectedBug::UncheckedRemoval | InjectedBug::UnreportedBlocker => administration(),
         InjectedBug::PinnedSegment => uncommitted_tail(),
         InjectedBug::SkipTransactionVerification
         | InjectedBug::SkipEpochBump
@@ -400,4 +422,14 @@ fn detects_last_stable_offset_off_by_one() {
 #[test]
 fn detects_delayed_marker_ending_the_next_transaction() {
     assert_detected(InjectedBug::UnguardedMarker);
+}
+
+#[test]
+fn detects_membership_change_that_removes_the_live_majority() {
+    assert_detected(InjectedBug::UncheckedRemoval);
+}
+
+#[test]
+fn detects_reassignment_that_hangs_without_a_blocker() {
+    assert_detected(InjectedBug::UnreportedBlocker);
 }

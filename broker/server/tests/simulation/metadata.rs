@@ -132,7 +132,10 @@ impl World {
             0..=1 if self.plan.is_full_cluster => MetadataCommand::Reassign {
                 id: MAIN_TOPIC_ID,
                 partition: self.rng.random_range(0..self.plan.groups as u32),
-                replicas: Some(self.random_assignment()),
+                replicas: self
+                    .rng
+                    .random_bool(0.7)
+                    .then(|| self.random_assignment(self.plan.replicas)),
             },
             0..=1 => MetadataCommand::RegisterBroker(metadata::Broker {
                 id: self.rng.random_range(0..brokers),
@@ -231,7 +234,7 @@ impl World {
             }
             (MetadataCommand::AllocateProducerIds, Ok(MetadataOutput::ProducerIds(_)))
             | (MetadataCommand::RegisterBroker(_) | MetadataCommand::Reassign { .. }, Ok(MetadataOutput::Done))
-            | (MetadataCommand::Reassign { .. }, Err(RaftError::Rejected(MetadataRejection::NotCreated(_))))
+            | (MetadataCommand::Reassign { .. }, Err(RaftError::Rejected(MetadataRejection::NotCreated(_) | MetadataRejection::NoReassignment)))
             // Some brokers were not registered yet.
             | (
                 MetadataCommand::CreateTopic(_) | MetadataCommand::Reassign { .. },

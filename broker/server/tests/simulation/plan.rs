@@ -45,6 +45,10 @@ pub enum InjectedBug {
     LastStableOffByOne,
     /// The leader does not recognize a delayed marker of an earlier transaction.
     UnguardedMarker,
+    /// A leader removes a voter without checking that the remaining voters are alive.
+    UncheckedRemoval,
+    /// A leader does not report what a reassignment waits for.
+    UnreportedBlocker,
 }
 
 /// The parameters of a run that the test fixes, independently of the seed.
@@ -61,6 +65,8 @@ pub struct Scenario {
     pub has_uncommitted_tail: bool,
     /// Whether the workload is that of `transactions/`.
     pub has_transactions: bool,
+    /// Whether the events are those of `cluster/administration.rs`.
+    pub has_administration: bool,
     pub injected_bug: Option<InjectedBug>,
 }
 
@@ -130,6 +136,8 @@ pub struct Plan {
     /// The number of messages delivered per `Deliver` event.
     pub deliveries: usize,
     pub replicas: usize,
+    /// The replication factors that reassignments may choose.
+    pub replication_factors: std::ops::RangeInclusive<usize>,
     pub groups: u64,
     pub steps: usize,
     pub weights: Vec<(Event, u32)>,
@@ -166,6 +174,7 @@ impl Plan {
                 _ => 5,
             });
         let replicas = match brokers {
+            _ if scenario.has_administration => rng.random_range(1..=3),
             4 => 3,
             _ if is_full_cluster => [3, 3, 2][rng.random_range(0..3)],
             brokers => brokers,
@@ -249,6 +258,8 @@ impl Plan {
                 | InjectedBug::SkipEpochBump
                 | InjectedBug::LastStableOffByOne
                 | InjectedBug::UnguardedMarker
+                | InjectedBug::UncheckedRemoval
+                | InjectedBug::UnreportedBlocker
                 | InjectedBug::PrematureDeletion,
             )
             | None => {}
@@ -291,7 +302,13 @@ impl Plan {
             fault_free_bootstrap: rng.random_bool(0.7),
             deliveries: if is_full_cluster { 8 } else { 1 },
             replicas,
+            replication_factors: if scenario.has_administration {
+                1..=3
+            } else {
+                replicas..=replicas
+            },
             groups: match rng.random_range(0..12) {
+                _ if scenario.has_administration => 6,
                 _ if is_full_cluster => [6, 20][rng.random_range(0..2)],
                 0 => 20,
                 _ => rng

@@ -58,7 +58,7 @@ impl World {
     /// may be down for a long time. A request that waited for both could then be acknowledged after
     /// later requests, which never happens to a real client.
     fn random_ack_count(&mut self) -> usize {
-        match self.plan.replicas {
+        match *self.plan.replication_factors.start() {
             2 => 1,
             replicas => self.rng.random_range(1..=replicas / 2 + 1),
         }

@@ -24,6 +24,8 @@ pub struct BalancerDescription {
     pub is_enabled: bool,
     /// The number of partitions that are being reassigned.
     pub reassignments: i32,
+    /// One explanation for each reassignment that cannot advance, up to 100.
+    pub blocked_reassignments: Vec<String>,
     pub nodes: Vec<BalancerNode>,
     pub pinned_topics: Vec<String>,
     pub moves: Vec<PlannedMove>,
@@ -104,6 +106,11 @@ impl Client {
         Ok(BalancerDescription {
             is_enabled: response.is_enabled,
             reassignments: response.reassignments,
+            blocked_reassignments: response
+                .blocked_reassignments
+                .iter()
+                .map(ToString::to_string)
+                .collect(),
             nodes: nodes.collect(),
             pinned_topics: response
                 .pinned_topics

@@ -138,6 +138,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_reassignments gauge []
         millrace_balancer_moves counter []
         millrace_balancer_queued_moves gauge []
+        millrace_balancer_blocked_reassignments gauge []
         millrace_balancer_blocked_replicas gauge []
         millrace_metadata_leader gauge []
         millrace_metadata_term gauge []

@@ -8,7 +8,7 @@ use super::World;
 use crate::oracle::{CheckResult, violation};
 use crate::plan::BalancerPlan;
 use millrace_balancer::{
-    self as planner, BrokerStatus, Mobility, Move, PartitionStatus, PlannerInput,
+    self as planner, BrokerStatus, Mobility, PartitionStatus, Plan, PlannerInput,
 };
 use millrace_common::ports::{GroupId, all_members};
 use millrace_metadata::{BrokerId, BrokerState, GROUP, MetadataCommand, MetadataImage};
@@ -26,7 +26,8 @@ const MAX_SETTLES: usize = 100;
 /// The balancer's state on the active controller.
 #[derive(Default)]
 pub struct BalancerState {
-    queue: Vec<Move>,
+    /// The latest plan, with the moves that have not started yet.
+    plan: Plan,
     /// The step since which each unreachable broker has been down.
     down_since: BTreeMap<usize, usize>,
 }
@@ -87,12 +88,20 @@ impl World {
             return Ok(());
         };
         self.update_down_brokers(broker);
-        let is_expired = !self.is_healed && self.rng.random_bool(0.1);
-        if is_expired || self.process(broker).balancer.queue.is_empty() {
-            self.process(broker).balancer.queue = self.plan_moves(broker, &image, balancer);
+        let is_expired = self
+            .rng
+            .random_bool(if self.is_healed { 0.03 } else { 0.1 });
+        if is_expired || self.process(broker).balancer.plan.moves.is_empty() {
+            self.process(broker).balancer.plan = self.plan_moves(broker, &image, balancer);
         }
-        let queue = &mut self.process(broker).balancer.queue;
-        for planned in planner::take_startable(queue, &image, balancer.max_moves_per_broker) {
+        let Plan {
+            moves,
+            blocked_reassignments: blocked,
+            ..
+        } = &mut self.process(broker).balancer.plan;
+        for planned in
+            planner::take_startable(moves, &image, blocked, balancer.max_moves_per_broker)
+        {
             self.trace_event(format!("broker {broker} starts {planned:?}"));
             self.submit_once(broker, planned.command())?;
         }
@@ -111,12 +120,12 @@ impl World {
         }
     }
 
-    fn plan_moves(
+    pub(super) fn plan_moves(
         &self,
         controller: usize,
         image: &MetadataImage,
         balancer: BalancerPlan,
-    ) -> Vec<Move> {
+    ) -> Plan {
         let process = &self.brokers[controller].running().process;
         let down_since = &process.balancer.down_since;
         let status = |broker: usize| match down_since.get(&broker) {
@@ -133,18 +142,22 @@ impl World {
             Some(partition) if partition.replicas.iter().any(is_down) => Mobility::EvacuationOnly,
             Some(_) => Mobility::Free,
         };
-        let plan = planner::plan(&PlannerInput {
+        let wait = |group: GroupId| {
+            let (leader, _) = self.leader(group)?;
+            self.brokers[leader].running().process.led.get(&group)?.wait
+        };
+        planner::plan(&PlannerInput {
             image,
             brokers: &brokers.collect(),
             partition: &|group| PartitionStatus {
                 mobility: mobility(group),
+                wait: wait(group),
                 ..PartitionStatus::default()
             },
             is_balancing: true,
             tolerance_percent: TOLERANCE_PERCENT,
             max_replicas: usize::MAX,
-        });
-        plan.moves
+        })
     }
 
     /// Runs the settled cluster until the planner has no more moves, and checks the result. Having
@@ -159,7 +172,7 @@ impl World {
             let controller = self.leader(GROUP).map(|(broker, _)| broker);
             let controller = controller.expect("a settled cluster has an active controller");
             let image = self.image(controller).expect("the controller is running");
-            moves = self.plan_moves(controller, &image, balancer);
+            moves = self.plan_moves(controller, &image, balancer).moves;
             if moves.is_empty() {
                 return self.check_drained(&image);
             }
@@ -167,15 +180,14 @@ impl World {
         violation(format!("the balancer still plans {moves:?}"))
     }
 
-    /// Checks that no partition has lost a replica, and that a draining broker only keeps a replica
-    /// if no other broker can take it. That needs a raised replication factor, which results from
-    /// cancelling a reassignment whose target was changed.
+    /// Checks that each partition has kept its replication factor, and that a draining broker only
+    /// keeps a replica if no other broker can take it.
     fn check_drained(&self, image: &MetadataImage) -> CheckResult {
         let is_draining = |id: &BrokerId| image.broker_state(*id) == BrokerState::Draining;
         for partition in image.topics.values().flat_map(|topic| &topic.partitions) {
             let replicas = &partition.replicas;
-            if replicas.len() < self.plan.replicas {
-                return violation(format!("{partition:?} has too few replicas"));
+            if !self.plan.replication_factors.contains(&replicas.len()) {
+                return violation(format!("{partition:?} has the wrong number of replicas"));
             }
             let mut others = image.brokers.keys().filter(|id| !replicas.contains(id));
             if replicas.iter().any(is_draining) && others.any(|id| image.accepts_replicas(*id)) {

@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 impl World {
     /// Returns the active controller's metadata image.
-    fn newest_image(&self) -> Option<Arc<MetadataImage>> {
+    pub(super) fn newest_image(&self) -> Option<Arc<MetadataImage>> {
         let (leader, _) = self.leader(GROUP)?;
         self.image(leader)
     }
@@ -117,9 +117,9 @@ impl World {
     }
 
     /// Picks a random replica assignment for a partition.
-    pub fn random_assignment(&mut self) -> Vec<BrokerId> {
+    pub fn random_assignment(&mut self, replicas: usize) -> Vec<BrokerId> {
         let mut all: Vec<BrokerId> = (0..self.brokers.len() as BrokerId).collect();
-        while all.len() > self.plan.replicas {
+        while all.len() > replicas {
             let at = self.rng.random_range(0..all.len());
             all.remove(at);
         }

@@ -3,7 +3,10 @@
 
 use super::{ELECTION_SLOTS, World};
 use crate::oracle::CheckResult;
-use millrace_cluster::isr::members::{change, is_caught_up, is_converged, next_change};
+use crate::plan::InjectedBug;
+use millrace_balancer::{ReassignmentWait, WaitReason};
+use millrace_cluster::isr::members::{change, is_caught_up};
+use millrace_cluster::isr::planner::{MembershipPlanner, MembershipStep};
 use millrace_cluster::leadership::election_slots::is_own_slot;
 use millrace_cluster::quorum::voters::{VoteHandover, plan_handover, plan_voter_changes};
 use millrace_common::ports::{GroupId, PeerId};
@@ -17,6 +20,14 @@ const VOTER_REPLACEMENT_TIMEOUT: Duration = Duration::from_secs(60);
 /// Simulated time per step. 60 seconds correspond to 600 steps, or 600 ticks in the final phase.
 const STEP_DURATION: Duration = Duration::from_millis(100);
 
+/// The leader's state for one partition and term.
+#[derive(Default)]
+pub struct LedPartition {
+    term: u64,
+    planner: MembershipPlanner,
+    pub wait: Option<ReassignmentWait>,
+}
+
 impl World {
     /// Moves the membership of each partition that the broker leads toward its assignment in the
     /// metadata.
@@ -29,41 +40,75 @@ impl World {
             let Some(running) = self.brokers[broker].running.as_ref() else {
                 return Ok(());
             };
-            let (Some(mut status), Some(members)) = (
+            let (Some(mut status), Some((topic, index, partition))) = (
                 running.worker.leader_status(group, true),
-                running.process.members.get(&group),
+                image.locate_group(group),
             ) else {
                 continue;
             };
-            let Some((topic, index, partition)) = image.locate_group(group) else {
-                continue;
-            };
-            let target: Vec<PeerId> = partition.target_members().map(|(peer, _)| peer).collect();
+            let ignores_liveness = self.plan.has_bug(InjectedBug::UncheckedRemoval);
             for replica in &mut status.progress {
-                replica.is_active &= self.is_peer_alive(broker, group, replica.peer);
+                if ignores_liveness && replica.is_voter {
+                    (replica.is_active, replica.matched) = (true, status.last_index);
+                }
             }
-            let is_shutting_down =
-                |host: BrokerId| self.brokers[host as usize].shutdown_at.is_some();
-            let leaving = members.iter().filter(|(_, host)| is_shutting_down(*host));
-            let leaving: Vec<PeerId> = leaving.map(|(peer, _)| *peer).collect();
-            if let Some(next) = next_change(&status, &target, &leaving) {
-                self.trace_event(format!(
-                    "group {group}: applying {:?} to reach {target:?}",
-                    next.changes
-                ));
-                let worker = &mut self.running(broker).worker;
-                worker.change_membership(group, &next, Reply::ignored());
-                self.drive_worker(broker)?;
-            } else if partition.is_reassigning() && is_converged(&status, &target) {
-                let ended = MetadataCommand::EndReassignment {
-                    id: topic,
-                    partition: index,
-                    peers: target,
-                };
-                self.submit_once(broker, ended)?;
+            let led = self.process(broker).led.remove(&group);
+            let mut led = led
+                .filter(|led| led.term == status.term)
+                .unwrap_or_default();
+            let step = led.planner.next_step(&status, partition, |host| {
+                let problem = self.broker_problem(broker, host as usize);
+                problem.filter(|problem| !ignores_liveness || *problem != WaitReason::Down)
+            });
+            (led.term, led.wait) = (status.term, None);
+            let mut command = None;
+            match step {
+                MembershipStep::Idle => {}
+                MembershipStep::Wait(_) if self.plan.has_bug(InjectedBug::UnreportedBlocker) => {}
+                MembershipStep::Wait(wait) => led.wait = Some(wait),
+                MembershipStep::RefreshMetadata => {
+                    if self
+                        .newest_image()
+                        .is_some_and(|newest| newest.version == image.version)
+                    {
+                        led.planner.metadata_refreshed();
+                    }
+                }
+                MembershipStep::TransferLeadership(successor) => {
+                    self.running(broker)
+                        .worker
+                        .transfer_leader(group, successor);
+                }
+                MembershipStep::Change(next) => {
+                    self.trace_event(format!("applying {:?} for {partition:?}", next.changes));
+                    let worker = &mut self.running(broker).worker;
+                    worker.change_membership(group, &next, Reply::ignored());
+                }
+                MembershipStep::EndReassignment => {
+                    let is_confirmed = self
+                        .leader(group)
+                        .is_some_and(|(leader, _)| leader == broker);
+                    command = is_confirmed
+                        .then(|| MetadataCommand::end_reassignment(topic, index, partition));
+                }
+            }
+            self.process(broker).led.insert(group, led);
+            if let Some(command) = command {
+                self.submit_once(broker, command)?;
             }
         }
-        Ok(())
+        self.drive_worker(broker)
+    }
+
+    /// Returns why `observer` cannot rely on `broker`, if there is a reason.
+    fn broker_problem(&self, observer: usize, broker: usize) -> Option<WaitReason> {
+        let up = &self.brokers[observer].running().process.up;
+        if broker != observer && !up.contains_key(&broker) {
+            return Some(WaitReason::Down);
+        }
+        self.brokers[broker]
+            .shutdown_at
+            .map(|_| WaitReason::ShuttingDown)
     }
 
     /// On the active controller, keeps the metadata quorum at its target number of voters, and

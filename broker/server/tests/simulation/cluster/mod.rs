@@ -6,6 +6,7 @@
 //! replica actions and moves). This module supplies its inputs and executes its results, at
 //! arbitrary times and with faults in between.
 
+mod administration;
 mod balancing;
 mod controller_requests;
 mod convergence;
@@ -52,6 +53,8 @@ pub struct ProcessState {
     /// Whether it has proposed the initial feature levels, which the balancer's commands need.
     has_bootstrapped_features: bool,
     balancer: BalancerState,
+    /// The state of the partitions that it leads or has led.
+    led: BTreeMap<GroupId, members::LedPartition>,
 }
 
 impl World {
