@@ -1,11 +1,12 @@
 //! Dynamic config changes, shared by IncrementalAlterConfigs and AlterConfigs.
 
 use super::api_error::ApiError;
+use super::config_rules::{check_required_config, warn_about_ignored};
 use super::topics::duplicates;
 use super::{RequestContext, loggers};
 use millrace_config::{
     ClientMetricsError, ClientMetricsSettings, ConfigChange, DynamicConfigError, DynamicLevel,
-    DynamicSettings, GroupSettings, TopicConfigError, TopicSettings, topic_name,
+    DynamicSettings, GroupSettings, TopicConfigError, TopicSettings, table, topic_name,
 };
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{ConfigResource, MetadataCommand};
@@ -162,8 +163,18 @@ async fn alter_resource(
         let image = ctx.broker.metadata.image();
         return ctx.broker.preview_metadata(&image, command).map(drop);
     }
+    let stored: Vec<_> = changes
+        .iter()
+        .filter(|(_, value)| value.is_some())
+        .filter_map(|(name, _)| match alteration.kind {
+            resource::TOPIC => table::topic_setting(name),
+            resource::BROKER => table::broker_setting(name),
+            _ => None,
+        })
+        .collect();
     let command = MetadataCommand::ChangeConfigs { resource, changes };
     ctx.change_metadata(command, ctx.deadline(0)).await?;
+    warn_about_ignored(&alteration.name, stored);
     Ok(())
 }
 
@@ -254,6 +265,7 @@ fn plan_topic(
         let reason = format!("Cannot alter configs: topic '{name}' does not exist.");
         ApiError::new(ErrorCode::UnknownTopicOrPartition, reason)
     })?;
+    check_required_config(name, &altered)?;
     let after = owned(altered.iter());
     Ok((ConfigResource::Topic(topic.id), before, after))
 }

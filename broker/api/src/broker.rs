@@ -158,15 +158,28 @@ impl Broker {
     /// Read barrier: waits until the local image includes all committed metadata, or times out.
     ///
     /// Each broker validates requests against its own image, so without the barrier it could miss a
-    /// change that another broker has already acknowledged.
-    pub async fn metadata_barrier(&self) {
+    /// change that another broker has already acknowledged. Returns true if the image is current.
+    pub async fn metadata_barrier(&self) -> bool {
         // An empty command completes once the active controller has committed everything before it
         // and the local image has caught up.
         let noop = MetadataCommand::ChangeConfigs {
             resource: metadata::ConfigResource::AllBrokers,
             changes: BTreeMap::new(),
         };
-        let _ = tokio::time::timeout(METADATA_BARRIER_TIMEOUT, self.metadata.submit(noop)).await;
+        let result =
+            tokio::time::timeout(METADATA_BARRIER_TIMEOUT, self.metadata.submit(noop)).await;
+        matches!(result, Ok(Ok(_)))
+    }
+
+    /// Like [`Broker::metadata_barrier`], but for the hosted topics, which follow the image.
+    pub(super) async fn hosted_topics_barrier(&self) -> bool {
+        if !self.metadata_barrier().await {
+            return false;
+        }
+        let version = self.metadata.image().version;
+        tokio::time::timeout(METADATA_BARRIER_TIMEOUT, self.replicas.as_of(version))
+            .await
+            .is_ok()
     }
 
     /// Checks that each manually assigned partition has at least one live broker to create it.

@@ -1,10 +1,11 @@
 //! CreateTopics: creates topics, or only validates the request.
 
 use super::api_error::ApiError;
+use super::config_rules::{check_required_config, required_config, warn_about_ignored};
 use super::topics::{MAX_PARTITIONS_PER_REQUEST, duplicates};
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
-use millrace_config::{BrokerConfig, TopicSettings, topic_name};
+use millrace_config::{BrokerConfig, TopicSettings, table, topic_name};
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{
     self as metadata, BrokerId, MetadataCommand, MetadataImage, MetadataOutput, MetadataRejection,
@@ -147,6 +148,12 @@ async fn create(
                      down; use 3 to tolerate one failure"
                 );
             }
+            if !validate_only {
+                let stored = settings
+                    .iter()
+                    .filter_map(|(name, _)| table::topic_setting(name));
+                warn_about_ignored(&topic.name, stored);
+            }
             Ok((topic, settings))
         }
         _ => Err(ErrorCode::UnknownServerError.into()),
@@ -169,7 +176,8 @@ fn new_topic(
         let (name, other) = (name.to_owned(), other.to_owned());
         return Err(MetadataRejection::TopicCollides { name, other }.into());
     }
-    let settings = settings(&topic.configs, config)?;
+    let settings = settings(name, &topic.configs, config)?;
+    check_required_config(name, &settings)?;
     let (partitions, placement) = placement(config, topic)?;
     let new = NewTopic {
         name: name.to_owned(),
@@ -185,6 +193,7 @@ fn new_topic(
 }
 
 fn settings(
+    topic: &str,
     configs: &[CreatableTopicConfig],
     broker: &BrokerConfig,
 ) -> Result<TopicSettings, ApiError> {
@@ -200,7 +209,9 @@ fn settings(
     let pairs = configs
         .iter()
         .filter_map(|config| Some((&*config.name, &**config.value.as_ref()?)));
-    TopicSettings::new(pairs, broker).map_err(|error| invalid(error.to_string()))
+    let default: Option<(&str, &str)> = required_config(topic);
+    TopicSettings::new(default.into_iter().chain(pairs), broker)
+        .map_err(|error| invalid(error.to_string()))
 }
 
 fn placement(config: &BrokerConfig, topic: &CreatableTopic) -> Result<(u32, Placement), ApiError> {

@@ -20,6 +20,7 @@ mod api_versions;
 mod audit;
 mod authorize;
 mod broker;
+mod config_rules;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
 mod create_acls;

@@ -16,6 +16,7 @@ use millrace_wire::messages::offset_fetch_response::{
 };
 use millrace_wire::messages::{OffsetFetchRequest, OffsetFetchResponse, StrBytes, TopicName, Uuid};
 use std::collections::{BTreeSet, HashSet};
+use tokio::sync::OnceCell;
 
 /// The first version that fetches several groups per request (KIP-709).
 const FIRST_BATCHED_VERSION: i16 = 8;
@@ -31,10 +32,11 @@ pub async fn handle(
     request: OffsetFetchRequest,
 ) -> Reply<OffsetFetchResponse> {
     let mut response = OffsetFetchResponse::default();
+    let is_current = OnceCell::new();
     match ctx.version {
         FIRST_BATCHED_VERSION.. => {
             for group in &request.groups {
-                let result = fetch(ctx, group, request.require_stable).await;
+                let result = fetch(ctx, group, request.require_stable, &is_current).await;
                 if let Err(error) = ctx.grow_response(response_bytes(&result), 0).await {
                     return error.into();
                 }
@@ -43,7 +45,7 @@ pub async fn handle(
         }
         version => {
             let group = to_batched_request(&request, version);
-            let result = fetch(ctx, &group, request.require_stable).await;
+            let result = fetch(ctx, &group, request.require_stable, &is_current).await;
             if let Err(error) = ctx.grow_response(response_bytes(&result), 0).await {
                 return error.into();
             }
@@ -111,15 +113,17 @@ fn to_legacy_topic(
         .with_partitions(partitions.collect())
 }
 
+/// Returns one group's offsets. `is_current` holds the result of the metadata barrier, for which a
+/// request waits at most once.
 async fn fetch(
     ctx: &RequestContext,
     request: &OffsetFetchRequestGroup,
     require_stable: bool,
+    is_current: &OnceCell<bool>,
 ) -> OffsetFetchResponseGroup {
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
-    let hosting = ctx.broker.replicas.hosted();
     let mut response = OffsetFetchResponseGroup::default().with_group_id(request.group_id.clone());
-    let (committed, pending) = match committed(ctx, request, require_stable).await {
+    let (mut committed, pending) = match committed(ctx, request, require_stable).await {
         Ok(committed) => committed,
         Err(error) => {
             // Java clients before 4.0 rediscover the coordinator only on NOT_COORDINATOR, and treat
@@ -133,6 +137,17 @@ async fn fetch(
             Default::default()
         }
     };
+    let mut hosting = ctx.broker.replicas.hosted();
+    // Offsets outlive their topic if the coordinator missed the deletion. A broker whose metadata
+    // lags sees the same for a new topic, and hiding those offsets would reset its consumers.
+    if has_unknown_topic(&hosting, &committed)
+        && *is_current
+            .get_or_init(|| ctx.broker.hosted_topics_barrier())
+            .await
+    {
+        hosting = ctx.broker.replicas.hosted();
+        committed.retain(|name, _| hosting.topic(name).is_some());
+    }
     response.topics = match &request.topics {
         Some(topics) => {
             let mut seen = HashSet::new();
@@ -293,6 +308,14 @@ fn fetch_topic<'a>(
         result.partitions.push(entry);
     }
     result
+}
+
+/// Returns true if an offset was committed for a topic that is not among the hosted topics.
+fn has_unknown_topic(hosting: &HostedTopics, committed: &OffsetsByTopic) -> bool {
+    committed.iter().any(|(name, partitions)| {
+        current_topic_id(hosting, name)
+            .is_none_or(|id| partitions.values().any(|offset| !offset.belongs_to(&id)))
+    })
 }
 
 fn current_topic_id(hosting: &HostedTopics, topic: &str) -> Option<Uuid> {

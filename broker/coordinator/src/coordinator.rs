@@ -12,7 +12,7 @@ use millrace_raft::RaftError;
 use millrace_replica::{self as replica, AppendError};
 use millrace_wire::{BatchSettings, ErrorCode};
 use std::collections::HashMap;
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot, watch};
@@ -78,8 +78,9 @@ pub struct Coordinator<M> {
     timer: Arc<SharedTimer>,
     /// How long a request waits for its records to commit (`offsets.commit.timeout.ms`).
     pub(crate) commit_timeout: Duration,
-    /// The number of voters required for an append, from `min.insync.replicas`.
-    pub(crate) min_voters: usize,
+    /// The number of voters required for an append, from `min.insync.replicas`. It changes only
+    /// under the lock of `inner`, under which appends are submitted too.
+    min_voters: AtomicUsize,
     /// Set when an append fails, which leaves the state machine ahead of the log.
     has_failed: Arc<AtomicBool>,
     inner: Mutex<Inner<M>>,
@@ -113,7 +114,7 @@ impl<M: CoordinatorMachine> Coordinator<M> {
             term: parts.term,
             timer: parts.timer,
             commit_timeout: parts.commit_timeout,
-            min_voters: parts.min_voters,
+            min_voters: AtomicUsize::new(parts.min_voters),
             has_failed: Arc::default(),
             inner: Mutex::new(Inner {
                 state_machine: parts.state_machine,
@@ -128,6 +129,27 @@ impl<M: CoordinatorMachine> Coordinator<M> {
     /// Returns true if the state machine must be reloaded from the log.
     pub fn has_failed(&self) -> bool {
         self.has_failed.load(Ordering::Acquire)
+    }
+
+    /// Sets the number of voters required for an append.
+    ///
+    /// A lower number also applies to the appends in flight. Otherwise an append that waits for a
+    /// stopped follower would keep blocking the responses and transactions that depend on it.
+    pub(crate) fn set_min_voters(&self, voters: usize) {
+        if self.min_voters.load(Ordering::Acquire) == voters {
+            return;
+        }
+        let _inner = self.lock();
+        if self.min_voters.swap(voters, Ordering::AcqRel) > voters {
+            self.handle.lower_required_voters(voters);
+        }
+    }
+
+    /// Returns the acknowledgement that an append must wait for.
+    pub(crate) fn ack(&self) -> Ack {
+        Ack::Committed {
+            voters: self.min_voters.load(Ordering::Acquire),
+        }
     }
 
     /// Runs a step and returns its result once all records up to that step are committed.
@@ -261,9 +283,7 @@ impl<M: CoordinatorMachine> Coordinator<M> {
                 return;
             }
         };
-        let ack = Ack::Committed {
-            voters: self.min_voters,
-        };
+        let ack = self.ack();
         for append in appends {
             let (outcome, barrier) = watch::channel(None);
             let has_failed = self.has_failed.clone();

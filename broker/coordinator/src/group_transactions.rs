@@ -10,7 +10,6 @@ use crate::log;
 use crate::machine::CoordinatorMachine as _;
 use bytes::Bytes;
 use millrace_common::clock;
-use millrace_common::ports::Ack;
 use millrace_group::effects::Effects;
 use millrace_group::state_machine::{CommitParams, GroupStateMachine};
 use millrace_partition::{
@@ -99,9 +98,7 @@ impl GroupCoordinator {
         settle: impl FnOnce(&mut GroupStateMachine, bool) + Send + 'static,
     ) -> oneshot::Receiver<AppendResult> {
         let (sender, appended) = oneshot::channel();
-        let ack = Ack::Committed {
-            voters: self.min_voters,
-        };
+        let ack = self.ack();
         self.handle
             .append_from(origin, guard, batches, clock::now_ms(), ack, |result| {
                 let _ = sender.send(result);

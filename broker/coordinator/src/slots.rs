@@ -144,8 +144,10 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
         }
     }
 
-    /// Starts loading a partition's coordinator unless it is already loaded or loading. Returns
-    /// `None` if this broker does not lead the partition.
+    /// Starts loading a partition's coordinator unless it is already loaded or loading, and passes
+    /// the current `min.insync.replicas` to a loaded one.
+    ///
+    /// Returns `None` if this broker does not lead the partition.
     fn ensure_loading(
         &self,
         topic: &Arc<HostedTopic>,
@@ -168,6 +170,13 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
         if let Some(slot) = slots.get(&partition)
             && !slot.is_stale(topic.topic.id, positions.term)
         {
+            // The topic is read again under the lock, so that an older value never replaces a
+            // newer one.
+            if let LoadState::Ready(coordinator) = &*slot.state.borrow()
+                && let Some(latest) = self.topic()
+            {
+                coordinator.set_min_voters(latest.required_voters(partition));
+            }
             return Some(slot.state.clone());
         }
         let (sender, state) = watch::channel(LoadState::Loading);
@@ -182,9 +191,6 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
         if let Some(previous) = slots.insert(partition, slot) {
             previous.unload();
         }
-        let min_voters = topic.topic.partitions[partition.unsigned_abs() as usize]
-            .replicas
-            .len();
         let loader = CoordinatorLoader {
             partition,
             handle: handle.clone(),
@@ -192,7 +198,7 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
             state_machine: new(),
             timer: self.timer.clone(),
             commit_timeout: self.commit_timeout,
-            min_voters: (topic.config.min_insync_replicas as usize).min(min_voters),
+            min_voters: topic.required_voters(partition),
         };
         tokio::spawn(async move {
             let loaded = unloaded.run_until_cancelled(loader.load()).await;
@@ -234,6 +240,11 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
             // The topic does not exist or was deleted.
             return self.unload_all();
         };
+        // The topic may have been recreated with fewer partitions since the previous call.
+        let removed = self.lock().split_off(&partitions(&topic).end);
+        for slot in removed.values() {
+            slot.unload();
+        }
         for partition in partitions(&topic) {
             self.ensure_loading(&topic, partition, new);
         }

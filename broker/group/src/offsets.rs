@@ -1,7 +1,10 @@
 //! Committed offsets, indexed by group, topic and partition.
 
 use super::Name;
-use millrace_wire::group_records::{GroupRecord, OffsetCommitKey, OffsetCommitValue};
+use bytes::Bytes;
+use millrace_wire::group_records::{
+    EXPIRE_TIMESTAMP_TAG, GroupRecord, OffsetCommitKey, OffsetCommitValue,
+};
 use millrace_wire::messages::StrBytes;
 use std::collections::{BTreeMap, HashMap};
 use uuid::Uuid;
@@ -119,18 +122,31 @@ impl CommittedOffset {
             .with_leader_epoch(self.leader_epoch)
             .with_metadata(self.metadata.clone())
             .with_commit_timestamp(self.commit_ms)
-            .with_expire_timestamp(self.expire_ms.unwrap_or(-1))
             .with_topic_id(self.topic_id);
+        let value = match self.expire_ms {
+            None => value,
+            Some(ms) if self.topic_id.is_nil() => value.with_expire_timestamp(ms),
+            // Kafka's field would select a record version that drops the topic ID.
+            Some(ms) => value.with_unknown_tagged_field(
+                EXPIRE_TIMESTAMP_TAG,
+                Bytes::copy_from_slice(&ms.to_be_bytes()),
+            ),
+        };
         GroupRecord::OffsetCommit(key(group, topic, partition), Some(value))
     }
 
     pub(crate) fn from_record(value: &OffsetCommitValue) -> CommittedOffset {
+        let expire_ms = value
+            .unknown_tagged_fields
+            .get(&EXPIRE_TIMESTAMP_TAG)
+            .and_then(|field| <[u8; 8]>::try_from(&field[..]).ok())
+            .map_or(value.expire_timestamp, i64::from_be_bytes);
         CommittedOffset {
             offset: value.offset,
             leader_epoch: value.leader_epoch,
             metadata: value.metadata.clone(),
             commit_ms: value.commit_timestamp,
-            expire_ms: Some(value.expire_timestamp).filter(|ms| *ms != -1),
+            expire_ms: Some(expire_ms).filter(|ms| *ms != -1),
             topic_id: value.topic_id,
         }
     }

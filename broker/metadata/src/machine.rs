@@ -551,6 +551,13 @@ fn add_partitions(
             "the partition count is already {existing}: the new count must be higher"
         )));
     }
+    if topic.is_internal() {
+        return Err(MetadataRejection::InvalidPartitions(format!(
+            "internal topic {} must keep its {existing} partition(s): the count determines where \
+             each group or transactional ID is stored, so a change would hide their state",
+            topic.name
+        )));
+    }
     let replication_factor = topic
         .partitions
         .first()

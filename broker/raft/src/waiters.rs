@@ -68,6 +68,13 @@ impl<O, R> Waiters<O, R> {
         }
     }
 
+    /// Makes the current waiters require at most `voters` voters.
+    pub(super) fn lower_required_voters(&mut self, voters: usize) {
+        for waiter in &mut self.committed {
+            waiter.voters = waiter.voters.min(voters);
+        }
+    }
+
     /// Returns whether `on_committed` could complete any waiter.
     pub(super) fn any_up_to(&self, applied: u64) -> bool {
         self.committed

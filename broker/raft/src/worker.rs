@@ -295,6 +295,16 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         }
     }
 
+    /// Lowers the `voters` of [`Ack::Committed`] for the commands that are already waiting. They
+    /// still wait for their commit, and later commands are not affected.
+    pub fn lower_required_voters(&mut self, group: GroupId, voters: usize) {
+        self.with_id(group, |group, _| {
+            group.waiters.lower_required_voters(voters);
+            group.complete_waiters();
+            Ok(())
+        });
+    }
+
     /// Starts a leadership transfer to `to`. Commands are rejected until it completes or an
     /// election timeout passes; `status` shows the outcome. Ignored unless this replica is the
     /// leader and `to` is another voter.

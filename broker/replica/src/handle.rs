@@ -473,6 +473,11 @@ impl PartitionHandle {
         receiver.await.ok()?
     }
 
+    /// Applies a lower `min.insync.replicas` to the appends that were submitted before this call.
+    pub fn lower_required_voters(&self, voters: usize) {
+        self.shared.lower_required_voters(voters);
+    }
+
     /// Returns the replica's log directory, or `None` after the engine has shut down.
     pub fn directory(&self) -> Option<String> {
         self.shared.host().ok().map(|host| host.path.clone())

@@ -192,6 +192,13 @@ impl SharedPartition {
             .call(move |worker| worker.confirm_leadership(group, reply));
     }
 
+    pub fn lower_required_voters(&self, voters: usize) {
+        let group = self.group;
+        self.location()
+            .raft
+            .force_call(move |worker| worker.lower_required_voters(group, voters));
+    }
+
     /// Calls `visitor` with the partition's state machine on its worker's thread, unless the
     /// partition has been removed by then.
     pub fn inspect(

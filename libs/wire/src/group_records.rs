@@ -3,12 +3,23 @@
 //!
 //! A key starts with a two-byte record type and a value with a two-byte version. A record without a
 //! value (a tombstone) deletes its key. The schemas are in `schema/group-records-4.4.txt`.
+//!
+//! Millrace adds two tagged fields (KIP-482), which a reader that does not know them skips.
 
 use crate::messages::traits::{Decodable, Encodable};
 use crate::{Error, check};
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 pub use generated::*;
+
+// These tags are far above Kafka's, which count up from 0.
+
+/// The tag of an [`OffsetCommitValue`]'s expiry time, an int64. None of Kafka's versions has both
+/// an expiry time and a topic ID.
+pub const EXPIRE_TIMESTAMP_TAG: i32 = 10_000;
+
+/// The tag of an empty field that marks a [`GroupMetadataValue`] whose group must rebalance.
+pub const NEEDS_REBALANCE_TAG: i32 = 10_001;
 
 macro_rules! group_records {
     ($($at:literal $name:ident = $kind:literal, $last:literal: $key:ident $value:ident;)*) => {
@@ -63,6 +74,11 @@ impl GroupRecord {
         match self {
             GroupRecord::OffsetCommit(_, Some(value)) if value.expire_timestamp != -1 => 1,
             GroupRecord::OffsetCommit(_, Some(value)) if !value.topic_id.is_nil() => 4,
+            GroupRecord::GroupMetadata(_, Some(value))
+                if !value.unknown_tagged_fields.is_empty() =>
+            {
+                4
+            }
             GroupRecord::OffsetCommit(..) | GroupRecord::GroupMetadata(..) => 3,
             _ => 0,
         }

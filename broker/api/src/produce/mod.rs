@@ -314,8 +314,7 @@ fn check(
         ));
     }
     let partition = &topic.topic.partitions[data.index as usize];
-    let replicas = partition.replicas.len();
-    let min_isr = (topic.config.min_insync_replicas as usize).min(replicas);
+    let min_isr = topic.required_voters(data.index);
     if acks == -1 && min_isr > 1 {
         let announced = ctx.broker.replicas.cluster().leaders().get(partition.group);
         let in_sync = announced.map_or(1, |lead| lead.in_sync.len());

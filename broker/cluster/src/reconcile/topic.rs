@@ -59,6 +59,16 @@ impl HostedTopic {
         self.partitions.get(index)?.as_ref()
     }
 
+    /// Returns how many voters must have an append before it is acknowledged with `acks=all`:
+    /// `min.insync.replicas`, capped at the partition's replication factor.
+    pub fn required_voters(&self, index: i32) -> usize {
+        let partition = usize::try_from(index)
+            .ok()
+            .and_then(|index| self.topic.partitions.get(index));
+        let replicas = partition.map_or(usize::MAX, |partition| partition.replication_factor());
+        replicas.min(self.config.min_insync_replicas as usize)
+    }
+
     /// Returns true if the topic has this partition, on any broker.
     pub fn has_partition(&self, index: i32) -> bool {
         usize::try_from(index).is_ok_and(|index| index < self.topic.partitions.len())

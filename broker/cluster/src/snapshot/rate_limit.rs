@@ -2,7 +2,7 @@
 
 use millrace_common::ports::GroupId;
 use std::collections::HashSet;
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -65,30 +65,40 @@ impl RateLimiter {
 /// partitions.
 pub(super) struct ReplicationThrottle {
     limiter: RateLimiter,
-    groups: RwLock<HashSet<GroupId>>,
+    groups: watch::Sender<HashSet<GroupId>>,
 }
 
 impl ReplicationThrottle {
     pub fn new() -> ReplicationThrottle {
         ReplicationThrottle {
             limiter: RateLimiter::new(u64::MAX),
-            groups: RwLock::default(),
+            groups: watch::Sender::new(HashSet::new()),
         }
     }
 
     pub fn set(&self, bytes_per_second: u64, groups: HashSet<GroupId>) {
-        *self.groups.write().unwrap_or_else(PoisonError::into_inner) = groups;
+        self.groups.send_replace(groups);
         self.limiter.set(bytes_per_second);
     }
 
     pub fn applies_to(&self, group: GroupId) -> bool {
-        let groups = self.groups.read().unwrap_or_else(PoisonError::into_inner);
-        groups.contains(&group)
+        self.groups.borrow().contains(&group)
     }
 
+    /// Waits until `bytes` may be sent, or until the throttle no longer applies to `group`.
     pub async fn wait_for(&self, group: GroupId, bytes: u64) {
         if self.applies_to(group) {
-            self.limiter.wait_for(bytes).await;
+            let mut groups = self.groups.subscribe();
+            let is_lifted = async {
+                groups
+                    .wait_for(|groups| !groups.contains(&group))
+                    .await
+                    .is_ok()
+            };
+            tokio::select! {
+                () = self.limiter.wait_for(bytes) => {}
+                _ = is_lifted => {}
+            }
         }
     }
 
@@ -122,6 +132,20 @@ mod tests {
         let later = now + Duration::from_secs(10);
         assert_eq!(ms(limiter.reserve(2_000, later)), 10_000);
         assert_eq!(ms(limiter.reserve(1, later)), 12_000);
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn group_that_leaves_the_throttle_stops_waiting() {
+        let (throttle, group) = (ReplicationThrottle::new(), GroupId(1));
+        throttle.set(1, [group].into());
+        throttle.wait_for(group, 5_000).await;
+        let started_at = Instant::now();
+        let lifted = async {
+            tokio::time::sleep(Duration::from_secs(60)).await;
+            throttle.set(1, HashSet::new());
+        };
+        tokio::join!(throttle.wait_for(group, 1), lifted);
+        assert_eq!(started_at.elapsed().as_secs(), 60);
     }
 
     #[tokio::test(start_paused = true)]

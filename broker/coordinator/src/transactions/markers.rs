@@ -258,10 +258,7 @@ impl TransactionCoordinators {
             let coordinator = coordinator.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
             coordinator.write_marker(marker, (origin, guard), batch)
         } else {
-            let replicas = hosted.topic.partitions[index.unsigned_abs() as usize]
-                .replicas
-                .len();
-            let voters = replicas.min(hosted.config.min_insync_replicas as usize);
+            let voters = hosted.required_voters(index);
             let (sender, appended) = oneshot::channel();
             handle.append_from(
                 origin,

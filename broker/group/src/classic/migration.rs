@@ -53,14 +53,12 @@ impl ClassicGroup {
             group.members.insert(member.id.clone(), member);
         }
         group.protocol = group.choose_protocol();
-        group.transition_to(ClassicGroupState::Stable, ctx.now.wall_ms);
+        // The record includes this state, because it no longer lists the members that left, so no
+        // session would expire and start the rebalance again after a replay.
+        group.transition_to(ClassicGroupState::PreparingRebalance, ctx.now.wall_ms);
         let record = group.record(&group.assignments(), ctx.now.wall_ms);
         ctx.effects.records.push(record);
-        let ids: Vec<Name> = group.members.keys().cloned().collect();
-        for id in &ids {
-            group.reset_session_timer(ctx, id);
-        }
-        group.rebalance(ctx);
+        group.resume(ctx);
         group
     }
 }

@@ -22,7 +22,7 @@ impl ClassicGroup {
         }
     }
 
-    fn prepare_rebalance(&mut self, ctx: &mut StepContext<'_>) {
+    pub(super) fn prepare_rebalance(&mut self, ctx: &mut StepContext<'_>) {
         if self.state == ClassicGroupState::CompletingRebalance {
             self.fail_pending_syncs(ctx, ErrorCode::RebalanceInProgress);
         }

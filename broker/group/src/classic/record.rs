@@ -5,7 +5,9 @@ use super::{ClientInfo, Member};
 use crate::{Name, StepContext};
 use bytes::Bytes;
 use millrace_wire::group_records::group_metadata_value::MemberMetadata;
-use millrace_wire::group_records::{GroupMetadataKey, GroupMetadataValue, GroupRecord};
+use millrace_wire::group_records::{
+    GroupMetadataKey, GroupMetadataValue, GroupRecord, NEEDS_REBALANCE_TAG,
+};
 use millrace_wire::messages::StrBytes;
 use std::collections::HashMap;
 
@@ -35,13 +37,18 @@ impl ClassicGroup {
                 .with_subscription(self.metadata_of(member))
                 .with_assignment(assignments.get(&member.id).cloned().unwrap_or_default())
         };
-        let value = GroupMetadataValue::default()
+        let mut value = GroupMetadataValue::default()
             .with_protocol_type(text(self.protocol_type.as_deref().unwrap_or_default()))
             .with_generation(self.generation)
             .with_protocol(self.protocol.as_deref().map(text))
             .with_leader(self.leader.as_deref().map(text))
             .with_current_state_timestamp(wall_ms)
             .with_members(self.members.values().map(member).collect());
+        if self.state == ClassicGroupState::PreparingRebalance {
+            value
+                .unknown_tagged_fields
+                .insert(NEEDS_REBALANCE_TAG, Bytes::new());
+        }
         let key = GroupMetadataKey::default().with_group(text(&self.id));
         GroupRecord::GroupMetadata(key, Some(value))
     }
@@ -91,20 +98,28 @@ impl ClassicGroup {
             group.members.insert(id, member);
         }
         if !group.members.is_empty() {
-            group.state = ClassicGroupState::Stable;
+            group.state = if value
+                .unknown_tagged_fields
+                .contains_key(&NEEDS_REBALANCE_TAG)
+            {
+                ClassicGroupState::PreparingRebalance
+            } else {
+                ClassicGroupState::Stable
+            };
         }
         group
     }
 
-    /// Starts all session timers after the log has been replayed, and rebalances an oversized
-    /// group.
+    /// Starts all session timers after the log has been replayed, and rebalances a group that was
+    /// stored during a rebalance or is oversized.
     pub fn resume(&mut self, ctx: &mut StepContext<'_>) {
         let ids: Vec<Name> = self.members.keys().cloned().collect();
         for id in &ids {
             self.reset_session_timer(ctx, id);
         }
-        if ids.len() > ctx.settings.max_size {
-            self.rebalance(ctx);
+        if self.state == ClassicGroupState::PreparingRebalance || ids.len() > ctx.settings.max_size
+        {
+            self.prepare_rebalance(ctx);
         }
     }
 }

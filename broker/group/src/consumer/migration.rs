@@ -8,7 +8,8 @@ use super::group::ConsumerGroup;
 use super::member::{ClassicMetadata, CurrentAssignment, Member, MemberMetadata, MemberState};
 use super::{PartitionEpochs, Partitions};
 use crate::StepContext;
-use crate::classic::{self, ClassicGroup};
+use crate::catalog::TopicCatalog;
+use crate::classic::{self, ClassicGroup, ClassicGroupState};
 use crate::settings::CoordinatorSettings;
 use bytes::Bytes;
 use millrace_wire::consumer_protocol::{self, Assignment, Subscription};
@@ -38,7 +39,8 @@ impl ConsumerGroup {
     }
 
     /// Converts a classic group to a consumer group. Members keep their partitions, and the
-    /// generation becomes the group epoch.
+    /// generation becomes their epoch. If a rebalance is due, the group epoch is one higher, so
+    /// that a new target assignment is computed.
     pub fn upgraded(
         ctx: &mut StepContext<'_>,
         group: &ClassicGroup,
@@ -80,6 +82,10 @@ impl ConsumerGroup {
             };
             upgraded.set_current_assignment(&member.id, current);
         }
+        // The joining member does not bump the epoch if it only replaces a static member.
+        if group.state() != ClassicGroupState::Stable || !upgraded.is_fully_assigned(ctx.catalog) {
+            upgraded.epoch = upgraded.epoch.saturating_add(1);
+        }
         upgraded.metadata_hash = upgraded.compute_metadata_hash(ctx.catalog);
         upgraded.catalog_version = ctx.catalog.version;
         upgraded.write_all_records(&mut ctx.effects.records);
@@ -92,6 +98,23 @@ impl ConsumerGroup {
             "upgraded classic group to consumer group"
         );
         Ok(upgraded)
+    }
+
+    /// Returns true if every subscribed partition is owned by a member that subscribes to it.
+    ///
+    /// A stable classic group can need a rebalance that only its clients would start: after a topic
+    /// has grown, or between the two rounds of a cooperative rebalance (KIP-429).
+    fn is_fully_assigned(&self, catalog: &TopicCatalog) -> bool {
+        let names = self.subscribed_topics();
+        let mut topics = names.iter().filter_map(|name| catalog.topic_by_name(name));
+        topics.all(|topic| {
+            topic.partitions().all(|partition| {
+                self.owners
+                    .get(&(topic.id, partition))
+                    .and_then(|owner| self.members.get(owner))
+                    .is_some_and(|owner| owner.metadata.topics.contains(&topic.name))
+            })
+        })
     }
 
     /// Returns the partitions that have no owner yet, tagged with the group epoch. A faulty

@@ -26,8 +26,14 @@ impl GroupStateMachine {
             topics.iter().any(is_match)
         };
         for id in self.groups.keys().cloned().collect::<Vec<_>>() {
-            self.delete_pending(effects, &id, self.pending.partitions_where(&id, is_deleted));
-            // A tombstone would also delete a pending offset for a new topic of the same name.
+            // A tombstone would also delete a committed offset for a new topic of the same name.
+            let mut obsolete = self.pending.partitions_where(&id, is_deleted);
+            obsolete.retain(|(topic, partition)| {
+                let committed = self.offsets.get(&id, topic, *partition);
+                committed.is_none_or(|committed| is_deleted(topic, committed))
+            });
+            self.delete_pending(effects, &id, obsolete);
+            // The same holds for a pending offset.
             let pending = self.pending.partitions(&id);
             self.offsets
                 .remove_if(&id, &mut effects.records, |topic, partition, committed| {

@@ -6,7 +6,7 @@
 //! heartbeat GROUP ID GENERATION        leave GROUP ID|instance=I ...
 //! commit GROUP ID GENERATION TOPIC/PARTITION=OFFSET ...
 //! advance MS                           expire        delete GROUP
-//! topics TOPIC=PARTITIONS ...          members GROUP
+//! topics TOPIC=PARTITIONS ...          members GROUP reload
 //! join ... wants=T,U [owns=T/0,U/1]    sync ... MEMBER=T/0,1   (consumer protocol encoding)
 //! beat GROUP MEMBER EPOCH [topics=T,U] [pattern=P] [owns=T/0,U/1|-] [instance=I] [rack=R] [assignor=A] [rebalance=MS]
 //! quit GROUP MEMBER EPOCH [instance=I]
@@ -224,6 +224,18 @@ impl Harness {
             }
             ["members", group] => Some(self.describe(group)),
             ["delete", group] => Some(result(self.state_machine.delete(&mut effects, group))),
+            ["reload"] => {
+                let catalog = self.state_machine.catalog().clone();
+                self.state_machine = GroupStateMachine::new(settings(), catalog);
+                for record in &self.log {
+                    let (key, value) = record.encode().unwrap();
+                    let record = GroupRecord::decode(key, value).unwrap().unwrap();
+                    self.state_machine.replay(&record);
+                }
+                self.state_machine.resume(self.now, &mut effects);
+                assert!(effects.is_empty());
+                None
+            }
             ["expire"] => {
                 self.state_machine.expire(self.now, &mut effects);
                 None

@@ -4,8 +4,10 @@
 
 mod classic;
 mod consumer;
+mod deleted_topics;
 mod harness;
 mod migration;
 mod offsets;
 mod ownership;
+mod pending_rebalance;
 mod replay;

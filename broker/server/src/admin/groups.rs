@@ -62,6 +62,9 @@ fn add_lag(
             continue;
         };
         for (index, committed) in partitions {
+            if !committed.belongs_to(&topic.topic.id) {
+                continue;
+            }
             let Some(positions) = topic.partition(*index).map(|handle| handle.positions()) else {
                 continue;
             };

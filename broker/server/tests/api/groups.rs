@@ -419,12 +419,47 @@ async fn group_with_deleted_topic() -> (Broker, Client) {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn offsets_of_deleted_topic_are_removed() {
-    let (_broker, mut client) = group_with_deleted_topic().await;
+    let (broker, mut client) = group_with_deleted_topic().await;
+    assert_eq!(committed(&mut client, "g", "t").await, [-1, -1]);
+    let coordinator = broker
+        .server
+        .broker
+        .groups
+        .coordinator_for("g")
+        .await
+        .unwrap();
     let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
-    while committed(&mut client, "g", "t").await != [-1, -1] {
+    while coordinator.inspect(|groups| groups.offsets().for_group("g").is_some()) {
         assert!(tokio::time::Instant::now() < deadline);
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offset_with_a_retention_time_does_not_outlive_its_topic_across_a_restart() {
+    let broker = Broker::start(SETTINGS).await;
+    let mut client = broker.connect().await;
+    wait_for_coordinator(&mut client, "g").await;
+    client.create_topic("t", 2, &[]).await;
+    let partition = OffsetCommitRequestPartition::default().with_committed_offset(8);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(name("t"))
+        .with_partitions(vec![partition]);
+    let request = OffsetCommitRequest::default()
+        .with_group_id(group("g"))
+        .with_generation_id_or_member_epoch(-1)
+        .with_retention_time_ms(3_600_000)
+        .with_topics(vec![topic]);
+    client.call(4, &request).await;
+    assert_eq!(committed(&mut client, "g", "t").await, [8, -1]);
+    let delete = DeleteTopicsRequest::default().with_topic_names(vec![name("t")]);
+    client.call(4, &delete).await;
+    let broker = broker.restart().await;
+    let mut client = broker.connect().await;
+    wait_for_coordinator(&mut client, "g").await;
+    assert_eq!(committed(&mut client, "g", "t").await, [-1, -1]);
+    client.create_topic("t", 2, &[]).await;
+    assert_eq!(committed(&mut client, "g", "t").await, [-1, -1]);
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -9,6 +9,7 @@ mod cluster;
 mod configs;
 mod consume;
 mod consumer_groups;
+mod coordinator_topics;
 mod directories;
 mod epochs;
 mod group_configs;
