@@ -94,6 +94,8 @@ pub struct ClusterSettings {
     pub max_replica_lag: Duration,
     /// The total rate limit for snapshot transfers to lagging followers.
     pub catch_up_bytes_per_second: u64,
+    /// How long a lagging follower may slow the producers of its partition.
+    pub max_catch_up_backpressure: Duration,
 }
 
 /// A handle to this broker's view of the cluster. It is cheap to clone.
@@ -163,7 +165,10 @@ impl Cluster {
             balancer: Balancer::new(context.clone()),
             snapshot_transfer: SnapshotTransfer::new(
                 Box::new(PeerSnapshotTransport(context.clone())),
-                TransferSettings::new(settings.catch_up_bytes_per_second),
+                TransferSettings::new(
+                    settings.catch_up_bytes_per_second,
+                    settings.max_catch_up_backpressure,
+                ),
                 stop.clone(),
                 tasks,
             ),

@@ -190,6 +190,7 @@ broker_config! {
     peer_allow_unauthenticated: bool = "millrace.peer.allow.unauthenticated";
     peer_timeout_ms: u64 = "millrace.peer.timeout.ms";
     catch_up_bytes_per_second: u64 = "millrace.catch.up.bytes.per.second";
+    catch_up_backpressure_max_ms: u64 = "millrace.catch.up.backpressure.max.ms";
     reassignment_bytes_per_second: u64 = "millrace.reassignment.bytes.per.second";
     balancer_enabled: bool = "millrace.balancer.enabled";
     balancer_interval_ms: u64 = "millrace.balancer.interval.ms";

@@ -8,11 +8,15 @@ use super::LOCK;
 use super::handle::{PartitionHandle, ReadError};
 use super::log_dir_host::LogDirHost;
 use super::maintenance::MaintenanceRequest;
+use crate::compaction;
+use crate::prune::prune_and_import;
+use millrace_common::clock;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_storage as storage;
 use millrace_storage::import::ImportBatch;
+use millrace_storage::purge::{ImportSource, PurgeMark};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::mpsc::Sender;
 use std::sync::{Mutex, MutexGuard, OnceLock};
@@ -22,6 +26,9 @@ use tokio::sync::oneshot;
 /// The maximum number of queued imports per directory. Further imports are rejected, and the sender
 /// retries.
 const MAX_QUEUED_IMPORTS: usize = 16;
+
+/// The bytes of existing runs that one import prunes and holds in memory, plus at most one run.
+const PRUNE_STEP_BYTES: u64 = 64 << 20;
 
 /// How long a candidate in an unclean election rejects imports. It is longer than an election takes.
 const ELECTION_HOLD: Duration = Duration::from_secs(60);
@@ -41,6 +48,8 @@ pub enum ImportError {
     ElectionPending,
     #[error("the log directory is closing")]
     Stopped,
+    #[error("cannot prune the existing records: {0}")]
+    Prune(compaction::Error),
     #[error(transparent)]
     Storage(#[from] storage::Error),
 }
@@ -49,6 +58,7 @@ pub(super) struct QueuedImport {
     group: GroupId,
     peer: PeerId,
     header: SnapshotHeader,
+    source: ImportSource,
     import: ImportBatch,
     reply: oneshot::Sender<Result<(), ImportError>>,
 }
@@ -158,11 +168,47 @@ impl PartitionHandle {
             .with_log_dir(|log_dir| log_dir.import_start_offset(group, header))
     }
 
+    /// Returns the offset from which `source` must send records, including those that this replica
+    /// needs only for pruning, or `None` if the snapshot can be installed.
+    pub fn transfer_start_offset(
+        &self,
+        header: &SnapshotHeader,
+        source: ImportSource,
+    ) -> Result<Option<Offset>, storage::Error> {
+        let group = self.shared.group;
+        self.shared
+            .with_log_dir(|log_dir| log_dir.transfer_start_offset(group, header, source))
+    }
+
+    /// Returns how far tombstones and transaction markers may have been removed. May block.
+    pub fn purge_mark(&self) -> Result<PurgeMark, storage::Error> {
+        let group = self.shared.group;
+        self.shared
+            .with_log_dir(|log_dir| log_dir.purge_mark(group))
+    }
+
+    /// Postpones the purges that would restart the transfer to `follower`, which has reached offset
+    /// `from`. May block.
+    pub fn hold_purges(
+        &self,
+        follower: PeerId,
+        from: Offset,
+        duration_ms: i64,
+    ) -> Result<(), storage::Error> {
+        if !self.config().cleanup_policy.is_compact() {
+            return Ok(());
+        }
+        let (group, until_ms) = (self.shared.group, clock::now_ms() + duration_ms);
+        self.shared
+            .with_log_dir(|log_dir| log_dir.hold_purges(group, follower, from, until_ms))
+    }
+
     /// Imports records covered by the snapshot with `header` as a sealed run. The run is durable
     /// when the reply arrives. A dropped reply means that the directory is closing.
     pub fn import(
         &self,
         header: SnapshotHeader,
+        source: ImportSource,
         import: ImportBatch,
     ) -> oneshot::Receiver<Result<(), ImportError>> {
         let (reply, receiver) = oneshot::channel();
@@ -172,6 +218,7 @@ impl PartitionHandle {
                 group: self.shared.group,
                 peer: self.shared.peer,
                 header,
+                source,
                 import,
                 reply,
             }),
@@ -195,6 +242,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
             group,
             peer,
             header,
+            source,
             import,
             reply,
         }) = next
@@ -210,7 +258,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
         let result = match host.find(group).is_none_or(|replica| replica.peer != peer) {
             true => Err(ImportError::Replaced),
             false if host.imports.is_held(group, peer) => Err(ImportError::ElectionPending),
-            false => import_one(host, group, &header, import),
+            false => import_one(host, group, &header, source, import),
         };
         // Report only local storage failures. A deleted or moving replica is not a fault, and
         // invalid data from another broker says nothing about local data.
@@ -231,15 +279,21 @@ fn import_one(
     host: &LogDirHost,
     group: GroupId,
     header: &SnapshotHeader,
+    source: ImportSource,
     import: ImportBatch,
 ) -> Result<(), ImportError> {
     let base = import.base_offset;
-    match host.log_dir.import_start_offset(group, header)? {
+    match host.log_dir.transfer_start_offset(group, header, source)? {
         None => Ok(()),
         Some(from) if base > from => Err(ImportError::Gap { from, base }),
-        Some(_) => {
-            host.log_dir.import_run(group, import)?;
-            Ok(())
+        Some(from) if import.next_offset <= from => Ok(()),
+        Some(from) => {
+            let applied =
+                prune_and_import(&host.log_dir, group, source, from, import, PRUNE_STEP_BYTES);
+            applied.map_err(|error| match error {
+                compaction::Error::Storage(error) => ImportError::Storage(error),
+                error => ImportError::Prune(error),
+            })
         }
     }
 }

@@ -21,7 +21,7 @@ use millrace_wire::batch::{BatchHeader, split};
 use std::collections::HashMap;
 
 /// The maximum decompressed size of one batch.
-const MAX_DECOMPRESSED_BATCH_BYTES: usize = 128 << 20;
+pub(super) const MAX_DECOMPRESSED_BATCH_BYTES: usize = 128 << 20;
 
 /// The external inputs to a compaction round: time, offsets, memory limits and randomness.
 #[derive(Clone, Copy, Debug)]
@@ -130,6 +130,14 @@ pub fn compact(
         .peekable();
     while let Some(step) = steps.next() {
         let is_last = steps.peek().is_none();
+        // A snapshot transfer may have pruned these runs since the previous step. Skipping them
+        // would keep values whose tombstones a later step removes.
+        let (current, _) = log_dir.sealed_runs(group)?;
+        if !step.iter().all(|run| current.contains(run)) {
+            break;
+        }
+        let purge_limit = log_dir.purge_limit(group, params.now_ms)?;
+        cleaner.set_purge_limit(purge_limit.map(|limit| limit.0));
         let (entries, is_changed) = clean_runs(log_dir, group, step, &mut cleaner)?;
         let bytes_after = entries
             .iter()
@@ -141,7 +149,8 @@ pub fn compact(
             } else {
                 cleaned_to
             };
-            if !log_dir.replace_runs(group, step, entries, cleaned_to)? {
+            let purged_to = cleaner.take_purged_to().map(Offset);
+            if !log_dir.replace_purged_runs(group, step, entries, cleaned_to, purged_to)? {
                 break;
             }
         }
@@ -259,7 +268,7 @@ fn plan(
 }
 
 /// Returns the batches of a run, each with the base offset of its entry.
-fn read_batches(
+pub(super) fn read_batches(
     log_dir: &LogDir,
     group: GroupId,
     run: &SealedRun,
@@ -285,7 +294,7 @@ fn read_batches(
 }
 
 /// Adds a batch to `entries`, keeping the batches of one entry together.
-fn push(
+pub(super) fn push(
     entries: &mut Vec<(Offset, Bytes, i64)>,
     base: Offset,
     batch: Bytes,

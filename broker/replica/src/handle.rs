@@ -1,6 +1,7 @@
 //! [`PartitionHandle`], a cloneable handle for appending to, reading from and waiting on one local
 //! replica.
 
+use super::backpressure::Backpressure;
 use super::deferred_read::DeferredRead;
 use super::log_dir_host::LogDirHost;
 use super::shared::SharedPartition;
@@ -21,7 +22,7 @@ use millrace_storage::read::ReadRange;
 use millrace_wire::batch::RecordsError;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
 /// The maximum decompressed size of a batch during a timestamp lookup.
@@ -483,7 +484,12 @@ impl PartitionHandle {
         self.shared.host().ok().map(|host| host.path.clone())
     }
 
+    pub fn backpressure(&self) -> &Backpressure {
+        &self.shared.backpressure
+    }
+
     pub fn count_produced(&self, bytes: usize) {
+        self.shared.backpressure.charge(bytes, Instant::now);
         self.shared
             .produced_bytes
             .fetch_add(bytes as u64, Ordering::Relaxed);

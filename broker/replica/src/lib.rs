@@ -14,6 +14,7 @@
 //! **Invariant:** when a log directory fails, only its replicas go offline. Other directories keep
 //! working.
 
+mod backpressure;
 mod catch_up;
 pub mod compaction;
 mod corruption;
@@ -29,6 +30,7 @@ mod maintenance;
 mod metadata_host;
 mod mover;
 mod network;
+pub mod prune;
 mod shared;
 #[cfg(any(test, feature = "test-util"))]
 pub mod test_util;
@@ -38,6 +40,7 @@ mod throttle;
 mod unclean_election;
 mod unpin;
 
+pub use backpressure::{Backpressure, MAX_BACKPRESSURE_DELAY};
 pub use catch_up::ImportError;
 pub use deferred_read::{DeferredRead, DeferredReadError, next_offset};
 pub use handle::{AppendError, PartitionHandle, ReadError};

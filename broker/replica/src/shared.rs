@@ -1,6 +1,7 @@
 //! The state shared by all handles to one partition, including its location, which changes when the
 //! partition moves to another directory.
 
+use super::backpressure::Backpressure;
 use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
 use super::{Error, LOCK};
 use millrace_common::entry::{EntryHeader, EntryKind};
@@ -35,6 +36,7 @@ pub(super) struct SharedPartition {
     /// The bytes that clients have produced and fetched since the last load report.
     pub produced_bytes: AtomicU64,
     pub fetched_bytes: AtomicU64,
+    pub backpressure: Backpressure,
     location: RwLock<Arc<ReplicaLocation>>,
 }
 
@@ -81,6 +83,7 @@ impl SharedPartition {
             last_checkpoint: Arc::default(),
             produced_bytes: AtomicU64::new(0),
             fetched_bytes: AtomicU64::new(0),
+            backpressure: Backpressure::default(),
             location: RwLock::new(Arc::new(location)),
         }
     }

@@ -557,6 +557,7 @@ async fn start_cluster(
             u64::try_from(config.replica_lag_time_max_ms).unwrap_or(0),
         ),
         catch_up_bytes_per_second: config.catch_up_bytes_per_second,
+        max_catch_up_backpressure: Duration::from_millis(config.catch_up_backpressure_max_ms),
     };
     let cluster = Cluster::start(settings, stop.clone(), tasks);
     Ok((cluster, endpoint))

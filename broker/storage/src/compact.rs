@@ -57,6 +57,19 @@ impl LogDir {
         entries: Vec<(Offset, Bytes, i64)>,
         cleaned_to: Offset,
     ) -> Result<bool, Error> {
+        self.replace_purged_runs(id, old, entries, cleaned_to, None)
+    }
+
+    /// Like [`LogDir::replace_runs`], and records in the same step that tombstones or transaction
+    /// markers below `purged_to` were removed.
+    pub fn replace_purged_runs(
+        &self,
+        id: GroupId,
+        old: &[SealedRun],
+        entries: Vec<(Offset, Bytes, i64)>,
+        cleaned_to: Offset,
+        purged_to: Option<Offset>,
+    ) -> Result<bool, Error> {
         let (Some(first), Some(last)) = (old.first(), old.last()) else {
             return Ok(false);
         };
@@ -141,6 +154,9 @@ impl LogDir {
         );
         self.commit_rows(&mut rows, &changes)?;
         sealed.row = row;
+        if let Some(purged_to) = purged_to {
+            sealed.purges.record(generation, purged_to);
+        }
         sealed.runs.retain(|run| !old.contains(run));
         sealed.runs.extend(added);
         sealed.runs.sort_by_key(|run| run.base_offset);

@@ -11,7 +11,7 @@
 use super::error::Error;
 use super::keys;
 use super::log_dir::{LOCK_POISONED, LogDir};
-use super::rows::SealedRun;
+use super::rows::{GroupRow, SealedRun};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::entry::SnapshotHeader;
@@ -67,6 +67,17 @@ impl LogDir {
     /// Must not run concurrently with sealing or compaction of the same group. A single task
     /// performs all maintenance of a group.
     pub fn import_run(&self, id: GroupId, import: ImportBatch) -> Result<bool, Error> {
+        self.import_purged_run(id, import, None)
+    }
+
+    /// Like [`LogDir::import_run`], for records from which the source may have removed tombstones
+    /// or transaction markers below `purged_to`.
+    pub fn import_purged_run(
+        &self,
+        id: GroupId,
+        import: ImportBatch,
+        purged_to: Option<Offset>,
+    ) -> Result<bool, Error> {
         let group = self.group(id)?;
         let _placement = self.placement_lock.read().expect(LOCK_POISONED);
         let sealed_to = group
@@ -78,6 +89,11 @@ impl LogDir {
             return Ok(false);
         }
         self.sweep_orphans(&group)?;
+        // The generation is what records the purge across a restart.
+        let generation = match purged_to {
+            Some(_) => group.sealed.lock().expect(LOCK_POISONED).row.generation + 1,
+            None => 0,
+        };
         let base = import.base_offset.max(sealed_to);
         let mut rows = Vec::with_capacity(import.entries.len());
         let (mut bytes, mut max_timestamp_ms, mut at) = (0, -1, import.base_offset);
@@ -102,14 +118,14 @@ impl LogDir {
             }
             if entry >= base {
                 bytes += data.len() as u64;
-                rows.push((keys::record(id, 0, entry), data));
+                rows.push((keys::record(id, generation, entry), data));
             } else if at > base {
                 return Err(malformed("partly overlaps an existing run"));
             }
         }
         let excluded = group.sealed.lock().expect(LOCK_POISONED).excluded.clone();
         let run = SealedRun {
-            generation: 0,
+            generation,
             base_offset: base,
             next_offset: import.next_offset,
             bytes,
@@ -134,7 +150,18 @@ impl LogDir {
         }
         let mut changes = crate::aborted::rows(id, &run, &import.aborted);
         changes.push((keys::run(id, &run), Some(run.encode())));
+        if purged_to.is_some() {
+            let row = GroupRow {
+                generation,
+                ..sealed.row.clone()
+            };
+            changes.push((keys::group(id), Some(row.encode())));
+        }
         self.commit_rows(&mut rows, &changes)?;
+        if let Some(purged_to) = purged_to {
+            sealed.row.generation = generation;
+            sealed.purges.record(generation, purged_to);
+        }
         sealed.runs.push(run);
         sealed.swept = true;
         Ok(true)

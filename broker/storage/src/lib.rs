@@ -11,6 +11,7 @@
 //! - `aborted` stores the index of aborted transactions for sealed runs.
 //! - [`retention`] and [`compact`] reclaim space.
 //! - [`export`] and [`import`] transfer records to another replica.
+//! - [`purge`] tracks the tombstones that such a transfer can no longer carry.
 //! - [`moving`] moves a replica to another log directory.
 //! - [`inspect`] gives tools read-only access.
 //! - [`writer`] runs the write and sync threads of a log directory. The simulation does not use it.
@@ -33,6 +34,7 @@ pub mod log_dir;
 pub mod moving;
 mod placement;
 pub mod planned_read;
+pub mod purge;
 pub mod read;
 pub mod reserve;
 pub mod retention;

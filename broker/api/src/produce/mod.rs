@@ -24,7 +24,7 @@ use millrace_metadata::is_internal;
 use millrace_partition::{AppendInfo, AppendOrigin, TransactionGuard};
 use millrace_quota::QuotaKind;
 use millrace_raft::RaftError;
-use millrace_replica::AppendError;
+use millrace_replica::{AppendError, MAX_BACKPRESSURE_DELAY};
 use millrace_wire::batch::NO_TIMESTAMP;
 use millrace_wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use millrace_wire::messages::produce_response::{
@@ -90,6 +90,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
         };
     let mut transactional = TransactionalAppends::new(transactional_id, ctx.version);
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
+    let mut backpressure_deadline = None;
     let mut started = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let TopicProduceData {
@@ -104,6 +105,16 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
         let mut appends = Vec::with_capacity(partition_data.len());
         for data in partition_data {
             let index = data.index;
+            // The connection reads no further request meanwhile, so this slows `acks=0` too.
+            let handle = found.ok().and_then(|topic| topic.partition(index));
+            let resume_at =
+                handle.and_then(|handle| handle.backpressure().resume_at(std::time::Instant::now));
+            if let Some(resume_at) = resume_at {
+                let deadline = *backpressure_deadline.get_or_insert_with(|| {
+                    Instant::now() + MAX_BACKPRESSURE_DELAY.min(timeout / 2)
+                });
+                tokio::time::sleep_until(Instant::from_std(resume_at).min(deadline)).await;
+            }
             let params = AppendParams {
                 acks,
                 now_ms,

@@ -14,15 +14,17 @@
 //! A partition snapshot refers to records but does not contain them. The leader sends it only after
 //! the follower has the records, and the follower checks again before installing it. Either check
 //! alone would be enough. `sender.rs` is the leader side, `receiver.rs` is the follower side, and
-//! `protocol.rs` defines the messages. `progress.rs` detects followers that do not catch up.
+//! `protocol.rs` defines the messages. `progress.rs` detects followers that do not catch up, and
+//! `pacing.rs` slows their producers.
 //!
 //! **Invariants:**
 //!
 //! - Only committed records are transferred, so a leader change during a transfer is harmless.
 //! - Transfer batches arrive without gaps and end on entry boundaries.
-//! - Records that were imported are never sent again.
+//! - Records that were imported are sent again only if the leader has purged later tombstones.
 //! - Every step has a timeout, and raft retries a failed transfer.
 
+mod pacing;
 mod progress;
 mod protocol;
 mod rate_limit;
@@ -40,6 +42,7 @@ use millrace_common::ports::GroupId;
 use millrace_metadata::BrokerId;
 use millrace_replica::{Engine, PartitionHandle};
 use millrace_rpc::RpcError;
+use pacing::ProducerPacing;
 use raft::eraftpb::{Message, MessageType};
 use rate_limit::{RateLimiter, ReplicationThrottle};
 use receiver::IncomingTransfers;
@@ -48,7 +51,7 @@ use std::collections::HashSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -68,14 +71,17 @@ const CHUNK_BYTES: usize = 1 << 20;
 pub(super) struct TransferSettings {
     /// The rate limit for the backlogs of all outgoing transfers together.
     pub bytes_per_second: u64,
+    /// How long one follower may slow the producers of its partition.
+    pub max_backpressure: Duration,
     pub batch_bytes: u64,
     pub chunk_bytes: usize,
 }
 
 impl TransferSettings {
-    pub fn new(bytes_per_second: u64) -> TransferSettings {
+    pub fn new(bytes_per_second: u64, max_backpressure: Duration) -> TransferSettings {
         TransferSettings {
             bytes_per_second,
+            max_backpressure,
             batch_bytes: TRANSFER_BATCH_BYTES,
             chunk_bytes: CHUNK_BYTES,
         }
@@ -109,6 +115,7 @@ pub struct ReplicationThrottles {
 struct Counters {
     sent_bytes: AtomicU64,
     received_bytes: AtomicU64,
+    backpressure_events: AtomicU64,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -116,6 +123,8 @@ pub struct SnapshotTransferStats {
     /// Record bytes sent to followers and received from leaders since startup.
     pub sent_bytes: u64,
     pub received_bytes: u64,
+    /// How often producers were limited or paused for a follower.
+    pub backpressure_events: u64,
     /// The number of outgoing transfers in progress.
     pub in_progress: u64,
     /// The number of followers that do not catch up, for each of [`StallReason::ALL`].
@@ -135,6 +144,7 @@ struct Inner {
     /// reference.
     engine: OnceLock<Weak<Engine>>,
     queue: TransferQueue,
+    pacing: Mutex<ProducerPacing>,
     incoming: IncomingTransfers,
     rate_limiter: RateLimiter,
     /// Additional limits for the throttled partitions, outgoing and incoming.
@@ -161,6 +171,7 @@ impl SnapshotTransfer {
                 transport,
                 engine: OnceLock::new(),
                 queue: TransferQueue::default(),
+                pacing: Mutex::new(ProducerPacing::new(settings.max_backpressure)),
                 incoming: IncomingTransfers::default(),
                 rate_limiter: RateLimiter::new(settings.bytes_per_second),
                 throttled_out: ReplicationThrottle::new(),
@@ -208,6 +219,7 @@ impl SnapshotTransfer {
         SnapshotTransferStats {
             sent_bytes: counters.sent_bytes.load(Ordering::Relaxed),
             received_bytes: counters.received_bytes.load(Ordering::Relaxed),
+            backpressure_events: counters.backpressure_events.load(Ordering::Relaxed),
             in_progress: queue.in_progress() as u64,
             stalled: queue.stalled(),
         }
@@ -215,6 +227,10 @@ impl SnapshotTransfer {
 }
 
 impl Inner {
+    fn pacing(&self) -> MutexGuard<'_, ProducerPacing> {
+        self.pacing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     fn engine(&self) -> Option<Arc<Engine>> {
         self.engine.get()?.upgrade()
     }

@@ -153,6 +153,12 @@ impl CatchUps {
         Some(to_log)
     }
 
+    /// Returns true if the transfers to `target` keep failing.
+    pub fn is_failing(&self, target: Target) -> bool {
+        let catch_up = self.by_target.get(&target);
+        catch_up.is_some_and(|catch_up| catch_up.stall == Some(StallReason::Failing))
+    }
+
     /// Returns the number of stalled followers for each of [`StallReason::ALL`].
     pub fn stalled(&self, now: Instant) -> [u64; 4] {
         StallReason::ALL.map(|reason| {

@@ -14,6 +14,7 @@ use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_storage::import::ImportBatch;
+use millrace_storage::purge::{ImportSource, PurgeMark};
 use millrace_wire::batch::split;
 use serde::{Deserialize, Serialize};
 
@@ -40,6 +41,11 @@ pub(super) struct Begin {
     pub to: PeerId,
     pub next_offset: i64,
     pub log_start: i64,
+    /// The leader's [`PurgeMark`]. An older release reports no purges.
+    #[serde(default)]
+    pub purged_to: i64,
+    #[serde(default)]
+    pub purge_generation: u32,
 }
 
 /// The header of a contiguous piece of a transfer batch. The data follows it.
@@ -56,6 +62,9 @@ pub(super) struct Chunk {
     pub batch_bytes: u64,
     /// The byte position of this chunk in the transfer batch.
     pub at: u64,
+    /// Whether the leader understands [`TransferResponse::Throttled`].
+    #[serde(default)]
+    pub accepts_throttled: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,6 +79,11 @@ pub(super) enum TransferResponse {
     Busy,
     #[serde(rename = "Refused")]
     Rejected(String),
+    /// The follower's replication throttle delayed `response`.
+    Throttled {
+        delay_ms: u32,
+        response: Box<TransferResponse>,
+    },
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -91,6 +105,16 @@ pub(super) enum MalformedRequest {
 }
 
 impl Begin {
+    pub fn source(&self) -> ImportSource {
+        ImportSource {
+            peer: self.from,
+            mark: PurgeMark {
+                purged_to: Offset(self.purged_to),
+                generation: self.purge_generation,
+            },
+        }
+    }
+
     pub fn header(&self) -> SnapshotHeader {
         SnapshotHeader {
             next_offset: Offset(self.next_offset),
@@ -314,6 +338,7 @@ mod tests {
                 next: offsets.1,
                 batch_bytes: numbers[2],
                 at: numbers[0] ^ numbers[1],
+                accepts_throttled: true,
             });
             let encoded = request.encode(&data);
             let decoded = TransferRequest::decode(encoded.clone());

@@ -10,6 +10,7 @@ use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
+use millrace_storage::purge::ImportSource;
 use raft::eraftpb::Message;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -40,7 +41,8 @@ struct IncomingTransfer {
     to: PeerId,
     transfer_id: u64,
     header: SnapshotHeader,
-    /// The first missing offset.
+    source: ImportSource,
+    /// The first offset that is missing, or that remains to be pruned.
     first_missing: Offset,
     batch: Option<PartialBatch>,
     max_batch_bytes: u64,
@@ -60,6 +62,7 @@ struct PartialBatch {
 struct CompleteBatch {
     to: PeerId,
     header: SnapshotHeader,
+    source: ImportSource,
     base: Offset,
     next: Offset,
     bytes: Bytes,
@@ -187,6 +190,7 @@ impl IncomingTransfer {
         let complete = self.batch.take().map(|batch| CompleteBatch {
             to: self.to,
             header: self.header,
+            source: self.source,
             base,
             next,
             bytes: batch.data.freeze(),
@@ -279,14 +283,17 @@ impl Inner {
     }
 
     async fn begin(&self, from: BrokerId, begin: &Begin) -> Result<TransferResponse, String> {
-        let header = begin.header();
+        let (header, source) = (begin.header(), begin.source());
         if begin.log_start < 0 || begin.next_offset < begin.log_start {
             return Err("the snapshot's offset range is invalid".to_owned());
         }
         let handle = self.follower(from, begin)?;
         // Allow for the largest possible entry, plus 25% for the headers of small entries.
         let max_batch_bytes = TRANSFER_BATCH_BYTES.max(handle.max_entry_bytes() as u64) / 4 * 5;
-        let lookup = blocking(LOOKUP_TIMEOUT, move || handle.first_missing_offset(&header)).await;
+        let lookup = blocking(LOOKUP_TIMEOUT, move || {
+            handle.transfer_start_offset(&header, source)
+        })
+        .await;
         let first_missing = lookup
             .ok_or("timed out checking for missing records")?
             .map_err(|error| error.to_string())?;
@@ -299,6 +306,7 @@ impl Inner {
             to: begin.to,
             transfer_id: begin.transfer_id,
             header,
+            source,
             first_missing,
             batch: None,
             max_batch_bytes,
@@ -325,8 +333,25 @@ impl Inner {
             true => &self.throttled_in,
             false => &self.reassigned_in,
         };
+        let delayed_at = Instant::now();
         let throttled = throttle.wait_for(chunk.group, data.len() as u64);
         let _ = tokio::time::timeout(MAX_THROTTLE_DELAY, throttled).await;
+        let delay_ms = delayed_at.elapsed().as_millis() as u32;
+        let response = self.finish_chunk(chunk, complete).await?;
+        // The leader must not mistake the throttle for a slow follower, and slow its producers.
+        if chunk.accepts_throttled && throttle.applies_to(chunk.group) {
+            let response = Box::new(response);
+            return Ok(TransferResponse::Throttled { delay_ms, response });
+        }
+        Ok(response)
+    }
+
+    /// Imports the batch that `chunk` has completed, if any.
+    async fn finish_chunk(
+        &self,
+        chunk: &Chunk,
+        complete: Option<CompleteBatch>,
+    ) -> Result<TransferResponse, String> {
         let Some(complete) = complete else {
             return Ok(TransferResponse::More);
         };
@@ -357,6 +382,7 @@ impl Inner {
         let CompleteBatch {
             to,
             header,
+            source,
             base,
             next,
             bytes,
@@ -369,7 +395,7 @@ impl Inner {
             .handle(group)
             .filter(|handle| handle.peer() == to)
             .ok_or("the replica was removed from this broker")?;
-        let imported = handle.import(header, import);
+        let imported = handle.import(header, source, import);
         // Drop the handle so that the directory can close during the wait.
         drop(handle);
         tokio::time::timeout(IMPORT_TIMEOUT, imported)
@@ -380,7 +406,10 @@ impl Inner {
         let handle = self
             .handle(group)
             .ok_or("the replica was removed from this broker")?;
-        let lookup = blocking(LOOKUP_TIMEOUT, move || handle.first_missing_offset(&header)).await;
+        let lookup = blocking(LOOKUP_TIMEOUT, move || {
+            handle.transfer_start_offset(&header, source)
+        })
+        .await;
         lookup
             .ok_or("timed out checking for missing records")?
             .map_err(|error| error.to_string())
@@ -400,6 +429,7 @@ mod tests {
                 next_offset: Offset(100),
                 log_start: Offset(0),
             },
+            source: ImportSource::default(),
             first_missing: Offset(0),
             batch: None,
             max_batch_bytes: 1_000,
@@ -447,6 +477,7 @@ mod tests {
             next: 10,
             batch_bytes: 5,
             at,
+            accepts_throttled: false,
         };
         let mut add_chunk = |at, data: &[u8]| {
             let result = transfer.add_chunk(&chunk(at), data);

@@ -1,6 +1,7 @@
 //! The leader side of snapshot transfer: the queue of followers that need records, and the transfer
 //! to each.
 
+use super::pacing::AcceptedBatch;
 use super::progress::{CatchUps, RoundOutcome, Target};
 use super::protocol::{Begin, Chunk, TransferRequest, TransferResponse, pack};
 use super::{Inner, MAX_OUTGOING_TRANSFERS, SnapshotTransfer, blocking};
@@ -14,6 +15,7 @@ use millrace_replica::PartitionHandle;
 use millrace_rpc::RpcError;
 use millrace_storage as storage;
 use millrace_storage::import::ImportBatch;
+use millrace_storage::purge::PurgeMark;
 use raft::eraftpb::Message;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
@@ -36,6 +38,9 @@ const QUEUE_FULL_RETRY_INTERVAL: Duration = Duration::from_millis(50);
 /// The delay before a failure is reported to raft. Raft retries on the next heartbeat, so without
 /// it a failing transfer would restart many times per second.
 const FAILURE_BACKOFF: Duration = Duration::from_secs(1);
+/// How long purges are postponed for one transfer batch, and after a transfer for the next one.
+const BATCH_PURGE_HOLD_MS: i64 = 600_000;
+const FINAL_PURGE_HOLD_MS: i64 = 10_000;
 /// Transfers at least this large or this slow are logged.
 const LARGE_TRANSFER_BYTES: u64 = 64 << 20;
 const SLOW_TRANSFER_THRESHOLD: Duration = Duration::from_secs(5);
@@ -135,11 +140,10 @@ enum TransferError {
     InvalidResponse,
     #[error("timed out while the follower's broker was busy with other transfers")]
     Busy,
-    #[error(
-        "the follower requested records from offset {requested} after accepting everything below \
-         {accepted}"
-    )]
-    NoProgress { requested: Offset, accepted: Offset },
+    #[error("the follower requested offset {requested} after a batch from offset {previous}")]
+    NoProgress { requested: Offset, previous: Offset },
+    #[error("log compaction removed tombstones during the transfer")]
+    Purged,
     #[error("the log start has passed offset {0}")]
     LogStartAdvanced(Offset),
     #[error("cannot read the records: {0}")]
@@ -157,6 +161,7 @@ impl TransferError {
             self,
             TransferError::Stopped
                 | TransferError::NotLeader
+                | TransferError::Purged
                 | TransferError::Request(NotConnected | ConnectionLost)
         )
     }
@@ -174,6 +179,14 @@ struct OutgoingTransfer<'a> {
     backlog_end: Offset,
     broker: BrokerId,
     sent: u64,
+    /// The leader's purges, as announced to the follower.
+    mark: PurgeMark,
+    /// The offset from which this transfer has postponed purges.
+    held_from: Option<Offset>,
+    /// The time that the current batch has waited for replication throttles, and for the limit on
+    /// backlogs.
+    throttled: Duration,
+    rate_limited: Duration,
 }
 
 impl SnapshotTransfer {
@@ -297,6 +310,9 @@ impl Inner {
         let header = header.ok_or(TransferError::NoHeader)?;
         let (target, end) = ((group, message.to), header.next_offset);
         let backlog_end = self.queue.lock().catch_ups.on_started(target, end);
+        let handle = self.leader_handle(group, message.from)?;
+        let mark = blocking(READ_TIMEOUT, move || handle.purge_mark()).await;
+        let mark = mark.ok_or(TransferError::ReadTimeout)??;
         let mut transfer = OutgoingTransfer {
             inner: self,
             id: uuid::Uuid::new_v4().as_u64_pair().0,
@@ -307,9 +323,14 @@ impl Inner {
             backlog_end,
             broker,
             sent: 0,
+            mark,
+            held_from: None,
+            throttled: Duration::ZERO,
+            rate_limited: Duration::ZERO,
         };
-        transfer.run().await?;
-        Ok((broker, transfer.sent))
+        let result = transfer.run().await;
+        transfer.finish(&result).await;
+        result.map(|()| (broker, transfer.sent))
     }
 
     /// Returns the local replica if it is still the leader.
@@ -326,33 +347,129 @@ impl Inner {
 
 impl OutgoingTransfer<'_> {
     async fn run(&mut self) -> Result<(), TransferError> {
-        let mut accepted = None;
+        let mut previous = None;
         let mut reply = self.begin().await?;
+        let started_at = Instant::now();
         loop {
             let requested = match reply {
                 TransferResponse::Complete => return Ok(()),
                 TransferResponse::Needs(offset) => Offset(offset),
                 TransferResponse::Rejected(reason) => return Err(TransferError::Rejected(reason)),
-                TransferResponse::More | TransferResponse::Busy => {
+                TransferResponse::More
+                | TransferResponse::Busy
+                | TransferResponse::Throttled { .. } => {
                     return Err(TransferError::InvalidResponse);
                 }
             };
-            match accepted {
-                Some(accepted) if requested < accepted => {
+            match previous {
+                // A follower that is pruning may use only the first part of a batch.
+                Some(previous) if requested <= previous => {
                     return Err(TransferError::NoProgress {
                         requested,
-                        accepted,
+                        previous,
                     });
                 }
                 Some(_) => {}
-                None => self.log_if_large(requested)?,
+                None => {
+                    self.log_if_large(requested)?;
+                    self.pause_producers()?;
+                }
             }
             if requested >= self.header.next_offset {
                 return Err(TransferError::InvalidResponse);
             }
+            // A follower that accepts nothing must not postpone purges with each attempt.
+            let is_failing = self.inner.queue.lock().catch_ups.is_failing(self.target());
+            self.held_from = (previous.is_some() || !is_failing).then_some(requested);
+            previous = Some(requested);
+            let (read_at, sent_before) = (Instant::now(), self.sent);
             let batch = self.read(requested).await?;
-            accepted = Some(batch.next_offset);
             reply = self.send(&batch).await?;
+            if matches!(
+                reply,
+                TransferResponse::Needs(_) | TransferResponse::Complete
+            ) {
+                let bytes = self.sent - sent_before;
+                self.limit_producers(bytes, batch.next_offset, read_at, started_at)?;
+            }
+        }
+    }
+
+    fn target(&self) -> Target {
+        (self.group, self.to)
+    }
+
+    /// Pauses the partition's producers if sealing has overtaken several short rounds.
+    fn pause_producers(&self) -> Result<(), TransferError> {
+        let handle = self.inner.leader_handle(self.group, self.from)?;
+        let now = Instant::now().into_std();
+        let pause = self.inner.pacing().on_round_started(self.target(), now);
+        if let Some(pause) = pause {
+            handle.backpressure().pause(now + pause);
+            self.count_backpressure();
+        }
+        Ok(())
+    }
+
+    /// Updates the producers' rate limit after the follower accepted a batch that ends at `end`.
+    fn limit_producers(
+        &mut self,
+        bytes: u64,
+        end: Offset,
+        read_at: Instant,
+        round_started_at: Instant,
+    ) -> Result<(), TransferError> {
+        let handle = self.inner.leader_handle(self.group, self.from)?;
+        let throttled = std::mem::take(&mut self.throttled);
+        let waited = throttled + std::mem::take(&mut self.rate_limited);
+        let batch = AcceptedBatch {
+            bytes,
+            busy: read_at.elapsed().saturating_sub(waited),
+            throttled,
+            remaining_bytes: handle.bytes_between(end, handle.positions().high_watermark, u64::MAX),
+            round_time: round_started_at.elapsed(),
+        };
+        let now = Instant::now().into_std();
+        let limit = self.inner.pacing().on_batch(self.target(), batch, now);
+        match limit {
+            Some((rate, duration)) => {
+                handle.backpressure().limit(self.to, rate, now + duration);
+                self.count_backpressure();
+            }
+            None => handle.backpressure().lift(self.to),
+        }
+        Ok(())
+    }
+
+    fn count_backpressure(&self) {
+        let events = &self.inner.counters.backpressure_events;
+        events.fetch_add(1, Ordering::Relaxed);
+    }
+
+    /// Stops delaying producers and log compaction, except as far as the next round needs it.
+    async fn finish(&self, result: &Result<(), TransferError>) {
+        let Some(handle) = self.inner.handle(self.group) else {
+            return;
+        };
+        match result {
+            Ok(()) => {
+                let now = Instant::now().into_std();
+                self.inner.pacing().on_round_completed(self.target(), now);
+            }
+            // The follower is not at fault, and raft retries.
+            Err(TransferError::LogStartAdvanced(_) | TransferError::Purged) => {}
+            Err(_) => handle.backpressure().lift(self.to),
+        }
+        if let Some(from) = self.held_from {
+            let from = if result.is_ok() {
+                self.header.next_offset
+            } else {
+                from
+            };
+            let to = self.to;
+            // If this fails, the longer hold of the last batch expires by itself.
+            let shorten = move || handle.hold_purges(to, from, FINAL_PURGE_HOLD_MS);
+            let _ = blocking(READ_TIMEOUT, shorten).await;
         }
     }
 
@@ -380,6 +497,8 @@ impl OutgoingTransfer<'_> {
             to: self.to,
             next_offset: self.header.next_offset.0,
             log_start: self.header.log_start.0,
+            purged_to: self.mark.purged_to.0,
+            purge_generation: self.mark.generation,
         });
         let request = request.encode(&[]);
         let deadline = Instant::now() + BUSY_TIMEOUT;
@@ -401,8 +520,19 @@ impl OutgoingTransfer<'_> {
         let handle = self.inner.leader_handle(self.group, self.from)?;
         let upto = self.header.next_offset;
         let max_bytes = self.inner.settings.batch_bytes;
-        let read = blocking(READ_TIMEOUT, move || handle.export(from, upto, max_bytes)).await;
-        let batch = read.ok_or(TransferError::ReadTimeout)??;
+        let (to, held_from) = (self.to, self.held_from);
+        let export = move || -> Result<_, storage::Error> {
+            if let Some(held_from) = held_from {
+                handle.hold_purges(to, held_from, BATCH_PURGE_HOLD_MS)?;
+            }
+            // The mark is read last, so that it covers a purge during the export.
+            Ok((handle.export(from, upto, max_bytes)?, handle.purge_mark()?))
+        };
+        let read = blocking(READ_TIMEOUT, export).await;
+        let (batch, mark) = read.ok_or(TransferError::ReadTimeout)??;
+        if mark != self.mark && mark.purged_to > from {
+            return Err(TransferError::Purged);
+        }
         batch.ok_or(TransferError::LogStartAdvanced(from))
     }
 
@@ -421,12 +551,17 @@ impl OutgoingTransfer<'_> {
                 next: import.next_offset.0,
                 batch_bytes: batch.len() as u64,
                 at: at as u64,
+                accepts_throttled: true,
             });
+            let throttled_at = Instant::now();
             throttle.wait_for(self.group, data.len() as u64).await;
+            self.throttled += throttled_at.elapsed();
             // Newer records are exempt, as they are for a follower that is in sync. Otherwise a
             // limit below the produce rate would keep the follower behind forever.
             if import.base_offset < self.backlog_end {
+                let limited_at = Instant::now();
                 self.inner.rate_limiter.wait_for(data.len() as u64).await;
+                self.rate_limited += limited_at.elapsed();
             }
             self.inner.leader_handle(self.group, self.from)?;
             let timeout = if is_last {
@@ -435,6 +570,13 @@ impl OutgoingTransfer<'_> {
                 RESPONSE_TIMEOUT
             };
             let reply = self.call(request.encode(&data), timeout).await?;
+            let reply = match reply {
+                TransferResponse::Throttled { delay_ms, response } => {
+                    self.throttled += Duration::from_millis(delay_ms.into());
+                    *response
+                }
+                reply => reply,
+            };
             self.sent += data.len() as u64;
             let sent = &self.inner.counters.sent_bytes;
             sent.fetch_add(data.len() as u64, Ordering::Relaxed);

@@ -1,8 +1,10 @@
 //! Snapshot transfer tests with several engines in one process, connected either by direct calls
 //! with fault injection or by sockets.
 
+mod compacted;
 mod harness;
 mod sockets;
+mod under_load;
 
 use super::protocol::{Begin, Chunk, TransferRequest, TransferResponse};
 use harness::{ChunkFault, GROUP, Harness, SnapshotMode, peer_of, readable};
@@ -298,6 +300,8 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
         to: peer_of(follower),
         next_offset: 1_000,
         log_start: 0,
+        purged_to: 0,
+        purge_generation: 0,
     };
     let request =
         |to, from, message: &TransferRequest| harness.call(to, from, message.encode(b"data"));
@@ -359,6 +363,7 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
         next: 10,
         batch_bytes: 100,
         at: 0,
+        accepts_throttled: false,
     };
     for (from, chunk) in [
         (other, chunk.clone()),

@@ -213,6 +213,9 @@ metrics! {
     CATCH_UPS_STALLED: Gauge "millrace_catch_ups_stalled" ["reason"]
         "Followers of this broker's partitions that repeated snapshot transfers bring no closer. \
          The reason is failing, retention, throttled or too_slow.",
+    CATCH_UP_BACKPRESSURE: Counter "millrace_catch_up_backpressure_events" []
+        "Times that this broker set or renewed a limit on a partition's producers, so that a \
+         follower can catch up.",
     CATCH_UP_SENT: Counter "millrace_catch_up_sent_bytes" []
         "Bytes of records sent to other brokers in snapshot transfers.",
     CATCH_UP_RECEIVED: Counter "millrace_catch_up_received_bytes" []

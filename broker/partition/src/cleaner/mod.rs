@@ -7,11 +7,13 @@
 //! **Invariants:** offsets never change, and a batch that keeps all its records is returned byte
 //! for byte. Neither the map nor the cleaner is given anything at or beyond the last stable offset.
 
+mod intersect;
 mod offset_map;
 #[cfg(test)]
 mod tests;
 mod transactions;
 
+pub use intersect::intersect;
 pub use offset_map::{OffsetMap, OffsetMapSettings};
 pub use transactions::{AbortedRange, AbortedRanges};
 
@@ -107,6 +109,8 @@ pub struct Cleaner<'a> {
     aborted: &'a AbortedRanges,
     last_producer_batches: &'a HashMap<i64, LastProducerBatch>,
     open: OpenTransactions,
+    purge_limit: Option<i64>,
+    purged_to: Option<i64>,
 }
 
 /// The result of scanning a batch's records.
@@ -115,6 +119,7 @@ struct RecordScan {
     kept: u32,
     removed: u32,
     keeps_tombstones: bool,
+    removes_tombstones: bool,
 }
 
 impl<'a> Cleaner<'a> {
@@ -130,7 +135,20 @@ impl<'a> Cleaner<'a> {
             aborted,
             last_producer_batches,
             open: OpenTransactions::default(),
+            purge_limit: None,
+            purged_to: None,
         }
+    }
+
+    /// Keeps expired tombstones and markers in the batches that end above `limit`.
+    pub fn set_purge_limit(&mut self, limit: Option<i64>) {
+        self.purge_limit = limit;
+    }
+
+    /// Returns the end of the last batch that lost an expired tombstone or marker since the
+    /// previous call.
+    pub fn take_purged_to(&mut self) -> Option<i64> {
+        self.purged_to.take()
     }
 
     /// Cleans the next batch of the log.
@@ -154,6 +172,9 @@ impl<'a> Cleaner<'a> {
         } else {
             self.scan_records(batch)?
         };
+        if (is_control && discards) || (scan.removes_tombstones && self.is_past_horizon(header)) {
+            self.purged_to = Some(header.next_offset());
+        }
         if scan.kept == 0 {
             return self.without_records(batch);
         }
@@ -176,6 +197,7 @@ impl<'a> Cleaner<'a> {
                     record.value.is_none() && !batch.header().attributes.is_control();
             } else {
                 scan.removed += 1;
+                scan.removes_tombstones |= record.value.is_none();
             }
         }
         Ok(scan)
@@ -197,6 +219,9 @@ impl<'a> Cleaner<'a> {
     fn is_past_horizon(&self, header: &BatchHeader) -> bool {
         let horizon_ms = header.delete_horizon_ms();
         horizon_ms.is_some_and(|horizon_ms| horizon_ms <= self.policy.now_ms)
+            && self
+                .purge_limit
+                .is_none_or(|limit| header.next_offset() <= limit)
     }
 
     fn without_records(&self, batch: &Batch) -> Result<CleanedBatch, Error> {
@@ -208,13 +233,7 @@ impl<'a> Cleaner<'a> {
         if header.record_count == 0 {
             return Ok(CleanedBatch::Keep(batch.bytes().clone()));
         }
-        let settings = BatchSettings {
-            compression: Compression::None,
-            delete_horizon_ms: None,
-            max_timestamp_ms: Some(header.max_timestamp_ms),
-            ..settings_of(header)?
-        };
-        build(header, BatchBuilder::new(settings)).map(CleanedBatch::Emptied)
+        emptied(header).map(CleanedBatch::Emptied)
     }
 
     fn is_last_producer_batch(&self, header: &BatchHeader) -> bool {
@@ -254,11 +273,29 @@ impl<'a> Cleaner<'a> {
         &self,
         batch: &Batch,
     ) -> Result<impl Iterator<Item = Result<Record, Error>> + use<>, Error> {
-        let base_offset = batch.header().base_offset;
-        let fail = move |error| Error::Records { base_offset, error };
-        let records = batch.records(self.policy.limit_bytes).map_err(fail)?;
-        Ok(records.map(move |record| record.map_err(|error| fail(error.into()))))
+        records_of(batch, self.policy.limit_bytes)
     }
+}
+
+fn records_of(
+    batch: &Batch,
+    limit_bytes: usize,
+) -> Result<impl Iterator<Item = Result<Record, Error>> + use<>, Error> {
+    let base_offset = batch.header().base_offset;
+    let fail = move |error| Error::Records { base_offset, error };
+    let records = batch.records(limit_bytes).map_err(fail)?;
+    Ok(records.map(move |record| record.map_err(|error| fail(error.into()))))
+}
+
+/// Builds a batch with this header and no records.
+fn emptied(header: &BatchHeader) -> Result<Bytes, Error> {
+    let settings = BatchSettings {
+        compression: Compression::None,
+        delete_horizon_ms: None,
+        max_timestamp_ms: Some(header.max_timestamp_ms),
+        ..settings_of(header)?
+    };
+    build(header, BatchBuilder::new(settings))
 }
 
 /// Returns the record's offset after checking that it is inside the batch's range.

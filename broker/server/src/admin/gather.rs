@@ -349,6 +349,7 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         MetricFamily::single(&table::MOVED_BYTES, engine.moved_bytes()),
         MetricFamily::single(&table::CATCH_UPS, transfers.in_progress),
         MetricFamily::new(&table::CATCH_UPS_STALLED, stalled),
+        MetricFamily::single(&table::CATCH_UP_BACKPRESSURE, transfers.backpressure_events),
         MetricFamily::single(&table::CATCH_UP_SENT, transfers.sent_bytes),
         MetricFamily::single(&table::CATCH_UP_RECEIVED, transfers.received_bytes),
         MetricFamily::single(

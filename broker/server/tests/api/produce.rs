@@ -30,6 +30,24 @@ async fn produce_error(client: &mut Client, topic: &str, records: Bytes) -> Erro
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn backpressure_delays_a_request_but_not_beyond_its_timeout() {
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    client.create_topic("t", 1, &[]).await;
+    let started_at = std::time::Instant::now();
+    for handle in broker.server.broker.replicas.engine().partitions() {
+        handle
+            .backpressure()
+            .pause(started_at + Duration::from_secs(3_600));
+    }
+    let mut request = produce_request("t", 0, batch(&["a"]), -1);
+    request.timeout_ms = 600;
+    let response = client.call(9, &request).await;
+    assert_eq!(response.responses[0].partition_responses[0].error_code, 0);
+    assert!(started_at.elapsed() >= Duration::from_millis(300));
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn records_round_trip_in_every_version_and_codec() {
     let broker = Broker::start(&[]).await;
     let mut client = broker.connect().await;

@@ -7,9 +7,12 @@ use crate::world::World;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
+use millrace_replica::compaction;
+use millrace_replica::prune::prune_and_import;
 use millrace_storage::Error;
 use millrace_storage::import::ImportBatch;
 use millrace_storage::log_dir::LogDir;
+use millrace_storage::purge::ImportSource;
 
 impl World {
     /// Copies the records that a snapshot covers to its recipient. Returns false if that was not
@@ -31,7 +34,16 @@ impl World {
         ));
         let source = self.brokers[from].running().log_dir.clone();
         let target = self.brokers[to].running().log_dir.clone();
-        let covered = match target.import_start_offset(group, &header) {
+        let peer = in_flight.message.from;
+        let leader = match source.purge_mark(group) {
+            Ok(mark) => ImportSource { peer, mark },
+            Err(error) => {
+                return self
+                    .handle_error(from, "look up purges", &error)
+                    .map(|()| false);
+            }
+        };
+        let covered = match target.transfer_start_offset(group, &header, leader) {
             Ok(Some(covered)) => covered,
             Ok(None) => return Ok(true),
             Err(error) => {
@@ -61,8 +73,20 @@ impl World {
                         .map(|()| false);
                 }
             }
-            if let Err(error) = target.import_run(group, import) {
-                return self.handle_error(to, "import", &error).map(|()| false);
+            // Without a size limit, only a gap between the follower's runs ends a step early.
+            while let Ok(Some(at)) = target.transfer_start_offset(group, &header, leader) {
+                if at >= next {
+                    break;
+                }
+                match prune_and_import(&target, group, leader, at, import.clone(), u64::MAX) {
+                    Ok(()) => {}
+                    Err(compaction::Error::Storage(error)) => {
+                        return self.handle_error(to, "import", &error).map(|()| false);
+                    }
+                    Err(error) => {
+                        return self.fault(to, &format!("prune: {error}")).map(|()| false);
+                    }
+                }
             }
         }
         match target.import_start_offset(group, &header) {

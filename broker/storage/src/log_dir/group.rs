@@ -5,6 +5,7 @@ use crate::column_families::ColumnFamily;
 use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::log::{Position, Record, RecordLocation};
+use crate::purge::PurgeState;
 use crate::rows::{GroupRow, SealedRun};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
@@ -24,6 +25,7 @@ pub(crate) struct SealedState {
     pub row: GroupRow,
     /// The sealed runs, oldest first. They do not overlap.
     pub runs: Vec<SealedRun>,
+    pub purges: PurgeState,
     /// Whether orphaned records have been removed since the directory was opened or an ingest
     /// failed.
     pub swept: bool,
@@ -60,6 +62,7 @@ impl GroupStorage {
         GroupStorage {
             log,
             sealed: Mutex::new(SealedState {
+                purges: PurgeState::new(row.generation, &runs),
                 row,
                 runs,
                 swept: false,

@@ -64,6 +64,9 @@ settings! {
     "millrace.catch.up.bytes.per.second", Long, "104857600", AtLeast(1_048_576), Medium, ReadOnly, Supported,
         "The limit on the total rate at which this broker sends records to replicas that are far \
          behind. Records that are produced while a replica catches up do not count against it.";
+    "millrace.catch.up.backpressure.max.ms", Long, "600000", AtLeast(0), Medium, ReadOnly, Supported,
+        "How long a leader may slow the producers of a partition so that a follower can catch up. \
+         That follower then causes no backpressure for five times as long. 0 never slows producers.";
     "millrace.reassignment.bytes.per.second", Long, "52428800", AtLeast(1_048_576), Medium, ClusterWide, Supported,
         "The limit on the total rate at which a broker receives the existing records of partitions \
          that are being reassigned to it. follower.replication.throttled.rate takes precedence.";

@@ -2,7 +2,8 @@
 
 use crate::snapshot::protocol::{Chunk, TransferRequest, TransferResponse};
 use crate::snapshot::{
-    ResponseFuture, SnapshotTransfer, SnapshotTransferStats, SnapshotTransport, TransferSettings,
+    ReplicationThrottles, ResponseFuture, SnapshotTransfer, SnapshotTransferStats,
+    SnapshotTransport, TransferSettings,
 };
 use bytes::Bytes;
 use millrace_common::ids::Offset;
@@ -349,6 +350,7 @@ impl Harness {
         });
         let settings = TransferSettings {
             bytes_per_second: self.bytes_per_second,
+            max_backpressure: Duration::from_secs(600),
             batch_bytes: 64 << 10,
             chunk_bytes: 16 << 10,
         };
@@ -463,6 +465,14 @@ impl Harness {
             contents(&self.handle(broker)) == expected,
             "the follower's records differ"
         );
+    }
+
+    pub fn throttle_received(&self, broker: BrokerId, bytes_per_second: u64) {
+        let node = self.net.node(broker).expect("the broker is running");
+        node.snapshot_transfer.set_throttles(ReplicationThrottles {
+            received: (bytes_per_second, [GROUP].into()),
+            ..ReplicationThrottles::default()
+        });
     }
 
     pub fn stats(&self, broker: BrokerId) -> SnapshotTransferStats {

@@ -39,6 +39,7 @@ impl Broker {
             is_controller: true,
             max_replica_lag: Duration::from_secs(10),
             catch_up_bytes_per_second: 100 << 20,
+            max_catch_up_backpressure: Duration::from_secs(600),
         };
         let (stop, tasks) = (CancellationToken::new(), TaskTracker::new());
         let cluster = Cluster::start(settings, stop.clone(), &tasks);

@@ -3,6 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod properties;
+mod purges;
 mod rules;
 
 use super::*;

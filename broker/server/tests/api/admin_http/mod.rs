@@ -123,6 +123,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_replica_moved_bytes counter []
         millrace_catch_ups gauge []
         millrace_catch_ups_stalled gauge [reason]
+        millrace_catch_up_backpressure_events counter []
         millrace_catch_up_sent_bytes counter []
         millrace_catch_up_received_bytes counter []
         millrace_replicas_rebuilt counter []

@@ -1,0 +1,138 @@
+//! Tracks *purges*: removals of tombstones and transaction markers by log compaction.
+//!
+//! A follower that copies a range after a purge never sees the tombstone, so it must remove the
+//! deleted values from its older records in another way. It *prunes* them: it compares its records
+//! with the leader's, and keeps only those that both replicas have.
+//!
+//! This state is in memory only. After a restart, every run of a generation above 0 is assumed to
+//! have been purged, and pruning starts over.
+//!
+//! **Invariant:** a run of generation 0 lacks no purged record.
+
+use crate::error::Error;
+use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::rows::SealedRun;
+use millrace_common::entry::SnapshotHeader;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{GroupId, PeerId};
+use std::collections::BTreeMap;
+
+/// The extent of one replica's purges. It changes with every purge.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct PurgeMark {
+    /// No record at or above this offset was purged.
+    pub purged_to: Offset,
+    /// No later generation of runs purged a record.
+    pub generation: u32,
+}
+
+/// The replica that exports records, and its purges at that time.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct ImportSource {
+    pub peer: PeerId,
+    pub mark: PurgeMark,
+}
+
+pub(crate) struct PurgeState {
+    mark: PurgeMark,
+    /// Below the offset, the runs hold no record that the source lacks.
+    pruned: Option<(ImportSource, Offset)>,
+    /// The next offset of each follower that is being sent records, and when its hold expires.
+    holds: BTreeMap<PeerId, (Offset, i64)>,
+}
+
+impl PurgeState {
+    pub fn new(generation: u32, runs: &[SealedRun]) -> PurgeState {
+        let rewritten = runs.iter().filter(|run| run.generation > 0);
+        let purged_to = rewritten.map(|run| run.next_offset).max();
+        PurgeState {
+            mark: PurgeMark {
+                purged_to: purged_to.unwrap_or_default(),
+                generation,
+            },
+            pruned: None,
+            holds: BTreeMap::new(),
+        }
+    }
+
+    /// Records that the runs of `generation` lack purged records below `purged_to`.
+    pub fn record(&mut self, generation: u32, purged_to: Offset) {
+        self.mark = PurgeMark {
+            purged_to: purged_to.max(self.mark.purged_to),
+            generation,
+        };
+    }
+}
+
+impl LogDir {
+    fn with_purges<T>(
+        &self,
+        id: GroupId,
+        access: impl FnOnce(&mut PurgeState) -> T,
+    ) -> Result<T, Error> {
+        let group = self.group(id)?;
+        let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
+        Ok(access(&mut sealed.purges))
+    }
+
+    pub fn purge_mark(&self, id: GroupId) -> Result<PurgeMark, Error> {
+        self.with_purges(id, |purges| purges.mark)
+    }
+
+    /// Returns the offset from which `source` must send records. It is below
+    /// [`LogDir::import_start_offset`] while existing runs remain to be pruned.
+    pub fn transfer_start_offset(
+        &self,
+        id: GroupId,
+        header: &SnapshotHeader,
+        source: ImportSource,
+    ) -> Result<Option<Offset>, Error> {
+        let missing = self.import_start_offset(id, header)?;
+        if missing.is_none_or(|missing| missing >= source.mark.purged_to) {
+            return Ok(missing);
+        }
+        let pruned_to = match self.with_purges(id, |purges| purges.pruned)? {
+            Some((pruned_with, offset)) if pruned_with == source => offset,
+            _ => Offset(0),
+        };
+        Ok(Some(pruned_to.max(header.log_start)))
+    }
+
+    /// Records that the runs below `offset` need no further pruning against `source`.
+    pub fn set_pruned(
+        &self,
+        id: GroupId,
+        source: ImportSource,
+        offset: Offset,
+    ) -> Result<(), Error> {
+        self.with_purges(id, |purges| purges.pruned = Some((source, offset)))
+    }
+
+    /// Postpones, until `until_ms`, the purges that would restart the transfer to `follower`, which
+    /// has reached offset `from`. Replaces the follower's earlier hold.
+    pub fn hold_purges(
+        &self,
+        id: GroupId,
+        follower: PeerId,
+        from: Offset,
+        until_ms: i64,
+    ) -> Result<(), Error> {
+        self.with_purges(id, |purges| {
+            purges.holds.insert(follower, (from, until_ms));
+        })
+    }
+
+    /// Returns the offset from which log compaction should purge nothing, if there is a hold.
+    pub fn purge_limit(&self, id: GroupId, now_ms: i64) -> Result<Option<Offset>, Error> {
+        self.with_purges(id, |purges| {
+            purges.holds.retain(|_, (_, until_ms)| *until_ms > now_ms);
+            let from = purges.holds.values().map(|(from, _)| *from).min()?;
+            // A transfer that is still below the mark starts over whenever the mark changes.
+            Some(if from < purges.mark.purged_to {
+                Offset(0)
+            } else {
+                from
+            })
+        })
+    }
+}
