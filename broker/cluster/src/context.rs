@@ -2,6 +2,7 @@
 //! the metadata and the peer connections, and the table of connected brokers.
 
 use crate::connections::dispatcher::BrokerInfo;
+use crate::quorum::history::LocalHistory;
 use millrace_balancer::ReassignmentWait;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataHandle};
@@ -20,6 +21,8 @@ pub(crate) struct Context {
     pub metadata_replica: PeerId,
     /// Whether the metadata replica may become a voter.
     pub is_controller: bool,
+    /// The bootstrap or restore from which this broker's metadata descends.
+    pub history: Mutex<LocalHistory>,
     /// The connected brokers and their handshake information.
     pub up: Mutex<BTreeMap<BrokerId, BrokerInfo>>,
     /// When each broker last went down.

@@ -56,10 +56,12 @@ use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{Engine, Network};
 use millrace_rpc::{self as rpc, PeerAddress, Peers, RpcError};
 use quorum::Quorum;
+use quorum::history::LocalHistory;
 use snapshot::{SnapshotTransfer, TransferSettings};
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -84,6 +86,8 @@ pub struct ClusterSettings {
     pub peers: rpc::PeerSettings,
     /// The raft peer id of this broker's metadata replica.
     pub metadata_replica: PeerId,
+    /// The log directory that holds the metadata replica.
+    pub metadata_directory: PathBuf,
     /// The initial controllers, which bootstrap the metadata quorum. They may include this broker.
     pub controllers: Vec<InitialController>,
     /// Addresses at which to discover other brokers, whose ids need not be known.
@@ -136,6 +140,7 @@ impl Cluster {
             me: settings.peers.broker,
             metadata_replica: settings.metadata_replica,
             is_controller: settings.is_controller,
+            history: Mutex::new(LocalHistory::new(settings.metadata_directory)),
             up: Default::default(),
             down_since: Default::default(),
             connectivity_changes: Default::default(),
@@ -222,10 +227,13 @@ impl Cluster {
         let _ = context.engine.set(Arc::downgrade(&engine));
         snapshot_transfer.set_engine(&engine);
         let _ = context.metadata.set(metadata.clone());
-        let startup_last_index = match engine.has_metadata() {
-            true => quorum.metadata_last_index(metadata).await?,
-            false => 0,
+        let status = if engine.has_metadata() {
+            Some(quorum.metadata_status(metadata).await?)
+        } else {
+            None
         };
+        quorum.load_history(status.as_ref(), &metadata.image())?;
+        let startup_last_index = status.map_or(0, |status| status.last_index);
         let _ = quorum.startup_last_index.set(startup_last_index);
         context.peers().listen(listeners);
         discovery.dial_known_brokers();

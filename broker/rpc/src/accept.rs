@@ -331,6 +331,10 @@ async fn read_frames(
         .next(connection.context.settings.idle_timeout)
         .await?
     {
+        // Buffered frames are read without yielding, so the caller would notice this too late.
+        if connection.inbound.stop.is_cancelled() {
+            break;
+        }
         let counters = &connection.peer.counters;
         PeerCounters::add(&counters.received_frames, 1);
         PeerCounters::add(

@@ -291,6 +291,14 @@ impl Peers {
         probe::probe(&self.context, address).await
     }
 
+    /// Closes the connections from `broker` and discards their unread frames. The broker must pass
+    /// [`PeerHandler::check_admission`] again.
+    pub fn close_inbound(&self, broker: BrokerId) {
+        if let Some(peer) = self.context.peer(broker) {
+            peer.close_inbound();
+        }
+    }
+
     /// Queues a one-way notification without blocking. Returns false if it cannot be queued.
     pub fn notify(&self, to: BrokerId, kind: u16, body: Bytes) -> bool {
         let Some(peer) = self.context.peer(to) else {

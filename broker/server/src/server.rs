@@ -550,6 +550,7 @@ async fn start_cluster(
     let settings = cluster::ClusterSettings {
         peers,
         metadata_replica: identity.metadata_replica,
+        metadata_directory: config.log_dirs[0].clone(),
         controllers,
         bootstrap,
         is_controller: config.is_controller,

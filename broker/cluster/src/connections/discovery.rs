@@ -265,6 +265,9 @@ impl Discovery {
                     ..
                 }) => {
                     let info = decode::<BrokerInfo>(broker, &info);
+                    if let Some(claim) = info.as_ref().and_then(|info| info.history.as_ref()) {
+                        lock(&self.context.history).record_if_older(claim);
+                    }
                     knows_a_cluster |= info.is_some_and(|info| info.knows_a_cluster);
                     if self.book.record(broker, addresses) {
                         tracing::info!(

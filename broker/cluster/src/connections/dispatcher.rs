@@ -5,6 +5,7 @@ use crate::Components;
 use crate::context::lock;
 use crate::leadership::leaders::LeaderAnnouncements;
 use crate::leadership::preferred_leader::TransferRequest;
+use crate::quorum::history::HistoryClaim;
 use crate::snapshot::SnapshotTransfer;
 use bytes::Bytes;
 use millrace_common::ports::{GroupId, PeerId};
@@ -22,6 +23,7 @@ pub(crate) const ANNOUNCE_LEADERS: u16 = 1;
 pub(crate) const TRANSFER_LEADERSHIP: u16 = 2;
 pub(crate) const REPLICA_FENCED: u16 = 3;
 pub(crate) const STALE_DISK: u16 = 4;
+pub(crate) const ANNOUNCE_HISTORY: u16 = 5;
 
 /// Request kinds.
 pub(crate) const BOOTSTRAP_STATUS: u16 = 1;
@@ -57,6 +59,9 @@ pub(crate) struct BrokerInfo {
     #[serde(default)]
     #[serde(rename = "log_end")]
     pub startup_last_index: Option<u64>,
+    /// `None` if the broker belongs to no history yet, or runs an older release.
+    #[serde(default)]
+    pub history: Option<HistoryClaim>,
 }
 
 pub(crate) struct Dispatcher {
@@ -86,6 +91,7 @@ impl PeerHandler for Dispatcher {
             is_controller: self.cluster.context.is_controller,
             incarnation: Some(self.cluster.quorum.incarnation),
             startup_last_index: self.cluster.quorum.startup_last_index.get().copied(),
+            history: self.cluster.quorum.history_claim(),
             knows_a_cluster: {
                 let metadata = self.cluster.context.metadata.get();
                 metadata.is_some_and(|metadata| !metadata.image().brokers.is_empty())
@@ -98,10 +104,13 @@ impl PeerHandler for Dispatcher {
     }
 
     fn check_admission(&self, broker: BrokerId, info: &Bytes) -> Result<(), String> {
-        match decode::<BrokerInfo>(broker, info) {
-            Some(info) => self.cluster.quorum.check_stale_disk(broker, &info),
-            None => Ok(()),
+        let Some(info) = decode::<BrokerInfo>(broker, info) else {
+            return Ok(());
+        };
+        if let Some(claim) = &info.history {
+            self.cluster.quorum.check_history(broker, claim)?;
         }
+        self.cluster.quorum.check_stale_disk(broker, &info)
     }
 
     fn on_discovered(&self, broker: BrokerId, addresses: Vec<PeerAddress>) {
@@ -115,6 +124,7 @@ impl PeerHandler for Dispatcher {
             return;
         };
         tracing::info!(broker, "broker connected");
+        self.cluster.quorum.announce_history_to(broker);
         self.cluster
             .quorum
             .notify_if_fenced(broker, info.metadata_replica);
@@ -142,6 +152,7 @@ impl PeerHandler for Dispatcher {
     }
 
     fn on_reconnected(&self, broker: BrokerId) {
+        self.cluster.quorum.announce_history_to(broker);
         self.cluster.leadership.announce_leaders_to(broker);
     }
 
@@ -194,6 +205,11 @@ impl PeerHandler for Dispatcher {
                     self.cluster
                         .quorum
                         .on_stale_disk_notice(from, replica, recorded_index);
+                }
+            }
+            ANNOUNCE_HISTORY => {
+                if let Some(claim) = decode::<HistoryClaim>(from, &body) {
+                    self.cluster.quorum.on_history_announced(from, &claim);
                 }
             }
             // Sent by a later release.

@@ -11,6 +11,7 @@
 //! cluster.
 
 use super::Quorum;
+use super::history::HistoryError;
 use super::voters::{self, BootstrapDecision, ControllerState};
 use crate::connections::dispatcher::{
     BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode,
@@ -18,7 +19,7 @@ use crate::connections::dispatcher::{
 use crate::isr::members;
 use millrace_common::ports::{PeerId, all_members};
 use millrace_metadata::{self as metadata, BrokerId};
-use millrace_raft::{MembershipChangeError, RaftError, RaftRole, Reply};
+use millrace_raft::{MembershipChangeError, RaftError, RaftRole, RaftStatus, Reply};
 use millrace_replica::{self as replica, Engine};
 use millrace_rpc::PeerAddress;
 use raft::eraftpb::{ConfChangeSingle, ConfState};
@@ -45,6 +46,8 @@ pub const FENCED_REASON: &str = "it was decommissioned or abandoned by `millrace
 pub enum Error {
     #[error(transparent)]
     Engine(#[from] replica::Error),
+    #[error(transparent)]
+    History(#[from] HistoryError),
     #[error("the broker stopped before it joined the cluster")]
     Stopped,
 }
@@ -130,7 +133,10 @@ impl Quorum {
                 BootstrapDecision::Bootstrap(_) if self.discovery.cluster_exists().await => {
                     return Ok(Vec::new());
                 }
-                BootstrapDecision::Bootstrap(voters) => return Ok(voters),
+                BootstrapDecision::Bootstrap(voters) => {
+                    let may_bootstrap = self.bootstrap_history()?;
+                    return Ok(if may_bootstrap { voters } else { Vec::new() });
+                }
             };
             if last_logged.elapsed() >= WAIT_LOG_INTERVAL {
                 last_logged = Instant::now();
@@ -152,14 +158,14 @@ impl Quorum {
         decode(broker, &response.ok()?)
     }
 
-    /// Returns the last log index of the local metadata replica.
-    pub(crate) async fn metadata_last_index(
+    /// Returns the raft status of the local metadata replica.
+    pub(crate) async fn metadata_status(
         &self,
         metadata: &metadata::MetadataHandle,
-    ) -> Result<u64, Error> {
+    ) -> Result<RaftStatus, Error> {
         loop {
             match metadata.status().await {
-                Some(status) => return Ok(status.last_index),
+                Some(status) => return Ok(status),
                 None => self.backoff().await?,
             }
         }

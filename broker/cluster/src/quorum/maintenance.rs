@@ -47,6 +47,7 @@ impl Quorum {
         let Some(metadata) = self.context.metadata.get() else {
             return;
         };
+        self.stop_if_bootstrapped_twice(&metadata.image());
         self.discovery.expire_unregistered_brokers();
         // An update is dropped if the metadata worker's queue is full.
         self.context.update_metadata_routes();

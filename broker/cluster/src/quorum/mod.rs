@@ -1,9 +1,11 @@
 //! The metadata quorum: bootstrapping and joining it, managing its voters, forwarding commands to
-//! the active controller, and rejecting brokers whose disks were rolled back.
+//! the active controller, and rejecting brokers whose disks were rolled back or that were
+//! bootstrapped separately.
 
 mod bootstrap;
 mod features;
 mod forward;
+pub(crate) mod history;
 mod maintenance;
 mod stale_disk;
 mod status;

@@ -187,6 +187,23 @@ fn log_corruption_takes_its_directory_offline() {
 }
 
 #[test]
+fn corrupt_last_block_keeps_its_directory_offline_until_the_loss_is_accepted() {
+    let [corrupt, healthy] = two_directories([111, 112]);
+    let log_dir = corrupt.path().join("log");
+    let (file, at) = find(&log_dir, "111:19:");
+    flip_bit(&file, at);
+    let expected = ["is corrupt at position", "docs/cluster.md"];
+    check_stays_offline(corrupt.path(), healthy.path(), 112, &expected);
+    std::fs::write(log_dir.join("accept-data-loss"), "").expect("written");
+    let engine = open(&[corrupt.path()]).expect("the loss is accepted");
+    let handle = engine
+        .partition(GroupId(111))
+        .expect("the partition exists");
+    check_all_records(&handle, 19);
+    append(&handle, 19).expect("appended");
+}
+
+#[test]
 fn manifest_corruption_takes_its_directory_offline() {
     for (n, file) in ["MANIFEST", "CURRENT"].into_iter().enumerate() {
         let ids = [201 + 2 * n as u64, 202 + 2 * n as u64];
@@ -373,14 +390,17 @@ fn torn_tail_is_truncated_with_one_warning() {
             .pop()
             .expect("a segment")
     };
-    let before = {
+    let marker = log_dir.join("synced-end");
+    let (before, marker_before) = {
         let engine = open(&[dir.path()]).expect("open");
         let handle = create_filled(&engine, &[401], 20).remove(0);
+        let marker_before = std::fs::read(&marker).expect("a marker");
         let before = std::fs::read(segment()).expect("a segment");
         // This append represents the write in progress during a power failure.
         append(&handle, 20).expect("appended");
-        before
+        (before, marker_before)
     };
+    std::fs::write(&marker, marker_before).expect("written");
     let after = std::fs::read(segment()).expect("a segment");
     let is_new = |at: &usize| before[*at] != after[*at];
     let first = (0..after.len()).find(is_new).expect("a block was written");

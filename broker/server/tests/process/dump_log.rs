@@ -465,6 +465,9 @@ async fn torn_tail_is_not_corruption() {
     let at = find_position(&segment, "last");
     let bytes = std::fs::read(&segment).expect("read file");
     std::fs::write(&segment, &bytes[..at + 2]).expect("truncate file");
+    // The end marker shows that the block was synced. Without the marker, it may be torn.
+    assert_eq!(fixture.dump(&segment, &[]).status.code(), Some(1));
+    std::fs::remove_file(segment.with_file_name("synced-end")).expect("remove the marker");
     let before = file_checksums(fixture.dir.path());
     let output = fixture.dump(&segment, &["--topic-partition", "t-0", "--print-data-log"]);
     let stdout = String::from_utf8(output.stdout).expect("stdout is UTF-8");

@@ -7,7 +7,7 @@ use super::format::{
 };
 use super::recovery::{read, scan_block_headers};
 use super::segment::{self, FileName, Segment};
-use super::{Error, Position, Record, RecordLocation};
+use super::{Error, Position, Record, RecordLocation, end_marker};
 use crate::disk::DiskFile;
 use std::fs::File;
 use std::io;
@@ -21,6 +21,8 @@ pub struct SegmentFile {
     segment: Segment,
     /// The offset at which the blocks end, if the next segment's header records it.
     closed_at: Option<u64>,
+    /// The offset that the end marker records for this segment, or 0.
+    synced_end: u64,
     has_header: bool,
 }
 
@@ -108,10 +110,12 @@ impl SegmentFile {
             let header = header_of(&File::open(successor).ok()?)?;
             (header.number == next).then_some(u64::from(header.previous_end))
         });
+        let marker = end_marker_next_to(path).filter(|marker| marker.segment == number);
         Ok(SegmentFile {
             path: path.to_owned(),
             segment,
             closed_at,
+            synced_end: marker.map_or(0, |marker| u64::from(marker.offset)),
             has_header: decoded.is_some(),
         })
     }
@@ -140,6 +144,12 @@ impl SegmentFile {
                 findings.add_corruption(segment.len, &reason);
             }
             limit = limit.min(end);
+        } else if self.synced_end > segment.len {
+            let reason = format!(
+                "the file ends here, but was synced up to {}",
+                self.synced_end
+            );
+            findings.add_corruption(segment.len, &reason);
         }
         let blocks = BlockReader {
             file: &segment.name,
@@ -186,7 +196,7 @@ impl SegmentFile {
         reason: String,
         findings: &mut SegmentFindings,
     ) -> Result<Option<u64>, Error> {
-        let (mut next, mut synced, mut end) = (None, 0, 0);
+        let (mut next, mut synced, mut end) = (None, self.synced_end, 0);
         let salt = self.segment.header.salt;
         scan_block_headers(&self.segment, at, Some(salt), &mut |block| {
             let offset = u64::from(block.offset);
@@ -196,8 +206,7 @@ impl SegmentFile {
             synced = synced.max(u64::from(block.synced));
             end = end.max(block.end());
         })?;
-        // Same rule as in recovery: data that was durable when a later block was written cannot be
-        // torn.
+        // Same rule as in recovery: data that is known to have been durable cannot be torn.
         if self.closed_at.is_some() || synced > at {
             findings.add_corruption(fault, &reason);
             return Ok(next);
@@ -238,6 +247,13 @@ impl SegmentFindings {
         let reason = reason.to_owned();
         self.corruptions.push(Corruption { position, reason });
     }
+}
+
+fn end_marker_next_to(segment: &Path) -> Option<Position> {
+    let file = File::open(segment.with_file_name(end_marker::FILE)).ok()?;
+    let mut bytes = [0; end_marker::LEN];
+    file.read_exact_at(&mut bytes, 0).ok()?;
+    end_marker::decode(&bytes)
 }
 
 fn header_of(file: &File) -> Option<SegmentHeader> {

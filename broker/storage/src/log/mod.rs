@@ -9,6 +9,7 @@
 //! - `format.rs`: the encoding of segments, blocks and records, without I/O.
 //! - `blocks.rs`: reading blocks from a file or from memory.
 //! - `segment.rs`: segment files, their names, and spare files.
+//! - `end_marker.rs`: the file that records how much of the log is durable.
 //! - `recovery.rs`: finding the valid part of the log after a crash.
 //! - `writer.rs`: append, sync, roll and release.
 //! - `reader.rs`: reading entries by location.
@@ -28,6 +29,7 @@
 //!   the disk.
 
 mod blocks;
+mod end_marker;
 mod error;
 mod format;
 pub mod inspect;
@@ -39,6 +41,7 @@ mod tests;
 mod writer;
 
 pub use blocks::replay_bytes;
+pub use end_marker::EndMarker;
 pub use error::Error;
 pub use format::decode_record;
 pub use reader::LogReader;
@@ -72,7 +75,7 @@ impl Default for LogOptions {
 }
 
 /// The start of a record in the shared log.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Position {
     pub segment: u64,
     pub offset: u32,

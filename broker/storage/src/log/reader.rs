@@ -244,7 +244,9 @@ mod tests {
             max_retained_bytes: 0,
         };
         let disk = Arc::new(FakeDisk::new());
-        let opened = SharedLog::open(disk, options, 1, &mut |_, _| Ok::<(), Infallible>(()));
+        let opened = SharedLog::open(disk, options, 1, Default::default(), &mut |_, _| {
+            Ok::<(), Infallible>(())
+        });
         let mut log = opened.unwrap();
         let location = log.append(&[entry(1)]).unwrap()[0];
         let reader = log.reader();

@@ -2,15 +2,15 @@
 //! error.
 //!
 //! Every segment but the last must be valid up to the end recorded in the next segment's header.
-//! The last segment is valid up to its first invalid block. That block is corrupt if a later block
-//! shows that it was already durable, and torn otherwise. The final blocks before a crash have no
-//! later block to show this, so corruption in them looks like a torn tail and is truncated.
+//! The last segment is valid up to its first invalid block. That block is corrupt if the end marker
+//! or a later block shows that it was durable, and torn otherwise. A corrupt last segment is
+//! truncated only if an administrator has created [`ACCEPT_LOSS_FILE`].
 
 use super::blocks::{Block, BlockRead, BlockReader};
 use super::format::{ALIGNMENT, BLOCK_HEADER_LEN, BlockHeader, SegmentHeader, SegmentHeaderError};
 use super::format::{SEGMENT_HEADER_LEN, SEGMENT_HEADER_USED};
 use super::segment::{self, FileName, LiveSegments, Segment, SpareSegments};
-use super::{Error, LogOptions, Position, Record, RecordLocation};
+use super::{Error, LogOptions, Position, Record, RecordLocation, end_marker};
 use crate::disk::Disk;
 use bytes::Bytes;
 use std::fmt::Display;
@@ -19,6 +19,9 @@ use tracing::warn;
 
 /// The read size for scans that do not follow block boundaries.
 const CHUNK_BYTES: u64 = 1 << 20;
+
+/// An administrator creates this file to have the next open discard the corrupt end of the log.
+pub(super) const ACCEPT_LOSS_FILE: &str = "accept-data-loss";
 
 pub(super) type Replay<'a, E> = &'a mut dyn FnMut(RecordLocation, Record) -> Result<(), E>;
 
@@ -29,14 +32,63 @@ pub(super) struct RecoveredLog {
     /// The number of the next segment to create, and the valid end of the previous one.
     pub next_number: u64,
     pub previous_end: u32,
+    /// Whether [`ACCEPT_LOSS_FILE`] exists.
+    pub accepts_loss: bool,
+}
+
+/// The position that the log must reach, according to evidence outside its segments.
+struct RequiredEnd {
+    position: Position,
+    accepts_loss: bool,
+}
+
+impl RequiredEnd {
+    fn read(disk: &dyn Disk, referenced: Position) -> Result<RequiredEnd, Error> {
+        let mut position = end_marker::read(disk)?.unwrap_or_default();
+        // A reference into a segment shows that its header was synced, but not its blocks. Offset 0
+        // refers to a segment that had not been created yet.
+        if referenced.offset > 0 {
+            position = position.max(Position {
+                segment: referenced.segment,
+                offset: SEGMENT_HEADER_LEN as u32,
+            });
+        }
+        let accepts_loss = file_names(disk)?
+            .iter()
+            .any(|name| name == ACCEPT_LOSS_FILE);
+        Ok(RequiredEnd {
+            position,
+            accepts_loss,
+        })
+    }
+
+    /// Reports that durable data at the end of the log is lost. Fails unless the loss is accepted.
+    fn report_loss(&self, file: &str, position: u64, reason: &str) -> Result<(), Error> {
+        if !self.accepts_loss {
+            let reason = format!(
+                "{reason}; this part of the log had been synced (see \"Corrupt shared log\" in \
+                 docs/cluster.md)"
+            );
+            return Err(Error::corrupt(file, position, reason));
+        }
+        warn!(
+            file,
+            position,
+            reason,
+            "discarding the corrupt end of the log; acknowledged records may be lost"
+        );
+        Ok(())
+    }
 }
 
 pub(super) fn recover<E: Display>(
     disk: &Arc<dyn Disk>,
     options: &LogOptions,
+    referenced: Position,
     replay: Replay<'_, E>,
 ) -> Result<RecoveredLog, Error> {
     let (numbers, spares) = list(disk, options)?;
+    let required = RequiredEnd::read(&**disk, referenced)?;
     let live = LiveSegments::default();
     let mut next_number = numbers.first().copied().unwrap_or(1);
     for number in &numbers {
@@ -45,13 +97,20 @@ pub(super) fn recover<E: Display>(
             return Err(Error::corrupt(&missing, 0, "the segment is missing"));
         }
         let is_last = Some(number) == numbers.last();
-        if let Some(opened) = open_segment(&**disk, *number, is_last)? {
+        if let Some(opened) = open_segment(&**disk, *number, is_last, &required)? {
             live.write().insert(*number, Arc::new(opened));
             next_number += 1;
         }
     }
+    if numbers.last().copied().unwrap_or(0) < required.position.segment {
+        let missing = segment::name(required.position.segment);
+        required.report_loss(&missing, 0, "the segment is missing")?;
+    }
 
     let segments: Vec<Arc<Segment>> = live.read().values().cloned().collect();
+    if segments.is_empty() {
+        next_number = next_number.max(referenced.segment + 1);
+    }
     for pair in segments.windows(2) {
         replay_closed(&pair[0], pair[1].header.previous_end, replay)?;
     }
@@ -59,7 +118,7 @@ pub(super) fn recover<E: Display>(
     if let Some(last) = segments.last() {
         // The segment's number is not reused even if it has no valid blocks, because a group row
         // may record a position in it as the lower bound for later records.
-        let tail = replay_last(last, replay)?;
+        let tail = replay_last(last, &required, replay)?;
         let persisted = persist_tail(last, &tail)?;
         live.write()
             .insert(persisted.header.number, Arc::new(persisted));
@@ -70,14 +129,18 @@ pub(super) fn recover<E: Display>(
         spares,
         next_number,
         previous_end,
+        accepts_loss: required.accepts_loss,
     })
+}
+
+fn file_names(disk: &dyn Disk) -> Result<Vec<String>, Error> {
+    disk.list()
+        .map_err(|error| Error::io("list", "the shared log's directory", &error))
 }
 
 /// Returns the segment numbers in ascending order, and the spare files.
 fn list(disk: &Arc<dyn Disk>, options: &LogOptions) -> Result<(Vec<u64>, SpareSegments), Error> {
-    let names = disk
-        .list()
-        .map_err(|error| Error::io("list", "the shared log's directory", &error))?;
+    let names = file_names(&**disk)?;
     let mut numbers = Vec::new();
     let mut spare_numbers = Vec::new();
     for name in names {
@@ -100,9 +163,14 @@ fn list(disk: &Arc<dyn Disk>, options: &LogOptions) -> Result<(Vec<u64>, SpareSe
     Ok((numbers, spares))
 }
 
-/// Opens a segment. If it is the last one and its creation was interrupted, removes it and returns
-/// `None`.
-fn open_segment(disk: &dyn Disk, number: u64, is_last: bool) -> Result<Option<Segment>, Error> {
+/// Opens a segment. If it is the last one and its creation was interrupted or its loss is accepted,
+/// removes it and returns `None`.
+fn open_segment(
+    disk: &dyn Disk,
+    number: u64,
+    is_last: bool,
+    required: &RequiredEnd,
+) -> Result<Option<Segment>, Error> {
     let name = segment::name(number);
     let file = disk
         .open(&name)
@@ -137,9 +205,14 @@ fn open_segment(disk: &dyn Disk, number: u64, is_last: bool) -> Result<Option<Se
         previous_end: 0,
     };
     let blocks = Segment::new(name, header, len, file);
-    if !is_last || later_blocks(&blocks, SEGMENT_HEADER_LEN, None)?.is_some() {
-        let reason = "the segment's header is invalid";
+    let reason = "the segment's header is invalid";
+    if !is_last {
         return Err(Error::corrupt(&blocks.name, 0, reason));
+    }
+    if number <= required.position.segment
+        || later_blocks(&blocks, SEGMENT_HEADER_LEN, None)?.is_some()
+    {
+        required.report_loss(&blocks.name, 0, reason)?;
     }
     segment::remove(disk, &blocks.name)?;
     Ok(None)
@@ -182,12 +255,17 @@ struct Tail {
     synced: u64,
 }
 
-fn replay_last<E: Display>(segment: &Segment, replay: Replay<'_, E>) -> Result<Tail, Error> {
+fn replay_last<E: Display>(
+    segment: &Segment,
+    required: &RequiredEnd,
+    replay: Replay<'_, E>,
+) -> Result<Tail, Error> {
     let read = |offset, len| read(segment, offset, len);
     let blocks = BlockReader {
         file: &segment.name,
         header: segment.header,
-        limit: segment.len,
+        // A block is incomplete without its padding.
+        limit: segment.len - segment.len % ALIGNMENT,
         read: &read,
     };
     let mut tail = Tail {
@@ -205,10 +283,12 @@ fn replay_last<E: Display>(segment: &Segment, replay: Replay<'_, E>) -> Result<T
     };
     // The invalid block's own header cannot show corruption, because it was written before that
     // position could be durable.
-    if let Some(later) = later_blocks(segment, tail.end, Some(segment.header.salt))? {
-        if later.synced > tail.end {
-            return Err(Error::corrupt(&segment.name, fault, reason));
-        }
+    let later = later_blocks(segment, tail.end, Some(segment.header.salt))?;
+    let is_before_marker = required.position.segment == segment.header.number
+        && u64::from(required.position.offset) > tail.end;
+    if is_before_marker || later.as_ref().is_some_and(|later| later.synced > tail.end) {
+        required.report_loss(&segment.name, fault, reason)?;
+    } else if let Some(later) = later {
         let file = &segment.name;
         let (position, bytes) = (tail.end, later.end - tail.end);
         warn!(file, position, bytes, "truncating the torn tail of the log");

@@ -1,8 +1,9 @@
 //! The writing side of the shared log: append, sync, roll to a new segment, and release old
 //! segments.
 
+use super::end_marker::EndMarker;
 use super::format::{self, BLOCK_HEADER_LEN, BlockHeader, SEGMENT_HEADER_LEN, SegmentHeader};
-use super::recovery::{RecoveredLog, recover};
+use super::recovery::{ACCEPT_LOSS_FILE, RecoveredLog, recover};
 use super::segment::{self, LiveSegments, Segment, SpareSegments};
 use super::{Error, LogOptions, LogReader, Position, Record, RecordLocation, RecordRef};
 use crate::disk::Disk;
@@ -32,6 +33,8 @@ pub struct SharedLog {
     /// segment.
     next_number: u64,
     previous_end: u32,
+    /// `None` if there was no space to create it when the log was opened.
+    end_marker: Option<Arc<EndMarker>>,
     buffer: Vec<u8>,
     poisoned: bool,
 }
@@ -74,10 +77,14 @@ impl SharedLog {
     /// Replays the records on `disk` in append order, makes them durable, and starts a new segment.
     /// `salt_seed` should be random. A replayed entry's bytes are slices of a whole block, so copy
     /// any that you keep.
+    ///
+    /// `referenced` is the highest position that the owner has stored outside the log. No future
+    /// record precedes it, even if segments were lost.
     pub fn open<E: Display>(
         disk: Arc<dyn Disk>,
         options: LogOptions,
         salt_seed: u64,
+        referenced: Position,
         replay: &mut dyn FnMut(RecordLocation, Record) -> Result<(), E>,
     ) -> Result<SharedLog, Error> {
         let segment_bytes = options.segment_bytes;
@@ -92,7 +99,8 @@ impl SharedLog {
             spares,
             next_number,
             previous_end,
-        } = recover(&disk, &options, replay)?;
+            accepts_loss,
+        } = recover(&disk, &options, referenced, replay)?;
         let mut log = SharedLog {
             options,
             salt_seed,
@@ -101,19 +109,29 @@ impl SharedLog {
             active: None,
             next_number,
             previous_end,
+            end_marker: EndMarker::open(&*disk)?.map(Arc::new),
             buffer: Vec::new(),
             poisoned: false,
         };
         match log.roll() {
-            Ok(()) => Ok(log),
+            Ok(()) => {}
             // Open anyway, so that the owner can release segments. Until then, appends fail with
-            // `Full`.
-            Err(error @ Error::Full { .. }) => {
+            // `Full`. After a loss, only a new segment corrects the end marker.
+            Err(error @ Error::Full { .. }) if !accepts_loss => {
                 warn!(%error, "opening the log without an active segment");
-                Ok(log)
             }
-            Err(error) => Err(error),
+            Err(error) => return Err(error),
         }
+        while log.position() < referenced {
+            log.roll()?;
+        }
+        if let Some(marker) = &log.end_marker {
+            marker.sync()?;
+        }
+        if accepts_loss {
+            segment::remove(&*disk, ACCEPT_LOSS_FILE)?;
+        }
+        Ok(log)
     }
 
     /// Writes `records` as one block, or as several if they do not fit in the active segment. They
@@ -182,7 +200,21 @@ impl SharedLog {
         {
             active.synced = active.synced.max(pending_sync.end);
         }
-        Ok(())
+        self.write_end_marker()
+    }
+
+    /// Returns the end marker, which the owner should sync periodically and at shutdown.
+    pub fn end_marker(&self) -> Option<Arc<EndMarker>> {
+        self.end_marker.clone().filter(|_| !self.poisoned)
+    }
+
+    fn write_end_marker(&mut self) -> Result<(), Error> {
+        // Without an active segment, the position is in a segment that does not exist yet.
+        let Some(marker) = self.end_marker().filter(|_| self.active.is_some()) else {
+            return Ok(());
+        };
+        let written = marker.write(self.synced_position());
+        self.poison_on_failure(written)
     }
 
     pub fn reader(&self) -> LogReader {
@@ -405,6 +437,7 @@ impl SharedLog {
             end: SEGMENT_HEADER_LEN,
         });
         self.next_number += 1;
+        self.write_end_marker()?;
         match self.spares.ensure(1) {
             Err(error @ Error::Full { .. }) => {
                 warn!(%error, "cannot preallocate the next log segment");

@@ -93,6 +93,15 @@ impl LogDir {
         Ok(())
     }
 
+    /// Makes the log's end marker durable. Appends and syncs can continue concurrently.
+    pub(crate) fn sync_end_marker(&self) -> Result<(), Error> {
+        let marker = self.log.lock().expect(LOCK_POISONED).end_marker();
+        if let Some(marker) = marker {
+            marker.sync()?;
+        }
+        Ok(())
+    }
+
     /// Records the duration of a [`LogDir::sync`], as measured by the caller.
     pub fn record_sync_time(&self, elapsed: Duration) {
         self.counters.record_sync_time(elapsed);

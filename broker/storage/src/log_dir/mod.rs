@@ -135,6 +135,10 @@ impl LogDir {
         let mut corrupt_groups = BTreeMap::new();
         let rows = read_rows(&*column_families, &mut corrupt_groups)?;
         let mut runs = read_runs(&*column_families, &rows, &mut corrupt_groups)?;
+        let positions = rows
+            .values()
+            .map(|row| row.entries_from.max(row.hard_state_from));
+        let referenced = positions.max().unwrap_or_default();
         let reader = Arc::new(OnceLock::new());
         let mut groups: BTreeMap<GroupId, Arc<GroupStorage>> = BTreeMap::new();
         for (id, row) in rows {
@@ -148,6 +152,7 @@ impl LogDir {
             disk.clone(),
             options.log.clone(),
             salt_seed,
+            referenced,
             &mut |located, record| {
                 if let Record::Entry { group, entry } = &record
                     && corrupt_groups.contains_key(group)

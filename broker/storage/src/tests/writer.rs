@@ -1,6 +1,7 @@
-//! Tests of write throttling in the log thread.
+//! Tests of the log thread.
 
 use super::harness::Harness;
+use crate::disk::UnsyncedWrites;
 use crate::writer::LogThread;
 use millrace_common::ports::LogStore as _;
 use std::sync::Arc;
@@ -32,4 +33,16 @@ fn the_log_grows_no_faster_than_the_sealer_allows() {
     log.set_write_allowance(None);
     write(5);
     assert_eq!(stalls(), 1);
+}
+
+#[test]
+fn stopping_the_log_thread_makes_the_end_marker_durable() {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    let log = LogThread::spawn(harness.log_dir.clone(), "fake", |_| ()).expect("a thread starts");
+    harness.append(1, 1, 1_000).expect("append");
+    drop(log);
+    let marker = harness.disk.contents("synced-end").expect("a marker");
+    let disk = harness.disk.crash(UnsyncedWrites::Lost);
+    assert_eq!(disk.contents("synced-end"), Some(marker));
 }

@@ -41,6 +41,9 @@ const DISK_FULL_RETRY_INTERVAL: Duration = Duration::from_millis(100);
 /// The interval between free space checks while no writes arrive.
 const FREE_SPACE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 
+/// How long the sync thread is idle before it syncs the log's end marker.
+const END_MARKER_SYNC_DELAY: Duration = Duration::from_secs(1);
+
 /// Called with a batch's token, in submission order, when the batch is durable or has failed.
 pub type Completion = Arc<dyn Fn(u64, Result<(), Error>) + Send + Sync>;
 
@@ -284,7 +287,7 @@ fn write_queued(shared: &Shared) {
     }
 }
 
-/// The main loop of the sync thread, which syncs the large commit groups.
+/// The main loop of the sync thread, which syncs the large commit groups and the end marker.
 fn sync_written(shared: &Shared) {
     let mut queue = shared.queue.lock().expect(LOCK_POISONED);
     loop {
@@ -297,10 +300,29 @@ fn sync_written(shared: &Shared) {
             queue.is_syncing = false;
             shared.changed.notify_all();
         } else if queue.writer_exited {
+            drop(queue);
+            sync_end_marker(shared);
             return;
         } else {
-            queue = shared.written.wait(queue).expect(LOCK_POISONED);
+            let (guard, timeout) = shared
+                .written
+                .wait_timeout(queue, END_MARKER_SYNC_DELAY)
+                .expect(LOCK_POISONED);
+            queue = guard;
+            if timeout.timed_out() && queue.written.is_none() {
+                drop(queue);
+                sync_end_marker(shared);
+                queue = shared.queue.lock().expect(LOCK_POISONED);
+            }
         }
+    }
+}
+
+fn sync_end_marker(shared: &Shared) {
+    if shared.failure.get().is_none()
+        && let Err(error) = shared.log_dir.sync_end_marker()
+    {
+        shared.fail(&error);
     }
 }
 

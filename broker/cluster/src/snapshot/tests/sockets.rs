@@ -34,6 +34,7 @@ impl Broker {
         let settings = ClusterSettings {
             peers: rpc::PeerSettings::new(id, "mill", secrets.expect("a secret")),
             metadata_replica: 100 + peer_of(id),
+            metadata_directory: dir.path().to_owned(),
             controllers: controllers.to_vec(),
             bootstrap: Vec::new(),
             is_controller: true,

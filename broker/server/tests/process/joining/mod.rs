@@ -3,6 +3,7 @@
 //! invalid addresses in the list.
 
 mod nodes;
+mod second_bootstrap;
 use crate::support::ports;
 use crate::support::server;
 

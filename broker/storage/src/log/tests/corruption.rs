@@ -22,6 +22,7 @@ fn synced_log() -> (FakeDisk, Vec<Vec<RecordLocation>>) {
         log.sync().unwrap();
     }
     assert!(log.active_segment() >= 3);
+    // The power fails before the end marker is synced, so only later blocks show what was durable.
     (disk.crash(UnsyncedWrites::Lost), blocks)
 }
 
@@ -64,7 +65,11 @@ fn any_flipped_bit_is_detected_or_harmless() {
                 }
                 _ if offset < SEGMENT_HEADER_USED as u64 => {
                     let expected = Error::corrupt(&name, 0, "the segment's header is invalid");
-                    assert_eq!(opened, Err(expected), "{name} at {offset}");
+                    let error = opened.unwrap_err().to_string();
+                    assert!(
+                        error.starts_with(&expected.to_string()),
+                        "{offset}: {error}"
+                    );
                     found += 1;
                 }
                 Some((_, (reported, _))) => match opened {

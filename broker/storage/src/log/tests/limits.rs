@@ -95,7 +95,7 @@ fn records_replayed_after_a_failed_sync_are_durable() {
 fn full_disk_rejects_an_append_atomically_and_recovers() {
     let disk = FakeDisk::new();
     // Space for the active segment, its preallocated successor, and one more.
-    disk.set_capacity(Some(3 * SEGMENT_BYTES));
+    disk.set_capacity(Some(3 * SEGMENT_BYTES + end_marker::LEN as u64));
     let (mut log, _) = open(&disk).unwrap();
     let four: Vec<Record> = (1..=4).map(|i| entry(i, MAX_DATA)).collect();
     let full = Error::Full {
@@ -126,7 +126,7 @@ fn log_on_a_full_disk_can_open_and_release_segments() {
     for name in names(&disk).iter().filter(|n| n.ends_with(".spare")) {
         disk.remove(name).unwrap();
     }
-    disk.set_capacity(Some(3 * SEGMENT_BYTES));
+    disk.set_capacity(Some(3 * SEGMENT_BYTES + end_marker::LEN as u64));
     let (mut log, replayed) = open(&disk).unwrap();
     assert_eq!(records(&replayed), three);
     assert!(matches!(

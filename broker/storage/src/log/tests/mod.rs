@@ -4,6 +4,7 @@
 
 mod corruption;
 mod crash;
+mod damaged_end;
 mod limits;
 mod round_trip;
 
@@ -33,10 +34,16 @@ fn options() -> LogOptions {
 
 fn open_with(disk: Arc<dyn Disk>, options: LogOptions) -> Result<(SharedLog, Replayed), Error> {
     let mut replayed = Vec::new();
-    let log = SharedLog::open(disk, options, SALT_SEED, &mut |location, record| {
-        replayed.push((location, record));
-        Ok::<(), Infallible>(())
-    })?;
+    let log = SharedLog::open(
+        disk,
+        options,
+        SALT_SEED,
+        Position::default(),
+        &mut |location, record| {
+            replayed.push((location, record));
+            Ok::<(), Infallible>(())
+        },
+    )?;
     Ok((log, replayed))
 }
 
@@ -109,6 +116,9 @@ fn random_bytes(rng: &mut SmallRng, max_len: usize) -> Bytes {
     Bytes::from(bytes)
 }
 
+/// Returns the names of all files except the end marker.
 fn names(disk: &FakeDisk) -> Vec<String> {
-    disk.list().unwrap()
+    let mut names = disk.list().unwrap();
+    names.retain(|name| name != end_marker::FILE);
+    names
 }

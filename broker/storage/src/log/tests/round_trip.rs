@@ -141,10 +141,16 @@ fn rejected_replay_reports_the_record_position() {
     let (mut log, _) = open(&disk).unwrap();
     let located = log.append(&[entry(1, 10), entry(2, 10)]).unwrap();
     let disk: Arc<dyn Disk> = Arc::new(disk.kill());
-    let opened = SharedLog::open(disk, options(), SALT_SEED, &mut |_, record| match record {
-        Record::Entry { entry, .. } if entry.index == 2 => Err("a gap"),
-        _ => Ok(()),
-    });
+    let opened = SharedLog::open(
+        disk,
+        options(),
+        SALT_SEED,
+        Position::default(),
+        &mut |_, record| match record {
+            Record::Entry { entry, .. } if entry.index == 2 => Err("a gap"),
+            _ => Ok(()),
+        },
+    );
     let expected = Error::ReplayRejected {
         file: "00000000000000000001.log".to_owned(),
         offset: u64::from(located[1].position.offset),
