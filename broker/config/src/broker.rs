@@ -179,6 +179,7 @@ broker_config! {
     max_open_files: i32 = "millrace.max.open.files";
     sealed_run_bytes: u64 = "millrace.sealed.run.bytes";
     pack_threshold_bytes: u64 = "millrace.pack.threshold.bytes";
+    erase_delay_ms: i64 = "millrace.erase.delay.ms";
     metadata_max_bytes: usize = "millrace.metadata.max.bytes";
     max_replicas_per_broker: usize = "millrace.max.replicas.per.broker";
     ignore_dynamic_connection_limits: bool = "millrace.ignore.dynamic.connection.limits";

@@ -20,6 +20,7 @@ pub mod compaction;
 mod corruption;
 mod deferred_read;
 mod deletion;
+mod erasure;
 mod failure;
 mod fencing;
 mod full_disk;
@@ -184,6 +185,12 @@ pub struct LogDirStatus {
     pub column_family_bytes: Option<u64>,
     /// Bytes of deleted records whose disk space has not been released yet.
     pub trash_bytes: u64,
+    /// The time since the oldest removal of records that may still be in a file, or zero.
+    pub erasure_pending_age: Duration,
+    /// The number of replicas that are not running, and so are exempt from erasure.
+    pub erasure_exempt_replicas: usize,
+    /// `None` if the files cannot be listed.
+    pub salvage_files: Option<u64>,
     pub free_bytes: Option<u64>,
     /// The current size of the space reserve.
     pub reserve_bytes: u64,

@@ -97,12 +97,16 @@ impl Drop for LogDirHost {
 
 impl LogDirHost {
     pub fn status(&self) -> LogDirStatus {
+        let erasure = self.log_dir.erasure_status();
         LogDirStatus {
             path: self.path.clone(),
             stats: self.log_dir.stats(),
             log_bytes: self.log_dir.log_bytes(),
             column_family_bytes: self.log_dir.column_family_bytes().ok(),
             trash_bytes: self.column_families.trash_bytes(),
+            erasure_pending_age: erasure.pending_age(super::maintenance::now_ms()),
+            erasure_exempt_replicas: self.erasure_exempt_replicas(),
+            salvage_files: erasure.salvage_files,
             free_bytes: self.log_dir.free_bytes(),
             reserve_bytes: self.log_dir.reserve_bytes(),
             has_free_space: self.log_dir.has_free_space(),

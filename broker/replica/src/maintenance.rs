@@ -7,6 +7,7 @@
 
 use super::LOCK;
 use super::catch_up::process_imports;
+use super::erasure::ErasureTask;
 use super::full_disk::reclaim_space;
 use super::log_dir_host::{LogDirHost, random_salt};
 use super::shared::SharedPartition;
@@ -70,6 +71,8 @@ pub struct MaintenanceOptions {
     pub cleaner_step_bytes: u64,
     /// `producer.id.expiration.check.interval.ms`
     pub producer_expiry_check_interval: Duration,
+    /// `millrace.erase.delay.ms`
+    pub erase_delay: Duration,
 }
 
 impl Default for MaintenanceOptions {
@@ -81,6 +84,7 @@ impl Default for MaintenanceOptions {
             cleaner_buffer_bytes: 128 << 20,
             cleaner_step_bytes: 64 << 20,
             producer_expiry_check_interval: Duration::from_secs(600),
+            erase_delay: Duration::from_secs(6 * 60 * 60),
         }
     }
 }
@@ -168,6 +172,7 @@ fn run(
     let (mut checked_at, mut reclaimed_at) = (start, start);
     let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
     let mut wait = POLL_INTERVAL;
+    let mut erasure = ErasureTask::new(host, options.erase_delay);
     loop {
         match requests.recv_timeout(std::mem::replace(&mut wait, POLL_INTERVAL)) {
             Ok(MaintenanceRequest::Stop) | Err(RecvTimeoutError::Disconnected) => return,
@@ -224,6 +229,9 @@ fn run(
         if due(&mut cleaner_at, options.cleaner_backoff) {
             compact(host, options, urgent);
         }
+        if erasure.poll(host, urgent) {
+            wait = Duration::ZERO;
+        }
         if due(&mut producers_at, options.producer_expiry_check_interval) {
             let now_ms = now_ms();
             let ids = host.log_dir.group_ids();
@@ -252,7 +260,7 @@ pub(super) fn now_ms() -> i64 {
 pub(super) struct NoProgress;
 
 /// The reason a sealing slice ended.
-enum SealSlice {
+pub(super) enum SealSlice {
     Done,
     /// The slice is used up, but the log may still be over budget. Producers can keep it there
     /// indefinitely, so sealing must yield to retention before the disk fills.
@@ -261,7 +269,7 @@ enum SealSlice {
 
 /// Seals until the log is within its budget or the slice is used up. It also processes queued
 /// imports, so that both are interleaved with the steps of all other maintenance.
-fn seal_slice(host: &LogDirHost, urgent: &AtomicBool) -> Result<SealSlice, NoProgress> {
+pub(super) fn seal_slice(host: &LogDirHost, urgent: &AtomicBool) -> Result<SealSlice, NoProgress> {
     let moved_bytes = || {
         let stats = host.log_dir.stats();
         stats.sealed_bytes + stats.relocated_bytes
@@ -333,7 +341,7 @@ pub(super) struct SealRound {
     groups: u64,
     pub shortened: u64,
     /// The groups whose remaining entries, if any, cannot be sealed.
-    stuck: Vec<GroupId>,
+    pub stuck: Vec<GroupId>,
 }
 
 /// Releases unneeded log segments, letting the log thread run after each.

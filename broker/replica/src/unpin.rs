@@ -9,7 +9,7 @@ use millrace_storage::seal::Checkpoint;
 use std::sync::atomic::AtomicBool;
 
 impl LogDirHost {
-    fn is_stopped(&self, group: GroupId) -> bool {
+    pub(super) fn is_stopped(&self, group: GroupId) -> bool {
         group != metadata::GROUP && (self.corrupt.contains(group) || self.find(group).is_none())
     }
 

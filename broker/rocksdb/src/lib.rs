@@ -18,6 +18,7 @@ mod inspect;
 #[cfg(test)]
 mod model;
 mod packed;
+mod purge;
 mod settings;
 mod sst;
 #[cfg(test)]

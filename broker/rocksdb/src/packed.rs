@@ -134,15 +134,37 @@ impl PackedFamily {
     /// Immediately reclaims the space of dropped ranges. Does not compact while quarantined.
     pub fn compact(&self) -> Result<(), Error> {
         self.has_garbage.store(false, Ordering::Relaxed);
-        self.flush()?;
-        self.mutate(|database, cf| {
+        let compacted = self.mutate(|database, cf| {
+            self.flush_in(database, cf)?;
             if !self.is_quarantined() {
                 database
                     .db
                     .compact_range_cf(cf, None::<&[u8]>, None::<&[u8]>);
             }
             database.check_writable()
-        })
+        });
+        if compacted.is_err() || self.is_quarantined() {
+            self.has_garbage.store(true, Ordering::Relaxed);
+        }
+        compacted
+    }
+
+    /// Like [`PackedFamily::reclaim`], but fails if dropped rows may remain in the files.
+    pub fn purge(&self) -> Result<(), Error> {
+        if !self.has_garbage.load(Ordering::Relaxed) {
+            return Ok(());
+        }
+        self.read(|database, cf| {
+            database.check_free_space(database.disk_bytes(cf)? + MIN_FREE_BYTES_FOR_RUNS)
+        })?;
+        self.compact()?;
+        if self.is_quarantined() {
+            return Err(Error::Corrupt {
+                path: self.path.display().to_string(),
+                reason: "a quarantined column family cannot be compacted".to_owned(),
+            });
+        }
+        Ok(())
     }
 
     /// Calls `read` with the database. A database that has stopped writes still serves reads.

@@ -195,6 +195,43 @@ fn dropped_packed_range_is_reclaimed() {
     assert_eq!(keys(&families, PACKED).unwrap(), ["a0000", "a0015"]);
 }
 
+fn any_file_contains(path: &Path, text: &[u8]) -> bool {
+    match fs::read_dir(path) {
+        Ok(mut entries) => entries.any(|entry| any_file_contains(&entry.unwrap().path(), text)),
+        Err(_) => fs::read(path).is_ok_and(|bytes| bytes.windows(text.len()).any(|at| at == text)),
+    }
+}
+
+#[test]
+fn purge_removes_rows_that_were_dropped_before_a_restart() {
+    let dir = TempDir::new().unwrap();
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
+    for family in [RECORDS, PACKED] {
+        let rows = [("a", "kept"), ("b", "personal data"), ("c", "kept")];
+        let rows = rows.map(|(key, value)| (key.as_bytes().to_vec(), Bytes::from(value)));
+        families.ingest(family, &mut rows.into_iter()).unwrap();
+    }
+    families.drop_range(PACKED, b"b", b"c").unwrap();
+    families.flush().unwrap();
+    // This drop stops before its compaction, as in a crash.
+    let cf = families.main.cf(&name(RECORDS)).unwrap();
+    families.main.delete_range(cf, b"b", b"c").unwrap();
+    families.main.flush(cf).unwrap();
+    drop(families);
+    assert!(any_file_contains(dir.path(), b"personal data"));
+
+    let families = RocksColumnFamilies::open(dir.path()).unwrap();
+    let trash_dir = dir.path().join(crate::trash::TRASH_DIR);
+    fs::create_dir_all(&trash_dir).unwrap();
+    fs::write(trash_dir.join("999999.sst"), "personal data").unwrap();
+    families.purge_dropped().unwrap();
+    for family in [RECORDS, PACKED] {
+        assert_eq!(keys(&families, family).unwrap(), ["a", "c"]);
+    }
+    drop(families);
+    assert!(!any_file_contains(dir.path(), b"personal data"));
+}
+
 #[test]
 fn rocksdb_wal_stays_empty() {
     let dir = TempDir::new().unwrap();

@@ -86,6 +86,22 @@ impl Trash {
         unlink()
     }
 
+    /// Removes all files from the trash at once, although that delays other syncs.
+    pub fn empty(&self) -> io::Result<()> {
+        if !self.shared.dir.is_dir() {
+            return Ok(());
+        }
+        for entry in fs::read_dir(&self.shared.dir)? {
+            match fs::remove_file(entry?.path()) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        // The thread recounts the bytes.
+        self.wake();
+        Ok(())
+    }
+
     /// Returns the bytes not yet reclaimed.
     pub fn bytes(&self) -> u64 {
         self.shared.bytes.load(Ordering::Relaxed)

@@ -401,6 +401,7 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     maintenance.initial_delay = ms(config.log_initial_task_delay_ms);
     maintenance.retention_check_interval = ms(config.log_retention_check_interval_ms);
     maintenance.cleaner_backoff = ms(config.log_cleaner_backoff_ms);
+    maintenance.erase_delay = ms(config.erase_delay_ms);
     maintenance.cleaner_buffer_bytes = usize::try_from(config.log_cleaner_dedupe_buffer_size)
         .unwrap_or(usize::MAX)
         .min(share_per_directory(MemoryHolder::Compaction));

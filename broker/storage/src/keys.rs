@@ -9,6 +9,7 @@
 //! | rows | `x` group u64 | empty: the group is being deleted |
 //! | rows | `m` group u64 | [`super::rows::MoveId`]: the group is arriving from another directory |
 //! | rows | `l` group u64 | [`super::rows::MoveId`]: the group is leaving, or has left |
+//! | rows | `e` | the time of the oldest removal that is not erased yet |
 //! | rows | `v` | the format version of the log directory |
 
 use super::column_families::{ColumnFamily, PACKED_FAMILIES, RECORD_FAMILIES};
@@ -17,6 +18,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 
 pub const FORMAT_VERSION_KEY: &[u8] = b"v";
+pub const ERASURE_KEY: &[u8] = b"e";
 const GROUP: u8 = b'g';
 const RUN: u8 = b'r';
 const ABORTED: u8 = b'a';

@@ -10,6 +10,7 @@
 //! - [`read`] finds records in either place.
 //! - `aborted` stores the index of aborted transactions for sealed runs.
 //! - [`retention`] and [`compact`] reclaim space.
+//! - [`erase`] limits how long removed records stay in files.
 //! - [`export`] and [`import`] transfer records to another replica.
 //! - [`purge`] tracks the tombstones that such a transfer can no longer carry.
 //! - [`moving`] moves a replica to another log directory.
@@ -17,13 +18,14 @@
 //! - [`writer`] runs the write and sync threads of a log directory. The simulation does not use it.
 //!
 //! **Invariant:** this layer does not decide what an offset means to a client. Record batches pass
-//! through it as bytes.
+//! through it as bytes, except for the batch that erasure cuts at the log start offset.
 
 mod aborted;
 pub mod cache;
 pub mod column_families;
 pub mod compact;
 pub mod disk;
+pub mod erase;
 pub mod error;
 pub mod export;
 pub mod group_log;

@@ -89,7 +89,7 @@ impl LogDir {
         Ok(excluded)
     }
 
-    fn drop_orphans_in(
+    pub(super) fn drop_orphans_in(
         &self,
         family: ColumnFamily,
         id: GroupId,
@@ -120,7 +120,12 @@ impl LogDir {
         Ok(())
     }
 
-    fn has_rows(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Result<bool, Error> {
+    pub(super) fn has_rows(
+        &self,
+        family: ColumnFamily,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<bool, Error> {
         let mut found = false;
         self.column_families
             .scan(family, from, to, 0, &mut |_, _| {

@@ -204,6 +204,17 @@ pub(crate) fn decode_aborted(row: &[u8]) -> Result<Vec<AbortedTransaction>, RowE
     AbortedTransaction::decode_all(verify_row(row)?).ok_or(RowError::Malformed)
 }
 
+pub(crate) fn encode_timestamp(timestamp_ms: i64) -> Vec<u8> {
+    let mut out = BytesMut::new();
+    out.put_u8(VERSION);
+    out.put_i64(timestamp_ms);
+    append_checksum(out)
+}
+
+pub(crate) fn decode_timestamp(row: &[u8]) -> Result<i64, RowError> {
+    Ok(get_u64(&mut verify_row(row)?)? as i64)
+}
+
 fn append_checksum(mut out: BytesMut) -> Vec<u8> {
     let crc = crc32c::crc32c(&out);
     out.put_u32(crc);

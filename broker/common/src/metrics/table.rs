@@ -203,6 +203,14 @@ metrics! {
         "Bytes written to column families by sealing and log compaction, including indexes.",
     EXPIRED_BYTES: Counter "millrace_expired_bytes" ["directory"]
         "Bytes of records deleted from column families by retention.",
+    ERASURE_PENDING_AGE: Gauge "millrace_erasure_pending_age_seconds" ["directory"]
+        "Time since the oldest removal of records that may still be in a file, or 0 if no erasure \
+         is due. Above millrace.erase.delay.ms, erasure is failing or too slow.",
+    ERASURE_EXEMPT_REPLICAS: Gauge "millrace_erasure_exempt_replicas" ["directory"]
+        "Replicas that are stored but not running, such as strays and corrupt replicas. Their \
+         records are not erased.",
+    ERASURE_EXEMPT_FILES: Gauge "millrace_erasure_exempt_salvage_files" ["directory"]
+        "Files with records salvaged from corrupt replicas. These records are not erased.",
     MOVES: Gauge "millrace_replica_moves" ["directory"]
         "Replicas being moved into this log directory from another one on the same broker.",
     MOVED_BYTES: Counter "millrace_replica_moved_bytes" []

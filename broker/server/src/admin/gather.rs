@@ -345,6 +345,19 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         each(&table::EXPIRED_BYTES, |directory| {
             Some(MetricValue::Integer(directory.stats.expired_bytes))
         }),
+        each(&table::ERASURE_PENDING_AGE, |directory| {
+            Some(MetricValue::Float(
+                directory.erasure_pending_age.as_secs_f64(),
+            ))
+        }),
+        each(&table::ERASURE_EXEMPT_REPLICAS, |directory| {
+            Some(MetricValue::Integer(
+                directory.erasure_exempt_replicas as u64,
+            ))
+        }),
+        each(&table::ERASURE_EXEMPT_FILES, |directory| {
+            directory.salvage_files.map(MetricValue::Integer)
+        }),
         MetricFamily::new(&table::MOVES, incoming_moves),
         MetricFamily::single(&table::MOVED_BYTES, engine.moved_bytes()),
         MetricFamily::single(&table::CATCH_UPS, transfers.in_progress),

@@ -27,6 +27,11 @@ impl GroupLog {
         self.lock().tail_version()
     }
 
+    /// Returns how often entries were overwritten or replaced by a snapshot.
+    pub(crate) fn rewinds(&self) -> u64 {
+        self.lock().rewinds
+    }
+
     /// Returns the version and size of the log. Returns `None` if it has staged writes, because
     /// those may replace entries that a crash would still need.
     pub(crate) fn settled_tail(&self, row: &GroupRow) -> Option<(TailVersion, u64)> {

@@ -26,6 +26,8 @@ pub struct SharedLog {
     salt_seed: u64,
     live: LiveSegments,
     spares: SpareSegments,
+    /// Released segments below this number are deleted instead of recycled.
+    erase_below: u64,
     /// The segment being written. `None` if there was no space to create one when the log was
     /// opened.
     active: Option<ActiveSegment>,
@@ -106,6 +108,7 @@ impl SharedLog {
             salt_seed,
             live,
             spares,
+            erase_below: 0,
             active: None,
             next_number,
             previous_end,
@@ -266,6 +269,27 @@ impl SharedLog {
         self.poison_on_failure(reserved)
     }
 
+    /// Starts a segment in a file that has never held records, and returns its number. Once the
+    /// earlier segments are released, no file holds anything that was written before.
+    ///
+    /// Deletes one spare file per call, so that appends can proceed in between, and returns `None`
+    /// while more remain.
+    pub fn roll_to_new_file(&mut self) -> Result<Option<u64>, Error> {
+        self.check_poison()?;
+        self.erase_below = self.next_number;
+        let remaining = self.spares.count().saturating_sub(1);
+        let rolled = self.spares.trim(remaining).and_then(|()| match remaining {
+            0 => self.roll().map(|()| Some(self.erase_below)),
+            _ => Ok(None),
+        });
+        self.poison_on_failure(rolled)
+    }
+
+    /// Returns true if `segment` precedes the last [`SharedLog::roll_to_new_file`].
+    pub fn is_being_erased(&self, segment: u64) -> bool {
+        segment < self.erase_below
+    }
+
     /// Releases all segments below `segment`, except the newest one.
     #[cfg(test)]
     pub fn release_below(&mut self, segment: u64) -> Result<(), Error> {
@@ -296,7 +320,12 @@ impl SharedLog {
         };
         // Hide the segment from readers first, because a spare file can become another segment.
         self.live.write().remove(&oldest.header.number);
-        self.spares.recycle(&oldest, self.spares_to_keep())?;
+        let keep = if self.is_being_erased(oldest.header.number) {
+            0
+        } else {
+            self.spares_to_keep()
+        };
+        self.spares.recycle(&oldest, keep)?;
         Ok(Some(ReleasedSegment { _segment: oldest }))
     }
 

@@ -31,6 +31,7 @@ pub(super) use opening::finish_deletion;
 use super::cache::TailCache;
 use super::column_families::{ColumnFamilies, ColumnFamily, RowChange};
 use super::disk::Disk;
+use super::erase::ErasureSignals;
 use super::error::Error;
 use super::group_log::GroupLog;
 use super::keys;
@@ -120,6 +121,7 @@ pub struct LogDir {
     /// The replicated bytes admitted to a nearly full disk since its free space was last checked.
     admitted_since_refresh: AtomicU64,
     pub(super) counters: Counters,
+    pub(super) erasure: ErasureSignals,
 }
 
 impl LogDir {
@@ -188,6 +190,11 @@ impl LogDir {
         for (group, error) in &corrupt_groups {
             tracing::error!(%group, %error, "replica is corrupt and stays offline");
         }
+        let erasure = ErasureSignals::default();
+        // An earlier process may have stopped before it noticed a removal, or leaked records.
+        if log.active_segment() > 1 {
+            erasure.note_removal();
+        }
         let log_dir = LogDir {
             cache: TailCache::new(options.cache_bytes),
             options,
@@ -206,6 +213,7 @@ impl LogDir {
             written_with_reserve_intact: AtomicU64::new(0),
             admitted_since_refresh: AtomicU64::new(0),
             counters: Counters::default(),
+            erasure,
         };
         for (id, entries) in rejected {
             log_dir.salvage_once(id, &entries);
@@ -311,7 +319,9 @@ impl LogDir {
         });
         let before: Vec<RowChange> = before.collect();
         self.column_families.put(changes)?;
-        self.column_families.flush().map_err(|error| {
+        let flushed = self.column_families.flush();
+        self.erasure.note_row_changes(changes);
+        flushed.map_err(|error| {
             *pending_rollback = before;
             // If this fails, the next caller of `lock_rows` retries the rollback.
             let _ = self.roll_back_rows(pending_rollback);

@@ -153,6 +153,7 @@ impl LogDir {
             || self.budgeted_log_bytes() > self.options.log_limit_bytes;
         let log = self.log.lock().expect(LOCK_POISONED);
         let oldest = log.oldest_segment();
+        let is_needed = is_needed || log.is_being_erased(oldest);
         (is_needed && oldest < log.active_segment()).then_some(oldest)
     }
 

@@ -86,6 +86,13 @@ impl LogDir {
         Ok(())
     }
 
+    /// Counts the salvage files, including partial ones. Returns `None` if listing fails.
+    pub(crate) fn salvage_file_count(&self) -> Option<u64> {
+        let mut names = self.disk.list().ok()?;
+        names.retain(|name| name.ends_with(".salvaged") || name.ends_with(".salvaging"));
+        Some(names.len() as u64)
+    }
+
     pub(super) fn remove_salvaged(&self, id: GroupId) -> Result<(), Error> {
         self.remove_file(&partial_file_name(id))?;
         self.remove_file(&file_name(id))

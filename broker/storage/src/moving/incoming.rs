@@ -240,6 +240,7 @@ impl LogDir {
             arrival.runs.retain(|run| !obsolete.contains(run));
             arrival.swept = false;
         })?;
+        self.erasure.note_removal();
         self.sweep_incoming(id)
     }
 

@@ -3,6 +3,7 @@
 
 mod aborted;
 mod crash;
+mod erase;
 mod harness;
 mod log_dir;
 mod moving;

@@ -26,6 +26,10 @@ settings! {
          from the shared log.";
     "millrace.pack.threshold.bytes", Long, "1048576", AtLeast(0), Low, ReadOnly, Supported,
         "Partitions with fewer bytes than this to seal are packed together into a shared file.";
+    "millrace.erase.delay.ms", Long, "21600000", AtLeast(1000), Medium, ReadOnly, Supported,
+        "The longest time that a record stays in any file of a running broker after retention, \
+         compaction or a deletion has removed it. Strays, salvage files and offline replicas are \
+         exempt. A shorter delay causes more disk writes.";
     "millrace.metadata.max.bytes", Long, "33554432", Between(1_048_576, 1_073_741_824), Medium, ReadOnly, Supported,
         "The limit on the estimated memory for topics, configs and quotas, which every broker \
          holds. Changes that would grow them further are rejected. The active controller's value \

@@ -1,0 +1,117 @@
+//! Runs a log directory's [`Eraser`] on its maintenance thread, with the real clock, the running
+//! replicas and RocksDB.
+
+use super::log_dir_host::LogDirHost;
+use super::maintenance::{now_ms, release_segments, seal, seal_slice};
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use millrace_storage as storage;
+use millrace_storage::erase::{Eraser, ErasureHost};
+use millrace_storage::seal::{Checkpoint, SealScope};
+use std::collections::BTreeMap;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant};
+
+/// The eraser checks for removals this many times per erase delay, and at least once a second.
+const CHECKS_PER_DELAY: u32 = 60;
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often the log size is checked while RocksDB compacts.
+const PURGE_POLL_INTERVAL: Duration = Duration::from_millis(20);
+
+pub(super) struct ErasureTask {
+    eraser: Eraser,
+    interval: Duration,
+    next_step: Instant,
+}
+
+impl ErasureTask {
+    pub fn new(host: &LogDirHost, delay: Duration) -> ErasureTask {
+        let interval = (delay / CHECKS_PER_DELAY).min(MAX_CHECK_INTERVAL);
+        ErasureTask {
+            eraser: Eraser::new(&host.log_dir, delay, now_ms()),
+            interval,
+            next_step: Instant::now() + interval,
+        }
+    }
+
+    /// Runs a step if one is due. Returns true if the next step is due at once.
+    pub fn poll(&mut self, host: &LogDirHost, urgent: &AtomicBool) -> bool {
+        if Instant::now() < self.next_step {
+            return false;
+        }
+        let _span = tracing::error_span!("directory", path = host.path).entered();
+        let context = MaintenanceContext { host, urgent };
+        let has_more = self.eraser.step(&host.log_dir, &context, now_ms());
+        if !has_more {
+            self.next_step = Instant::now() + self.interval;
+        }
+        has_more
+    }
+}
+
+impl LogDirHost {
+    /// Counts the replicas that are exempt from erasure because they are not running.
+    pub(super) fn erasure_exempt_replicas(&self) -> usize {
+        let has_failed = self.log_thread.has_failed();
+        let stored = self.stored_partitions(&Default::default()).into_iter();
+        let stopped = stored.filter(|group| has_failed || self.is_stopped(*group));
+        stopped.count() + self.log_dir.corrupt_groups().len()
+    }
+}
+
+struct MaintenanceContext<'a> {
+    host: &'a LogDirHost,
+    urgent: &'a AtomicBool,
+}
+
+impl ErasureHost for MaintenanceContext<'_> {
+    fn log_starts(&self) -> BTreeMap<GroupId, Offset> {
+        let partitions = self.host.partitions().into_iter();
+        partitions
+            .filter(|shared| !self.host.corrupt.contains(shared.group))
+            .map(|shared| (shared.group, shared.view.positions().log_start))
+            .collect()
+    }
+
+    fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint> {
+        self.host.checkpoints(ids)
+    }
+
+    fn vacate_oldest_segment(&self) -> bool {
+        let host = self.host;
+        let ids = host.log_dir.groups_pinning_oldest_segment();
+        // `seal` logs its errors.
+        let Ok(round) = seal(host, ids, SealScope::OlderHalf, self.urgent) else {
+            return false;
+        };
+        let unpinned = host.unpin(&round.stuck, self.urgent);
+        match release_segments(host).and(unpinned) {
+            Ok(unpinned) => round.shortened + unpinned > 0,
+            Err(error) => {
+                host.report_fault("cannot relocate entries", &error);
+                false
+            }
+        }
+    }
+
+    fn purge_dropped_rows(&self, is_urgent: bool) -> Result<bool, storage::Error> {
+        let families = &*self.host.column_families;
+        if !is_urgent && families.trash_bytes() > 0 {
+            return Ok(false);
+        }
+        // A compaction can take minutes, and producers would stall if sealing waited for it.
+        std::thread::scope(|scope| {
+            let builder = std::thread::Builder::new().name("purge".to_owned());
+            let Ok(purge) = builder.spawn_scoped(scope, || families.purge_dropped()) else {
+                return families.purge_dropped();
+            };
+            // `seal_slice` logs its errors, and the maintenance loop retries it later.
+            while !purge.is_finished() && seal_slice(self.host, self.urgent).is_ok() {
+                std::thread::sleep(PURGE_POLL_INTERVAL);
+            }
+            purge.join().expect("purging does not panic")
+        })?;
+        Ok(true)
+    }
+}

@@ -1,0 +1,281 @@
+//! Erasure: removes the bytes of removed records from all files of a log directory, within
+//! `millrace.erase.delay.ms`. See docs/design/erasure.md.
+//!
+//! The [`Eraser`] does not track where removed records are, only when the oldest removal happened.
+//! After a third of the delay it runs a *pass*, which erases everything removed before its start.
+//!
+//! - `pass.rs`: the stages of a pass.
+//! - `trim.rs`: removing the records below the log start offset from sealed runs.
+//! - `sweep.rs`: dropping sealed records that no metadata row refers to.
+//!
+//! **Invariant:** the time of the oldest removal is kept, in memory and in a metadata row, until a
+//! pass that started after the removal has finished without any failure.
+
+mod pass;
+mod sweep;
+mod trim;
+
+use crate::column_families::{ColumnFamily, RowChange};
+use crate::error::Error;
+use crate::keys;
+use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::rows::{decode_timestamp, encode_timestamp};
+use crate::seal::Checkpoint;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use pass::{ErasurePass, PassProgress};
+use std::collections::BTreeMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+
+/// The longest time after startup that a pass waits for replicas to start and apply their logs.
+const MAX_STARTUP_WAIT_MS: i64 = 60_000;
+
+/// If the eraser has not checked for removals for this long, the status assumes that there was one.
+const MAX_CHECK_AGE_MS: i64 = 10_000;
+
+/// The operations of a pass that need the running replicas or the real RocksDB.
+pub trait ErasureHost {
+    /// Returns the log start offset of each running partition replica.
+    fn log_starts(&self) -> BTreeMap<GroupId, Offset>;
+    fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint>;
+    /// Seals or relocates entries of the oldest segment, and releases unneeded segments. Returns
+    /// whether any entries left the segment.
+    fn vacate_oldest_segment(&self) -> bool;
+    /// Removes dropped rows from the files of the column families. Unless `is_urgent` is set, it
+    /// may return false instead, to wait for files that are being deleted gradually.
+    fn purge_dropped_rows(&self, is_urgent: bool) -> Result<bool, Error>;
+}
+
+/// The state of erasure in one log directory, as of the eraser's last step.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct ErasureStatus {
+    oldest_removal_ms: Option<i64>,
+    checked_ms: Option<i64>,
+    /// The number of salvage files, which are exempt. `None` if the files cannot be listed.
+    pub salvage_files: Option<u64>,
+}
+
+impl ErasureStatus {
+    /// Returns the time since the oldest removal that may not be erased yet, or zero.
+    pub fn pending_age(&self, now_ms: i64) -> Duration {
+        let unchecked = self.checked_ms.filter(|at| now_ms - at > MAX_CHECK_AGE_MS);
+        let since = self.oldest_removal_ms.or(unchecked);
+        Duration::from_millis(since.map_or(0, |at| (now_ms - at).max(1).unsigned_abs()))
+    }
+}
+
+/// The state that a log directory's other threads share with its eraser.
+#[derive(Default)]
+pub(crate) struct ErasureSignals {
+    /// Set by any thread that removes records.
+    removed: AtomicBool,
+    /// Set when run rows are deleted. Only the eraser's thread does that to a group that continues
+    /// to exist, so the eraser can disregard its own deletions without missing any other.
+    runs_removed: AtomicBool,
+    status: Mutex<ErasureStatus>,
+}
+
+impl ErasureSignals {
+    pub fn note_removal(&self) {
+        self.removed.store(true, Ordering::SeqCst);
+    }
+
+    /// Notes the groups and runs that `changes` delete.
+    pub fn note_row_changes(&self, changes: &[RowChange]) {
+        for (key, _) in changes.iter().filter(|(_, value)| value.is_none()) {
+            if keys::parse_run(key).is_some() {
+                self.runs_removed.store(true, Ordering::SeqCst);
+            } else if keys::parse_group(key).is_some_and(|id| *key == keys::group(id)) {
+                self.note_removal();
+            }
+        }
+    }
+}
+
+impl LogDir {
+    /// Never waits for the disk.
+    pub fn erasure_status(&self) -> ErasureStatus {
+        *self.erasure.status.lock().expect(LOCK_POISONED)
+    }
+}
+
+/// Notices removals in one log directory and schedules passes. It must run on the thread that
+/// seals, imports and compacts.
+pub struct Eraser {
+    delay_ms: i64,
+    started_ms: i64,
+    checked_ms: i64,
+    /// The last index of each partition replica at startup. A replica's log start offset may be
+    /// outdated until it has applied that entry again.
+    replaying: BTreeMap<GroupId, u64>,
+    /// The log start offset and number of log truncations of each replica at the last check.
+    seen: BTreeMap<GroupId, (Offset, u64)>,
+    /// The time of the oldest removal that the running pass does not cover.
+    pending_ms: Option<i64>,
+    /// The running pass, and the time of the oldest removal that it covers.
+    pass: Option<(ErasurePass, i64)>,
+    /// The value of the metadata row.
+    stored_ms: Option<i64>,
+    /// The time at which the last pass failed.
+    failed_ms: Option<i64>,
+}
+
+impl Eraser {
+    pub fn new(log_dir: &LogDir, delay: Duration, now_ms: i64) -> Eraser {
+        let delay_ms = i64::try_from(delay.as_millis()).unwrap_or(i64::MAX);
+        // An unreadable row makes a pass due at once, and the pass replaces the row.
+        let overdue_ms = (now_ms - delay_ms).max(0);
+        let stored_ms = match log_dir
+            .column_families
+            .get(ColumnFamily::Rows, keys::ERASURE_KEY)
+        {
+            Ok(row) => row.map(|row| decode_timestamp(&row).unwrap_or(overdue_ms)),
+            Err(_) => Some(overdue_ms),
+        };
+        let groups = log_dir.all_groups().into_iter();
+        let with_records = groups.filter(|group| group.log.log_end() > Offset(0));
+        let mut eraser = Eraser {
+            delay_ms,
+            started_ms: now_ms,
+            checked_ms: now_ms,
+            replaying: with_records
+                .map(|group| (group.log.id(), group.log.last_index()))
+                .collect(),
+            seen: BTreeMap::new(),
+            pending_ms: stored_ms,
+            pass: None,
+            stored_ms,
+            failed_ms: None,
+        };
+        eraser.check_for_removals(log_dir, &BTreeMap::new(), now_ms);
+        eraser.publish(log_dir);
+        eraser
+    }
+
+    /// Checks for removals, and does one step of a pass if one is due. Returns true if the next
+    /// step should follow without a pause.
+    pub fn step(&mut self, log_dir: &LogDir, host: &dyn ErasureHost, now_ms: i64) -> bool {
+        let is_due = self.is_pass_due(now_ms) && !self.awaits_replicas(host, now_ms);
+        if is_due {
+            self.pass = self
+                .pending_ms
+                .take()
+                .map(|at| (ErasurePass::default(), at));
+        }
+        // A removal that is noticed only now is left to the next pass, because truncated entries
+        // may still be queued for the log.
+        let running = host.log_starts();
+        self.check_for_removals(log_dir, &running, now_ms);
+        self.publish(log_dir);
+        self.store(log_dir);
+        let Some((pass, since_ms)) = &mut self.pass else {
+            return false;
+        };
+        let since_ms = *since_ms;
+        let is_urgent = now_ms - since_ms >= self.delay_ms / 3 * 2;
+        match pass.step(log_dir, host, &running, is_urgent) {
+            PassProgress::Advanced => return true,
+            PassProgress::Waiting => return false,
+            PassProgress::Finished => {
+                tracing::info!(age_ms = now_ms - since_ms, "erased removed records");
+                self.failed_ms = None;
+            }
+            PassProgress::Failed(error) => {
+                tracing::warn!(%error, "cannot erase all removed records; will retry");
+                self.pending_ms = Some(since_ms);
+                self.failed_ms = Some(now_ms);
+            }
+        }
+        self.pass = None;
+        self.store(log_dir);
+        self.publish(log_dir);
+        false
+    }
+
+    fn is_pass_due(&self, now_ms: i64) -> bool {
+        // The absolute value keeps a clock that was set back from postponing the pass.
+        let has_elapsed = |at: i64, wait_ms: i64| (now_ms - at).abs() >= wait_ms;
+        self.pass.is_none()
+            && self
+                .pending_ms
+                .is_some_and(|at| has_elapsed(at, self.delay_ms / 3))
+            && self
+                .failed_ms
+                .is_none_or(|at| has_elapsed(at, self.delay_ms / 10))
+    }
+
+    /// Returns true while replicas are still starting. A pass would take them for exempt.
+    fn awaits_replicas(&mut self, host: &dyn ErasureHost, now_ms: i64) -> bool {
+        if (now_ms - self.started_ms).abs() >= MAX_STARTUP_WAIT_MS.min(self.delay_ms / 3) {
+            self.replaying.clear();
+        }
+        let started = self
+            .replaying
+            .keys()
+            .copied()
+            .filter(|id| self.seen.contains_key(id));
+        let checkpoints = host.checkpoints(started.collect());
+        for Checkpoint { group, applied, .. } in checkpoints {
+            if self
+                .replaying
+                .get(&group)
+                .is_some_and(|last| applied >= *last)
+            {
+                self.replaying.remove(&group);
+            }
+        }
+        !self.replaying.is_empty()
+    }
+
+    fn check_for_removals(
+        &mut self,
+        log_dir: &LogDir,
+        running: &BTreeMap<GroupId, Offset>,
+        now_ms: i64,
+    ) {
+        let mut removed = log_dir.erasure.removed.swap(false, Ordering::SeqCst);
+        removed |= log_dir.erasure.runs_removed.swap(false, Ordering::SeqCst);
+        self.seen.retain(|id, _| running.contains_key(id));
+        for (id, log_start) in running {
+            if let Ok(group) = log_dir.group(*id) {
+                let state = (*log_start, group.log.rewinds());
+                removed |= self.seen.insert(*id, state).unwrap_or_default() != state;
+            }
+        }
+        if removed && self.pending_ms.is_none() {
+            // The removal may have happened right after the previous check.
+            self.pending_ms = Some(self.checked_ms);
+        }
+        self.checked_ms = now_ms;
+    }
+
+    fn oldest_removal_ms(&self) -> Option<i64> {
+        self.pass.as_ref().map(|(_, at)| *at).or(self.pending_ms)
+    }
+
+    fn publish(&self, log_dir: &LogDir) {
+        let status = ErasureStatus {
+            oldest_removal_ms: self.oldest_removal_ms(),
+            checked_ms: Some(self.checked_ms),
+            salvage_files: log_dir.salvage_file_count(),
+        };
+        *log_dir.erasure.status.lock().expect(LOCK_POISONED) = status;
+    }
+
+    /// Brings the metadata row up to date.
+    fn store(&mut self, log_dir: &LogDir) {
+        let oldest_ms = self.oldest_removal_ms();
+        if oldest_ms == self.stored_ms {
+            return;
+        }
+        let change = (keys::ERASURE_KEY.to_vec(), oldest_ms.map(encode_timestamp));
+        let rows = log_dir.lock_rows();
+        match rows.and_then(|mut rows| log_dir.commit_rows(&mut rows, &[change])) {
+            Ok(()) => self.stored_ms = oldest_ms,
+            // The next step retries. A full or failed disk has its own log message.
+            Err(error) => tracing::debug!(%error, "cannot store the time of the oldest removal"),
+        }
+    }
+}

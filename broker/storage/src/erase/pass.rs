@@ -1,0 +1,181 @@
+//! One erasure pass, in short steps between which the directory's other maintenance runs.
+//!
+//! Kept records move only through sealing, relocation and run replacement, so a crash is safe at
+//! any point. After a failure the pass continues, so that one bad replica or file does not keep the
+//! records of the others on disk.
+
+use super::ErasureHost;
+use crate::error::Error;
+use crate::log_dir::{LOCK_POISONED, LogDir};
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
+
+/// A pass gives up on a segment or a group after this many consecutive steps without progress.
+const MAX_STALLED_STEPS: u32 = 16;
+
+/// The number of groups that one step checks. A step changes the runs of at most one.
+const MAX_GROUPS_PER_STEP: usize = 64;
+
+#[derive(Debug, thiserror::Error)]
+pub(super) enum ErasureError {
+    #[error(transparent)]
+    Storage(#[from] Error),
+    #[error("the disk is too full to copy the records that are kept")]
+    DiskFull,
+    #[error("log segment {0} has entries that can be neither sealed nor relocated")]
+    SegmentPinned(u64),
+    #[error("the sealed runs of group {0} cannot be changed because it is busy or moving")]
+    GroupBusy(GroupId),
+}
+
+#[derive(Clone, Copy, Default)]
+enum PassStage {
+    /// Deletes the spare segment files, and continues the log in a new file.
+    #[default]
+    Roll,
+    /// Empties and deletes the segments below this one.
+    Vacate(u64),
+    /// Sweeps and trims the sealed records of this group and all later ones.
+    Runs(GroupId),
+    Purge,
+}
+
+pub(super) enum PassProgress {
+    Advanced,
+    Waiting,
+    Finished,
+    /// The pass has ended, and removed records may remain.
+    Failed(ErasureError),
+}
+
+#[derive(Default)]
+pub(super) struct ErasurePass {
+    stage: PassStage,
+    stalled_steps: u32,
+    first_failure: Option<ErasureError>,
+}
+
+impl ErasurePass {
+    pub fn step(
+        &mut self,
+        log_dir: &LogDir,
+        host: &dyn ErasureHost,
+        running: &BTreeMap<GroupId, Offset>,
+        is_urgent: bool,
+    ) -> PassProgress {
+        if !log_dir.has_free_space() {
+            return PassProgress::Failed(ErasureError::DiskFull);
+        }
+        let progress = match self.stage {
+            PassStage::Roll => self.roll(log_dir),
+            PassStage::Vacate(below) => self.vacate(log_dir, host, below),
+            PassStage::Runs(from) => {
+                let progress = self.clean_runs(log_dir, running, from);
+                log_dir.erasure.runs_removed.store(false, Ordering::SeqCst);
+                progress
+            }
+            PassStage::Purge => self.purge(host, is_urgent),
+        };
+        progress.unwrap_or_else(|error| PassProgress::Failed(error.into()))
+    }
+
+    fn roll(&mut self, log_dir: &LogDir) -> Result<PassProgress, Error> {
+        let rolled = log_dir
+            .log
+            .lock()
+            .expect(LOCK_POISONED)
+            .roll_to_new_file()?;
+        let Some(segment) = rolled else {
+            return Ok(PassProgress::Advanced);
+        };
+        self.enter(PassStage::Vacate(segment));
+        // The pause lets followers receive the newest entries before they are sealed.
+        Ok(PassProgress::Waiting)
+    }
+
+    fn vacate(
+        &mut self,
+        log_dir: &LogDir,
+        host: &dyn ErasureHost,
+        below: u64,
+    ) -> Result<PassProgress, Error> {
+        let oldest_segment = || log_dir.log.lock().expect(LOCK_POISONED).oldest_segment();
+        let oldest = oldest_segment();
+        if oldest < below {
+            if host.vacate_oldest_segment() || oldest_segment() > oldest {
+                self.stalled_steps = 0;
+                return Ok(PassProgress::Advanced);
+            }
+            if self.may_retry(ErasureError::SegmentPinned(oldest)) {
+                return Ok(PassProgress::Waiting);
+            }
+        }
+        // This fails if a released segment could not be deleted, which poisons the log.
+        log_dir.sync()?;
+        self.enter(PassStage::Runs(GroupId(0)));
+        Ok(PassProgress::Advanced)
+    }
+
+    fn clean_runs(
+        &mut self,
+        log_dir: &LogDir,
+        running: &BTreeMap<GroupId, Offset>,
+        mut from: GroupId,
+    ) -> Result<PassProgress, Error> {
+        for _ in 0..MAX_GROUPS_PER_STEP {
+            let next =
+                log_dir.sweep_through_next_group(from, &mut |error| self.fail(error.into()))?;
+            let Some(id) = next else {
+                self.enter(PassStage::Purge);
+                break;
+            };
+            // A replica that is not running is exempt.
+            if running.contains_key(&id) {
+                match log_dir.trim_runs(id) {
+                    Ok(true) | Err(Error::UnknownGroup(_)) => {}
+                    Ok(false) => {
+                        if self.may_retry(ErasureError::GroupBusy(id)) {
+                            return Ok(PassProgress::Waiting);
+                        }
+                    }
+                    Err(error) => self.fail(error.into()),
+                }
+            }
+            from = GroupId(id.0 + 1);
+            self.enter(PassStage::Runs(from));
+            if log_dir.erasure.runs_removed.load(Ordering::SeqCst) {
+                break;
+            }
+        }
+        Ok(PassProgress::Advanced)
+    }
+
+    fn purge(&mut self, host: &dyn ErasureHost, is_urgent: bool) -> Result<PassProgress, Error> {
+        if !host.purge_dropped_rows(is_urgent)? {
+            return Ok(PassProgress::Waiting);
+        }
+        let failure = self.first_failure.take();
+        Ok(failure.map_or(PassProgress::Finished, PassProgress::Failed))
+    }
+
+    fn enter(&mut self, stage: PassStage) {
+        self.stage = stage;
+        self.stalled_steps = 0;
+    }
+
+    /// Counts a step without progress. After too many, records `error` and returns false.
+    fn may_retry(&mut self, error: ErasureError) -> bool {
+        self.stalled_steps += 1;
+        if self.stalled_steps < MAX_STALLED_STEPS {
+            return true;
+        }
+        self.fail(error);
+        false
+    }
+
+    fn fail(&mut self, error: ErasureError) {
+        self.first_failure.get_or_insert(error);
+    }
+}

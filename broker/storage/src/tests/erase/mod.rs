@@ -1,0 +1,173 @@
+//! Removed records leave every file within the erase delay, and kept records stay readable.
+
+mod model;
+
+use super::harness::group;
+use crate::column_families::{ColumnFamilies as _, ColumnFamily};
+use crate::keys;
+use bytes::Bytes;
+use millrace_common::ids::Offset;
+use model::{DELAY_SECONDS, ErasureModel};
+use rand::rngs::SmallRng;
+use rand::{Rng, SeedableRng};
+
+/// Returns a directory with removed records in runs, in the log and in recycled segments. The log
+/// start offsets are inside batches.
+fn with_removals() -> ErasureModel {
+    let mut model = ErasureModel::new();
+    for round in 0..9 {
+        model.append(1, 2, 800);
+        model.append(2, 2, 10);
+        model.append(3, 2, 200);
+        if round % 4 == 2 {
+            model.host.harness.seal(&[1, 2, 3]).expect("seal");
+        }
+    }
+    model.advance_log_start(1, 19);
+    model.advance_log_start(2, 33);
+    model.delete(3);
+    assert_eq!(model.unerased_seconds(), Some(0));
+    model
+}
+
+#[test]
+fn random_histories_erase_in_time_and_lose_nothing() {
+    for seed in 0..30 {
+        let mut rng = SmallRng::seed_from_u64(seed);
+        let mut model = ErasureModel::new();
+        // With long pauses, each kind of removal must cause a pass by itself.
+        let max_pause_seconds = if seed < 15 { 4 } else { DELAY_SECONDS };
+        for step in 0..80 {
+            let id: u64 = rng.random_range(1..=3);
+            match rng.random_range(0..20) {
+                0 => model.append_and_truncate(id),
+                1 => model.install_snapshot(id),
+                2 => model.compact(id),
+                3 => {
+                    model.delete(id);
+                    model.host.harness.create(&[id]);
+                }
+                4 | 5 => model.advance_log_start(id, rng.random_range(1..12)),
+                6 | 7 => model.host.harness.seal(&[1, 2, 3]).expect("seal"),
+                _ => model.append(id, rng.random_range(1..4), rng.random_range(0..1000)),
+            }
+            if rng.random_bool(0.05) {
+                model = model.crash(seed);
+            }
+            model.run_seconds(rng.random_range(1..=max_pause_seconds));
+            model.check_kept();
+            let (actual, reported) = (model.unerased_seconds(), model.pending_seconds());
+            assert!(
+                actual <= Some(reported) && reported < DELAY_SECONDS,
+                "seed {seed}, step {step}: unerased for {actual:?} s, reported {reported} s"
+            );
+        }
+    }
+}
+
+#[test]
+fn crash_at_any_operation_of_a_pass_loses_nothing_and_forgets_nothing() {
+    for in_families in [false, true] {
+        for ops in 0.. {
+            let mut model = with_removals();
+            let harness = &model.host.harness;
+            if in_families {
+                let families = &harness.column_families;
+                families.fail_after_ops(families.ops() + ops);
+            } else {
+                harness.disk.fail_after_ops(harness.disk.ops() + ops);
+            }
+            model.run_seconds(DELAY_SECONDS / 2);
+            let is_finished = model.pending_seconds() == 0;
+            let mut model = model.crash(ops);
+            model.check_kept();
+            assert!(!is_finished || model.unerased_seconds().is_none());
+            model.run_seconds(DELAY_SECONDS / 2);
+            model.check_kept();
+            assert_eq!(model.unerased_seconds(), None, "after {ops} operations");
+            if is_finished {
+                assert!(ops > 5, "the pass has only {ops} operations");
+                break;
+            }
+        }
+    }
+}
+
+#[test]
+fn restarts_do_not_postpone_erasure() {
+    let mut model = with_removals();
+    for seed in 0..DELAY_SECONDS / 10 {
+        model = model.crash(seed);
+        model.host.stopped.extend([group(1), group(2)]);
+        model.run_seconds(5);
+        model.host.stopped.clear();
+        model.run_seconds(5);
+    }
+    assert_eq!(model.unerased_seconds(), None);
+}
+
+#[test]
+fn idle_directory_is_not_rewritten() {
+    let mut model = with_removals();
+    model.run_seconds(DELAY_SECONDS / 2);
+    model.append(1, 1, 10);
+    let ops = |model: &ErasureModel| {
+        let harness = &model.host.harness;
+        harness.disk.ops() + harness.column_families.ops()
+    };
+    let before = ops(&model);
+    model.run_seconds(5 * DELAY_SECONDS);
+    assert_eq!((ops(&model), model.pending_seconds()), (before, 0));
+}
+
+#[test]
+fn stopped_replica_keeps_its_records_and_is_erased_once_it_runs() {
+    let mut model = with_removals();
+    model.host.stopped.insert(group(2));
+    model.run_seconds(DELAY_SECONDS);
+    model.check_kept();
+    assert_eq!(model.pending_seconds(), 0);
+    assert!(model.unerased_seconds().is_some());
+    model.host.stopped.clear();
+    model.run_seconds(DELAY_SECONDS);
+    model.check_kept();
+    assert_eq!(model.unerased_seconds(), None);
+}
+
+#[test]
+fn records_leaked_by_a_crash_are_erased() {
+    let model = ErasureModel::new();
+    let families = &model.host.harness.column_families;
+    // Group 2 exists but has no runs, and group 9 does not exist.
+    for id in [group(2), group(9)] {
+        for family in [keys::record_family(id), ColumnFamily::Packed(1)] {
+            let row = (keys::record(id, 0, Offset(0)), Bytes::from_static(b"leak"));
+            families
+                .ingest(family, &mut std::iter::once(row))
+                .expect("ingest");
+        }
+    }
+    let mut model = model.crash(0);
+    model.run_seconds(DELAY_SECONDS);
+    assert!(model.host.harness.column_families.records().is_empty());
+}
+
+#[test]
+fn age_grows_while_erasure_fails_or_does_not_run() {
+    let mut model = with_removals();
+    let (family, key) = (
+        keys::record_family(group(1)),
+        keys::record(group(1), 0, Offset(24)),
+    );
+    model.host.harness.column_families.corrupt(family, &key);
+    model.run_seconds(2 * DELAY_SECONDS);
+    assert_eq!(model.pending_seconds(), 2 * DELAY_SECONDS);
+    model.delete(1);
+    model.run_seconds(DELAY_SECONDS);
+    assert_eq!(
+        (model.unerased_seconds(), model.pending_seconds()),
+        (None, 0)
+    );
+    let status = model.host.harness.log_dir.erasure_status();
+    assert!(!status.pending_age(3_600_000).is_zero());
+}
