@@ -116,7 +116,7 @@ fn sizes(
                 continue;
             }
             // A replica that is being deleted no longer has a directory.
-            let (Some(directory), Ok(bytes)) = (handle.directory(), handle.size_bytes()) else {
+            let (Some(directory), Ok(bytes)) = (handle.directory(), handle.retained_bytes()) else {
                 continue;
             };
             let mut partition = DescribeLogDirsPartition::default();

@@ -24,10 +24,12 @@ pub struct EntryHeader {
     pub offset_count: u32,
     /// The largest timestamp in the entry, or -1.
     pub max_timestamp_ms: i64,
+    /// The leader's clock, if a batch in the entry has no timestamp. See [`crate::append_times`].
+    pub append_time_ms: Option<i64>,
 }
 
-/// The maximum encoded size: one kind byte and three varints of 64, 32 and 64 bits.
-const MAX_LEN: usize = 1 + varint::MAX_LEN + 5 + varint::MAX_LEN;
+/// The maximum encoded size: one kind byte and four varints of 64, 32, 64 and 64 bits.
+const MAX_LEN: usize = 1 + varint::MAX_LEN + 5 + 2 * varint::MAX_LEN;
 
 impl EntryHeader {
     pub fn next_offset(&self) -> Offset {
@@ -41,6 +43,7 @@ impl EntryHeader {
         Some(EntryHeader {
             offset_count: self.offset_count.checked_add(next.offset_count)?,
             max_timestamp_ms: self.max_timestamp_ms.max(next.max_timestamp_ms),
+            append_time_ms: self.append_time_ms.max(next.append_time_ms),
             ..*self
         })
     }
@@ -56,6 +59,9 @@ impl EntryHeader {
         varint::put(&mut out, varint::zigzag(self.base_offset.0));
         varint::put(&mut out, u64::from(self.offset_count));
         varint::put(&mut out, varint::zigzag(self.max_timestamp_ms));
+        if let Some(time_ms) = self.append_time_ms {
+            varint::put(&mut out, varint::zigzag(time_ms));
+        }
         let len = MAX_LEN - out.len();
         Bytes::copy_from_slice(&bytes[..len])
     }
@@ -77,12 +83,18 @@ impl EntryHeader {
         let mut number = || varint::get(&mut rest).ok_or(malformed);
         let (base, offsets, timestamp) = (number()?, number()?, number()?);
         let offsets = u32::try_from(offsets).map_err(|_| malformed)?;
+        let append_time = if rest.is_empty() {
+            None
+        } else {
+            Some(varint::get(&mut rest).ok_or(malformed)?)
+        };
         match rest.is_empty() {
             true => Ok(Some(EntryHeader {
                 kind,
                 base_offset: Offset(varint::unzigzag(base)),
                 offset_count: offsets,
                 max_timestamp_ms: varint::unzigzag(timestamp),
+                append_time_ms: append_time.map(varint::unzigzag),
             })),
             false => Err(malformed),
         }
@@ -137,19 +149,19 @@ mod tests {
 
     proptest! {
         #[test]
-        fn header_round_trips(base: i64, offsets: u32, max_timestamp_ms: i64, records: bool) {
+        fn header_round_trips(base: i64, offsets: u32, max_timestamp_ms: i64, append_time_ms: Option<i64>, records: bool) {
             let kind = if records { EntryKind::Batches } else { EntryKind::LogStart };
-            let header = EntryHeader { kind, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms };
+            let header = EntryHeader { kind, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms, append_time_ms };
             prop_assert_eq!(EntryHeader::decode(&header.encode()), Ok(Some(header)));
         }
 
         #[test]
         fn malformed_header_is_rejected(header: (i64, u32, i64), cut in 1usize..4, extra: u8, kind in 3u8..) {
             let (base, offsets, max_timestamp_ms) = header;
-            let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms };
+            let header = EntryHeader { kind: EntryKind::Batches, base_offset: Offset(base), offset_count: offsets, max_timestamp_ms, append_time_ms: None };
             let bytes = header.encode();
             prop_assert!(EntryHeader::decode(&bytes[..bytes.len().saturating_sub(cut).max(1)]).is_err());
-            prop_assert!(EntryHeader::decode(&[&bytes[..], &[extra]].concat()).is_err());
+            prop_assert!(EntryHeader::decode(&[&bytes[..], &[0, extra]].concat()).is_err());
             prop_assert_eq!(EntryHeader::decode(&[&[kind], &bytes[1..]].concat()), Err(HeaderError::Kind(kind)));
         }
 

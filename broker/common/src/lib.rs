@@ -4,6 +4,7 @@
 //! transport, so that storage and RPC can implement them without depending on the runtime.
 
 pub mod aborted;
+pub mod append_times;
 pub mod budget;
 pub mod clock;
 pub mod entry;

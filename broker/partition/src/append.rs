@@ -25,6 +25,7 @@ impl Append {
         let mut effects = Vec::with_capacity(1);
         let mut next = Offset(0);
         let mut max_timestamp_ms = -1;
+        let mut lacks_timestamp = false;
         let mut position = 0;
         for batch in split(batches.clone()) {
             let batch = batch.map_err(|at| PartitionRejection::CorruptBatch {
@@ -39,6 +40,7 @@ impl Append {
                 reason: error.to_string(),
             })?);
             max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp_ms);
+            lacks_timestamp |= header.max_timestamp_ms < 0;
             // Cannot overflow: a record count fits in 32 bits, and no buffer holds enough batches
             // to exceed 64.
             next = next + i64::from(header.record_count);
@@ -55,6 +57,7 @@ impl Append {
             effects,
             records: next.0,
             max_timestamp_ms,
+            lacks_timestamp,
             now_ms,
             origin,
             guard: TransactionGuard::None,

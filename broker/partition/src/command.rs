@@ -39,6 +39,8 @@ pub struct Append {
     pub(super) effects: Vec<BatchEffect>,
     pub(super) records: i64,
     pub(super) max_timestamp_ms: i64,
+    /// Whether any of the batches has no timestamp.
+    pub(super) lacks_timestamp: bool,
     /// The leader's clock, read once per command.
     pub(super) now_ms: i64,
     pub(super) origin: AppendOrigin,

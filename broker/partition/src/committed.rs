@@ -5,12 +5,14 @@
 //! replica is the leader.
 
 use super::aborted::{AbortedIndex, AbortedTransaction};
+use super::append_times;
 use super::batch_effect::{BatchEffect, ControlBatchError, effect_of};
 use super::codec::{DecodeError, Reader};
 use super::epochs::{LeaderEpochs, leader_epoch_of};
 use super::producers::ProducerStates;
 use bytes::{BufMut, Bytes, BytesMut};
 use crc32c::{crc32c, crc32c_append};
+use millrace_common::append_times::AppendTimes;
 use millrace_common::entry::{EntryHeader, EntryKind, HeaderError, SnapshotHeader};
 use millrace_common::ids::Offset;
 use millrace_common::injected::{self, InjectedBug};
@@ -161,6 +163,7 @@ pub(super) struct CommittedState {
     pub producers: ProducerStates,
     pub epochs: LeaderEpochs,
     pub aborted: AbortedIndex,
+    pub append_times: AppendTimes,
 }
 
 const VERSION: u8 = 1;
@@ -199,6 +202,7 @@ impl CommittedState {
                     self.log_start = offset;
                     self.epochs.truncate_from_start(offset);
                     self.aborted.truncate_from_start(offset);
+                    self.append_times.truncate_from_start(offset);
                     changes.is_new_log_start = true;
                 }
             }
@@ -208,6 +212,10 @@ impl CommittedState {
                 }
                 self.high_watermark = header.next_offset();
                 self.max_timestamp_ms = self.max_timestamp_ms.max(header.max_timestamp_ms);
+                if let Some(time_ms) = header.append_time_ms {
+                    self.append_times
+                        .record(header.base_offset, header.next_offset(), time_ms);
+                }
             }
         }
         Ok(changes)
@@ -273,6 +281,7 @@ impl CommittedState {
         self.producers.encode(&mut body);
         self.epochs.encode(&mut body);
         self.aborted.encode(&mut body);
+        append_times::encode(&self.append_times, &mut body);
         let mut out = BytesMut::with_capacity(header.len() + 1 + 4 + body.len());
         out.put_slice(&header);
         out.put_u8(VERSION);
@@ -305,6 +314,7 @@ impl CommittedState {
             producers: ProducerStates::decode(&mut reader)?,
             epochs: LeaderEpochs::decode(&mut reader)?,
             aborted: AbortedIndex::decode(&mut reader)?,
+            append_times: append_times::decode(&mut reader)?,
         };
         reader.expect_end()?;
         let producer_offsets = [

@@ -14,6 +14,7 @@
 
 pub mod aborted;
 pub mod append;
+mod append_times;
 mod batch_effect;
 pub mod cleaner;
 mod codec;

@@ -1,10 +1,12 @@
 //! Log compaction of one partition: selects sealed runs, cleans them and writes them back.
 //!
-//! The cleaner decides what to keep of each batch. This module runs it over the sealed runs and
-//! decides when a round is worthwhile. Unsealed records are never compacted, just as Kafka never
-//! compacts the active segment. They are sealed for compaction when Kafka would roll a new segment.
+//! The cleaner decides what to keep of each batch. This module runs it over the sealed runs, and
+//! `cleanup_plan` decides when. Unsealed records are never compacted, just as Kafka never compacts
+//! the active segment. They are sealed for compaction when Kafka would roll a new segment.
 
+use crate::cleanup_plan;
 use bytes::{Bytes, BytesMut};
+use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use millrace_partition::aborted::AbortedTransaction;
@@ -24,11 +26,15 @@ use std::collections::HashMap;
 pub(super) const MAX_DECOMPRESSED_BATCH_BYTES: usize = 128 << 20;
 
 /// The external inputs to a compaction round: time, offsets, memory limits and randomness.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub struct CompactionParams {
     pub now_ms: i64,
-    /// Records at or above this offset are not read.
+    pub log_start: Offset,
+    /// Records at or above this offset are not compacted.
     pub last_stable: Offset,
+    pub append_times: AppendTimes,
+    /// [`CompactionReport::delete_horizon_ms`] of the last complete round, or 0 if it is unknown.
+    pub delete_horizon_ms: i64,
     pub buffer_bytes: usize,
     /// The maximum size of the runs rewritten in one step. A step includes at least one run.
     pub step_bytes: u64,
@@ -36,16 +42,6 @@ pub struct CompactionParams {
     pub hash_key: [u64; 2],
     /// Forces the round because a record has waited for `max.compaction.lag.ms`.
     pub is_overdue: bool,
-}
-
-/// Whether the unsealed tail should be sealed so that it can be compacted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SealDue {
-    No,
-    /// The tail has reached `segment.ms` or `segment.bytes`, and the dirty ratio justifies a round.
-    ThresholdReached,
-    /// The tail has waited for `max.compaction.lag.ms`.
-    Overdue,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -58,6 +54,10 @@ pub struct CompactionReport {
     /// False if the round was stopped or the runs changed concurrently. Rewritten runs are kept,
     /// and a later round does the rest.
     pub is_complete: bool,
+    /// True if the round ended early because its key map was full.
+    pub is_map_full: bool,
+    /// The earliest time at which a tombstone that the round kept expires, or `i64::MAX`.
+    pub delete_horizon_ms: i64,
 }
 
 #[derive(Clone, Debug, thiserror::Error)]
@@ -85,11 +85,11 @@ pub fn compact(
     aborted: &dyn Fn(Offset, Offset) -> Result<Vec<AbortedTransaction>, storage::Error>,
     should_continue: &mut dyn FnMut() -> bool,
 ) -> Result<Option<CompactionReport>, Error> {
-    let (runs, cleaned_to) = log_dir.sealed_runs(group)?;
-    let Some(mut round) = plan(&runs, cleaned_to, config, params) else {
+    let Some(end) = cleanup_plan::round_end(log_dir, group, config, params)? else {
         return Ok(None);
     };
-    let end = round.last().map_or(cleaned_to, |run| run.next_offset);
+    let (mut round, cleaned_to) = log_dir.sealed_runs(group)?;
+    round.retain(|run| run.base_offset < end);
     let first = round.first().map_or(cleaned_to, |run| run.base_offset);
     let aborted: AbortedRanges = aborted(first, end)?
         .into_iter()
@@ -108,6 +108,10 @@ pub fn compact(
         Ok(batches) => batches.into_iter().map(|(_, batch)| Ok(batch)).collect(),
         Err(error) => vec![Err(error)],
     });
+    let dirty = dirty.take_while(|batch: &Result<Batch, Error>| match batch {
+        Ok(batch) => batch.header().next_offset() <= end.0,
+        Err(_) => true,
+    });
     let map = OffsetMap::build(settings, &aborted, dirty)?;
     // Runs beyond the end of the map would not change.
     round.retain(|run| run.base_offset.0 < map.end());
@@ -115,15 +119,21 @@ pub fn compact(
         now_ms: params.now_ms,
         delete_retention_ms: config.delete_retention_ms,
         // The round may reach the log end, which consumers must still be able to reach.
-        round_end: round.last().map(|run| run.next_offset.0),
+        round_end: round.last().map(|run| run.next_offset.min(end).0),
         limit_bytes: MAX_DECOMPRESSED_BATCH_BYTES,
     };
     let mut cleaner = Cleaner::new(&map, policy, &aborted, producers);
     let mut report = CompactionReport {
         bytes_before: 0,
         bytes_after: 0,
-        cleaned_to: Offset(map.end()).min(end),
+        cleaned_to: if map.is_full() {
+            Offset(map.end())
+        } else {
+            end
+        },
         is_complete: false,
+        is_map_full: map.is_full(),
+        delete_horizon_ms: i64::MAX,
     };
     let mut steps = split_into_steps(&round, params.step_bytes)
         .into_iter()
@@ -138,12 +148,13 @@ pub fn compact(
         }
         let purge_limit = log_dir.purge_limit(group, params.now_ms)?;
         cleaner.set_purge_limit(purge_limit.map(|limit| limit.0));
-        let (entries, is_changed) = clean_runs(log_dir, group, step, &mut cleaner)?;
+        let (entries, is_changed) =
+            clean_runs(log_dir, group, step, report.cleaned_to, &mut cleaner)?;
         let bytes_after = entries
             .iter()
             .map(|(_, bytes, _)| bytes.len() as u64)
             .sum::<u64>();
-        if is_changed || is_last {
+        if is_changed || (is_last && report.cleaned_to != cleaned_to) {
             let cleaned_to = if is_last {
                 report.cleaned_to
             } else {
@@ -161,56 +172,27 @@ pub fn compact(
             break;
         }
     }
+    report.delete_horizon_ms = cleaner.delete_horizon_ms();
     Ok((report.bytes_before > 0 || report.is_complete).then_some(report))
 }
 
-/// Decides whether the unsealed tail should be sealed for compaction.
-pub fn seal_due(
-    log_dir: &LogDir,
-    group: GroupId,
-    config: &TopicConfig,
-    params: &CompactionParams,
-) -> Result<SealDue, storage::Error> {
-    // Records that are sealed between these two lookups are counted only once.
-    let unsealed = log_dir.unsealed_entries(group)?;
-    let (runs, cleaned_to) = log_dir.sealed_runs(group)?;
-    let sealed_to = runs.last().map_or(Offset(0), |run| run.next_offset);
-    let new = unsealed
-        .iter()
-        .filter(|(next, ..)| *next > sealed_to && *next <= params.last_stable);
-    let new_bytes: u64 = new.clone().map(|(_, bytes, _)| bytes).sum();
-    let Some(oldest_ms) = new.map(|(.., newest_ms)| *newest_ms).min() else {
-        return Ok(SealDue::No);
-    };
-    let age_ms = params.now_ms.saturating_sub(oldest_ms);
-    if age_ms >= config.max_compaction_lag_ms {
-        return Ok(SealDue::Overdue);
-    }
-    let is_old = age_ms >= config.segment_ms || new_bytes >= config.segment_bytes;
-    let bytes = |runs: &mut dyn Iterator<Item = &SealedRun>| runs.map(|run| run.bytes).sum::<u64>();
-    let dirty_bytes =
-        new_bytes + bytes(&mut runs.iter().filter(|run| run.next_offset > cleaned_to));
-    let ratio = dirty_bytes as f64 / (new_bytes + bytes(&mut runs.iter())).max(1) as f64;
-    let is_worth_it = is_old && ratio >= config.min_cleanable_dirty_ratio;
-    Ok(if is_worth_it {
-        SealDue::ThresholdReached
-    } else {
-        SealDue::No
-    })
-}
-
-/// Cleans `runs`. Returns the surviving entries and whether anything changed.
+/// Cleans `runs` below `end`. Returns the surviving entries and whether anything changed.
 fn clean_runs(
     log_dir: &LogDir,
     group: GroupId,
     runs: &[SealedRun],
+    end: Offset,
     cleaner: &mut Cleaner<'_>,
 ) -> Result<(Vec<(Offset, Bytes, i64)>, bool), Error> {
     let mut entries: Vec<(Offset, Bytes, i64)> = Vec::new();
     let mut is_changed = false;
     for run in runs {
         for (base, batch) in read_batches(log_dir, group, run)? {
-            let cleaned = cleaner.clean(&batch)?;
+            let cleaned = if batch.header().base_offset < end.0 {
+                cleaner.clean(&batch)?
+            } else {
+                CleanedBatch::Keep(batch.bytes().clone())
+            };
             is_changed |= !matches!(cleaned, CleanedBatch::Keep(_));
             if let Some(bytes) = cleaned.into_bytes() {
                 // The maximum timestamp of the surviving records.
@@ -237,34 +219,6 @@ fn split_into_steps(mut runs: &[SealedRun], step_bytes: u64) -> Vec<&[SealedRun]
         runs = rest;
     }
     steps
-}
-
-/// Selects the runs for a round: from the log start to the last run that is old enough. Returns
-/// `None` unless the dirty ratio is high enough or compaction is overdue.
-fn plan(
-    runs: &[SealedRun],
-    cleaned_to: Offset,
-    config: &TopicConfig,
-    params: &CompactionParams,
-) -> Option<Vec<SealedRun>> {
-    let old_enough = |run: &&SealedRun| {
-        run.next_offset <= params.last_stable
-            && (config.min_compaction_lag_ms == 0
-                || params.now_ms.saturating_sub(run.max_timestamp_ms)
-                    >= config.min_compaction_lag_ms)
-    };
-    let round: Vec<SealedRun> = runs.iter().take_while(old_enough).copied().collect();
-    let dirty: Vec<&SealedRun> = round
-        .iter()
-        .filter(|run| run.next_offset > cleaned_to)
-        .collect();
-    let oldest_ms = dirty.iter().map(|run| run.max_timestamp_ms).min()?;
-    let dirty_bytes: u64 = dirty.iter().map(|run| run.bytes).sum();
-    let all_bytes: u64 = round.iter().map(|run| run.bytes).sum();
-    let age_ms = params.now_ms.saturating_sub(oldest_ms);
-    let overdue = params.is_overdue || age_ms >= config.max_compaction_lag_ms;
-    let ratio = dirty_bytes as f64 / all_bytes.max(1) as f64;
-    (overdue || ratio >= config.min_cleanable_dirty_ratio).then_some(round)
 }
 
 /// Returns the batches of a run, each with the base offset of its entry.

@@ -510,6 +510,14 @@ impl PartitionHandle {
         )
     }
 
+    /// Like [`PartitionHandle::size_bytes`], without the deleted records that wait for their space
+    /// to be reclaimed. A partly deleted run counts in full, like a segment in Kafka.
+    pub fn retained_bytes(&self) -> Result<u64, storage::Error> {
+        let (group, log_start) = (self.shared.group, self.positions().log_start);
+        self.shared
+            .with_log_dir(|log_dir| log_dir.group_bytes_from(group, log_start))
+    }
+
     /// Returns the size of the replica's records on disk.
     pub fn size_bytes(&self) -> Result<u64, storage::Error> {
         let group = self.shared.group;

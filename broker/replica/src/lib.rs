@@ -16,6 +16,7 @@
 
 mod backpressure;
 mod catch_up;
+mod cleanup_plan;
 pub mod compaction;
 mod corruption;
 mod deferred_read;
@@ -596,6 +597,14 @@ impl Engine {
     /// Returns the current status of each open directory.
     pub fn directories(&self) -> Vec<LogDirStatus> {
         self.log_dirs.iter().map(|dir| dir.host.status()).collect()
+    }
+
+    /// Replaces the options of each directory's maintenance thread, after its current work.
+    pub fn set_maintenance_options(&self, options: &MaintenanceOptions) {
+        for dir in &self.log_dirs {
+            let request = MaintenanceRequest::SetOptions(options.clone());
+            let _ = dir.maintenance.requests().send(request);
+        }
     }
 
     fn run_maintenance(&self, request: fn(std::sync::mpsc::Sender<()>) -> MaintenanceRequest) {

@@ -12,11 +12,13 @@ use super::full_disk::reclaim_space;
 use super::log_dir_host::{LogDirHost, random_salt};
 use super::shared::SharedPartition;
 use super::throttle::IoThrottle;
+use crate::cleanup_plan;
 use crate::compaction;
+use millrace_common::append_times::AppendTimes;
 use millrace_common::ports::{Ack, GroupId};
 use millrace_metadata as metadata;
 use millrace_partition::cleaner::LastProducerBatch;
-use millrace_partition::{Command, Role, SetLogStart};
+use millrace_partition::{Command, Positions, Role, SetLogStart};
 use millrace_storage as storage;
 use millrace_storage::retention::Retention;
 use millrace_storage::seal::{Checkpoint, SealReport, SealScope};
@@ -102,6 +104,8 @@ pub(super) enum MaintenanceRequest {
     Compaction(Sender<()>),
     /// Imports from other brokers are queued.
     Import,
+    /// The dynamic broker settings have changed.
+    SetOptions(MaintenanceOptions),
     Stop,
 }
 
@@ -115,7 +119,7 @@ pub(super) struct MaintenanceThread {
 impl MaintenanceThread {
     pub fn spawn(
         host: Arc<LogDirHost>,
-        options: MaintenanceOptions,
+        mut options: MaintenanceOptions,
         name: &str,
     ) -> std::io::Result<MaintenanceThread> {
         let (requests, receiver) = channel();
@@ -124,7 +128,7 @@ impl MaintenanceThread {
         let thread_urgent = urgent.clone();
         let thread = std::thread::Builder::new()
             .name(name.to_owned())
-            .spawn(move || run(&host, &options, &receiver, &thread_urgent))?;
+            .spawn(move || run(&host, &mut options, &receiver, &thread_urgent))?;
         Ok(MaintenanceThread {
             requests,
             urgent,
@@ -162,7 +166,7 @@ impl Drop for MaintenanceThread {
 
 fn run(
     host: &LogDirHost,
-    options: &MaintenanceOptions,
+    options: &mut MaintenanceOptions,
     requests: &Receiver<MaintenanceRequest>,
     urgent: &AtomicBool,
 ) {
@@ -173,6 +177,7 @@ fn run(
     let mut retention_wait = options.initial_delay.min(options.retention_check_interval);
     let mut wait = POLL_INTERVAL;
     let mut erasure = ErasureTask::new(host, options.erase_delay);
+    let mut has_cleaner_backlog = false;
     loop {
         match requests.recv_timeout(std::mem::replace(&mut wait, POLL_INTERVAL)) {
             Ok(MaintenanceRequest::Stop) | Err(RecvTimeoutError::Disconnected) => return,
@@ -197,6 +202,7 @@ fn run(
                 compact(host, options, urgent);
                 let _ = done.send(());
             }
+            Ok(MaintenanceRequest::SetOptions(changed)) => *options = changed,
             Ok(MaintenanceRequest::Import) | Err(RecvTimeoutError::Timeout) => {}
         }
         process_imports(host);
@@ -226,8 +232,8 @@ fn run(
             }
             run_retention(host, urgent);
         }
-        if due(&mut cleaner_at, options.cleaner_backoff) {
-            compact(host, options, urgent);
+        if due(&mut cleaner_at, options.cleaner_backoff) || has_cleaner_backlog {
+            has_cleaner_backlog = compact(host, options, urgent);
         }
         if erasure.poll(host, urgent) {
             wait = Duration::ZERO;
@@ -469,21 +475,23 @@ fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>, urgent: &AtomicBool) {
 /// timeout expires.
 fn advance_log_starts(host: &LogDirHost, now_ms: i64) {
     let (applied_tx, applied_rx) = channel();
-    for shared in host.partitions() {
+    let mut partitions = host.partitions();
+    partitions.retain(|shared| shared.view.positions().role == Role::Leader);
+    let mut states = host.cleanup_states(partitions.iter().map(|shared| shared.group).collect());
+    for shared in partitions {
         let config = shared.config.read().expect(LOCK).clone();
-        let positions = shared.view.positions();
-        if positions.role != Role::Leader || !config.cleanup_policy.is_delete() {
+        let retention = cleanup_plan::retention(&config);
+        if retention == Retention::default() {
             continue;
         }
-        let retention = Retention {
-            max_age_ms: config.retention_ms,
-            max_bytes: config.retention_bytes,
+        let Some((positions, append_times)) = states.remove(&shared.group) else {
+            continue;
         };
         let group = shared.group;
         let (start, end) = (positions.log_start, positions.high_watermark);
-        if let Ok(Some(offset)) = host
-            .log_dir
-            .retention_start_offset(group, retention, now_ms, start, end)
+        if let Ok(Some(offset)) =
+            host.log_dir
+                .retention_start_offset(group, retention, now_ms, start, end, &append_times)
         {
             tracing::info!(%group, %offset, "advancing log start for retention");
             let command = Command::SetLogStart(SetLogStart {
@@ -507,30 +515,41 @@ fn advance_log_starts(host: &LogDirHost, now_ms: i64) {
     {}
 }
 
-fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool) {
-    let now_ms = now_ms();
+/// Runs a compaction round on each partition where one is due. Returns true if a full key map left
+/// work that should continue without the backoff.
+fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool) -> bool {
+    let mut has_backlog = false;
     let mut sealed_at = Instant::now();
     for shared in host.partitions() {
         let config = shared.config.read().expect(LOCK).clone();
         if !config.cleanup_policy.is_compact() || shared.corruption.get().is_some() {
             continue;
         }
+        let group = shared.group;
+        let Some((positions, append_times)) = host.cleanup_states(vec![group]).remove(&group)
+        else {
+            continue;
+        };
         let mut params = compaction::CompactionParams {
-            now_ms,
-            last_stable: shared.view.positions().last_stable,
+            now_ms: now_ms(),
+            log_start: positions.log_start,
+            last_stable: positions.last_stable,
+            append_times,
+            delete_horizon_ms: shared.delete_horizon_ms.load(Ordering::Relaxed),
             buffer_bytes: options.cleaner_buffer_bytes,
             step_bytes: options.cleaner_step_bytes,
             hash_key: [random_salt(), random_salt()],
             is_overdue: false,
         };
-        let due = compaction::seal_due(&host.log_dir, shared.group, &config, &params);
-        let due = due.unwrap_or(compaction::SealDue::No);
-        params.is_overdue = due == compaction::SealDue::Overdue;
-        if due != compaction::SealDue::No {
-            // Ignore errors: a failure is already logged, or the partition was deleted. The runs
-            // that are already sealed can still be compacted.
-            let _ = seal(host, vec![shared.group], SealScope::All, urgent);
-        }
+        // Ignore errors: a failure is already logged, or the partition was deleted. The runs that
+        // are already sealed can still be compacted.
+        let mut seal_run = || {
+            seal(host, vec![group], SealScope::All, urgent).is_ok_and(|round| round.shortened > 0)
+                && !urgent.load(Ordering::Relaxed)
+        };
+        params.is_overdue =
+            cleanup_plan::seal_tail_if_due(&host.log_dir, group, &config, &params, &mut seal_run)
+                .unwrap_or(false);
         // Between steps, keep sealing because the log keeps filling, and check for shutdown so that
         // it need not wait for a large partition.
         let mut should_continue = || {
@@ -544,7 +563,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
             !urgent.load(Ordering::Relaxed)
         };
         if !should_continue() {
-            return;
+            return false;
         }
         let producers = host.last_producer_batches(shared.group);
         let aborted = |from, to| {
@@ -566,7 +585,15 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
                     bytes_after,
                     cleaned_to,
                     is_complete,
+                    is_map_full,
+                    delete_horizon_ms,
                 } = report;
+                if is_complete {
+                    has_backlog |= is_map_full;
+                    shared
+                        .delete_horizon_ms
+                        .store(delete_horizon_ms, Ordering::Relaxed);
+                }
                 tracing::info!(
                     group = %shared.group,
                     bytes_before,
@@ -586,6 +613,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
             }
         }
     }
+    has_backlog
 }
 
 impl LogDirHost {
@@ -620,6 +648,17 @@ impl LogDirHost {
             Err(error) => tracing::error!(%group, %error, "cannot take a checkpoint"),
         });
         // The iterator ends when the workers have dropped the closures.
+        receiver.into_iter().collect()
+    }
+
+    /// Returns each group's offsets and append times as of the same entry. Groups that are offline
+    /// or whose worker is overloaded are left out.
+    fn cleanup_states(&self, ids: Vec<GroupId>) -> HashMap<GroupId, (Positions, AppendTimes)> {
+        let (sender, receiver) = channel();
+        self.visit(ids, move |group, visit| {
+            let positions = visit.machine.view().positions();
+            let _ = sender.send((group, (positions, visit.machine.append_times().clone())));
+        });
         receiver.into_iter().collect()
     }
 

@@ -17,7 +17,7 @@ use millrace_storage::log_dir::LogDir;
 use millrace_storage::seal::Checkpoint;
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType};
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicI64, AtomicU64};
 use std::sync::{Arc, OnceLock, RwLock, Weak};
 
 pub(super) struct SharedPartition {
@@ -37,6 +37,9 @@ pub(super) struct SharedPartition {
     pub produced_bytes: AtomicU64,
     pub fetched_bytes: AtomicU64,
     pub backpressure: Backpressure,
+    /// The earliest expiry of a tombstone, as of the last complete compaction round. It is 0 until
+    /// the first round after a start.
+    pub delete_horizon_ms: AtomicI64,
     location: RwLock<Arc<ReplicaLocation>>,
 }
 
@@ -84,6 +87,7 @@ impl SharedPartition {
             produced_bytes: AtomicU64::new(0),
             fetched_bytes: AtomicU64::new(0),
             backpressure: Backpressure::default(),
+            delete_horizon_ms: AtomicI64::new(0),
             location: RwLock::new(Arc::new(location)),
         }
     }

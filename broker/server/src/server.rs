@@ -223,6 +223,7 @@ impl Server {
             stopping: stop.clone(),
         }));
         tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
+        tasks.spawn(follow_maintenance_settings(broker.clone(), stop.clone()));
         let mut addresses = Vec::new();
         // Registering has brought the local metadata up to date, so the ACLs are loaded by now.
         for ((listener, port), security) in reserved.into_iter().zip(&broker.listeners) {
@@ -370,6 +371,27 @@ async fn open_engine(
         reason: error.to_string(),
     })??;
     Ok(Arc::new(engine))
+}
+
+/// Passes the dynamic broker settings on to the maintenance threads, now and after each change.
+async fn follow_maintenance_settings(broker: Arc<Broker>, stop: CancellationToken) {
+    let mut images = broker.metadata.watch();
+    let mut applied: Option<Arc<BrokerConfig>> = None;
+    loop {
+        let config = broker.config();
+        if applied
+            .as_ref()
+            .is_none_or(|applied| !Arc::ptr_eq(applied, &config))
+        {
+            let options = engine_options(&config).maintenance;
+            broker.replicas.engine().set_maintenance_options(&options);
+            applied = Some(config);
+        }
+        tokio::select! {
+            Ok(()) = images.changed() => {}
+            () = stop.cancelled() => return,
+        }
+    }
 }
 
 fn engine_options(config: &BrokerConfig) -> EngineOptions {

@@ -21,12 +21,6 @@ impl LogDir {
         Ok((sealed.runs.clone(), sealed.row.cleaned_to))
     }
 
-    /// Returns the end offset, size in bytes and largest timestamp of each unsealed entry, oldest
-    /// first.
-    pub fn unsealed_entries(&self, group: GroupId) -> Result<Vec<(Offset, u64, i64)>, Error> {
-        Ok(self.group(group)?.log.tail_spans())
-    }
-
     /// Visits the entries of one run in order, until `visit` returns false.
     pub fn scan_run(
         &self,

@@ -9,7 +9,7 @@
 //! - [`seal`] moves committed entries from the log into sealed runs.
 //! - [`read`] finds records in either place.
 //! - `aborted` stores the index of aborted transactions for sealed runs.
-//! - [`retention`] and [`compact`] reclaim space.
+//! - [`retention`] and [`compact`] reclaim space, by the sizes and ages in [`spans`].
 //! - [`erase`] limits how long removed records stay in files.
 //! - [`export`] and [`import`] transfer records to another replica.
 //! - [`purge`] tracks the tombstones that such a transfer can no longer carry.
@@ -42,6 +42,7 @@ pub mod reserve;
 pub mod retention;
 pub mod rows;
 pub mod seal;
+pub mod spans;
 pub mod stats;
 pub mod writer;
 

@@ -400,7 +400,7 @@ impl BatchCollector {
 }
 
 /// Iterates over the batch headers of an entry. The batches were validated when they were appended.
-fn batches(data: &[u8]) -> impl Iterator<Item = BatchHeader> + '_ {
+pub(super) fn batches(data: &[u8]) -> impl Iterator<Item = BatchHeader> + '_ {
     let mut rest = data;
     std::iter::from_fn(move || {
         let header = BatchHeader::decode(rest).ok()?;

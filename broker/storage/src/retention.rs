@@ -2,8 +2,8 @@
 //! it.
 //!
 //! The two steps are separate because the log start offset is replicated. The leader computes and
-//! proposes it, and each replica drops data after applying it. Sealed data expires in whole runs,
-//! which frees whole files. Unsealed data expires entry by entry.
+//! proposes it, and each replica drops data after applying it. The log start offset can fall inside
+//! a sealed run, but only whole runs are dropped, which frees whole files.
 
 use super::column_families::ColumnFamily;
 use super::error::Error;
@@ -11,6 +11,7 @@ use super::keys;
 use super::log_dir::{LOCK_POISONED, LogDir};
 use super::rows::SealedRun;
 use super::seal::{Checkpoint, RowUpdate, SealReport};
+use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
@@ -20,14 +21,18 @@ use std::collections::BTreeMap;
 pub struct Retention {
     pub max_age_ms: Option<i64>,
     pub max_bytes: Option<u64>,
+    /// How far each limit may be exceeded before a part of a run expires, which requires reading
+    /// the run.
+    pub slack_ms: i64,
+    pub slack_bytes: u64,
 }
 
 impl LogDir {
     /// Returns the log start offset that `retention` calls for, at most `high_watermark`, or `None`
     /// if it does not need to advance.
     ///
-    /// Runs and entries are treated like Kafka's segments. One expires by age when its newest
-    /// record is too old, and by size when the data after it still reaches the limit.
+    /// Spans are treated like Kafka's segments. A span expires by size when the committed data
+    /// after it still reaches the limit, and by age when its newest record is too old.
     pub fn retention_start_offset(
         &self,
         group: GroupId,
@@ -35,41 +40,17 @@ impl LogDir {
         now_ms: i64,
         log_start: Offset,
         high_watermark: Offset,
+        append_times: &AppendTimes,
     ) -> Result<Option<Offset>, Error> {
-        let group = self.group(group)?;
-        let runs = group.sealed.lock().expect(LOCK_POISONED).runs.clone();
-        let sealed = runs
-            .iter()
-            .map(|run| (run.next_offset, run.bytes, run.max_timestamp_ms));
-        let mut spans: Vec<(Offset, u64, i64)> = sealed.collect();
-        let sealed_to = spans.last().map_or(Offset(0), |(next, ..)| *next);
-        // Do not count an entry twice if it is in a run and still in the log.
-        spans.extend(
-            group
-                .log
-                .tail_spans()
-                .into_iter()
-                .filter(|(next, ..)| *next > sealed_to),
-        );
-        spans.retain(|(next, ..)| *next > log_start);
-        let mut bytes_left: u64 = spans.iter().map(|(_, bytes, _)| bytes).sum();
+        let mut spans = self.spans(group, log_start, high_watermark, append_times)?;
         let mut start = log_start;
-        for (next, bytes, max_timestamp_ms) in spans {
-            let too_old = retention
-                .max_age_ms
-                .is_some_and(|age| max_timestamp_ms >= 0 && now_ms - max_timestamp_ms > age);
-            let too_large = retention
-                .max_bytes
-                .is_some_and(|max| bytes_left - bytes >= max);
-            // A span without a timestamp expires together with the next one that has a timestamp.
-            let has_no_timestamp = retention.max_age_ms.is_some() && max_timestamp_ms < 0;
-            if next > high_watermark || !(too_old || too_large || has_no_timestamp) {
-                break;
-            }
-            bytes_left -= bytes;
-            if too_old || too_large {
-                start = next;
-            }
+        if let Some(max_bytes) = retention.max_bytes {
+            start = spans.start_of_suffix(max_bytes, retention.slack_bytes);
+            spans.skip_to(start);
+        }
+        if let Some(max_age_ms) = retention.max_age_ms {
+            let cutoff_ms = now_ms.saturating_sub(max_age_ms).saturating_sub(1);
+            start = spans.end_of_old_prefix(cutoff_ms, Some(retention.slack_ms));
         }
         Ok((start > log_start).then_some(start))
     }
@@ -167,21 +148,15 @@ impl LogDir {
 
     /// Returns the size of a group's records, sealed and unsealed.
     pub fn group_bytes(&self, group: GroupId) -> Result<u64, Error> {
-        let group = self.group(group)?;
-        let sealed: u64 = group
-            .sealed
-            .lock()
-            .expect(LOCK_POISONED)
-            .runs
-            .iter()
-            .map(|run| run.bytes)
-            .sum();
-        Ok(sealed
-            + group
-                .log
-                .tail_spans()
-                .iter()
-                .map(|(_, bytes, _)| bytes)
-                .sum::<u64>())
+        self.group_bytes_from(group, Offset(0))
+    }
+
+    /// Like [`LogDir::group_bytes`], without the runs and entries that are entirely below `from`.
+    pub fn group_bytes_from(&self, group: GroupId, from: Offset) -> Result<u64, Error> {
+        let append_times = AppendTimes::default();
+        let spans = self.spans(group, from, Offset(i64::MAX), &append_times)?;
+        let sealed: u64 = spans.sealed().map(|span| span.bytes).sum();
+        let unsealed: u64 = spans.unsealed().iter().map(|span| span.bytes).sum();
+        Ok(sealed + unsealed)
     }
 }

@@ -52,6 +52,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         base_offset: Offset(1_000),
         offset_count: 10,
         max_timestamp_ms: 1_700_000_000_000,
+        append_time_ms: None,
     };
     vec![
         strip_envelope(group.encode()),

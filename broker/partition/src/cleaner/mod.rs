@@ -111,6 +111,7 @@ pub struct Cleaner<'a> {
     open: OpenTransactions,
     purge_limit: Option<i64>,
     purged_to: Option<i64>,
+    delete_horizon_ms: i64,
 }
 
 /// The result of scanning a batch's records.
@@ -135,6 +136,7 @@ impl<'a> Cleaner<'a> {
             aborted,
             last_producer_batches,
             open: OpenTransactions::default(),
+delete_horizon_ms: i64::MAX,
             purge_limit: None,
             purged_to: None,
         }
@@ -149,6 +151,11 @@ impl<'a> Cleaner<'a> {
     /// previous call.
     pub fn take_purged_to(&mut self) -> Option<i64> {
         self.purged_to.take()
+    }
+
+    /// Returns the earliest time at which a tombstone kept so far expires, or `i64::MAX`.
+    pub fn delete_horizon_ms(&self) -> i64 {
+        self.delete_horizon_ms
     }
 
     /// Cleans the next batch of the log.
@@ -177,6 +184,10 @@ impl<'a> Cleaner<'a> {
         }
         if scan.kept == 0 {
             return self.without_records(batch);
+        }
+        if scan.keeps_tombstones {
+            let horizon_ms = header.delete_horizon_ms().unwrap_or(self.new_horizon_ms());
+            self.delete_horizon_ms = self.delete_horizon_ms.min(horizon_ms);
         }
         let starts_horizon = !header.attributes.has_delete_horizon()
             && (scan.keeps_tombstones || (is_control && is_obsolete));
@@ -214,6 +225,11 @@ impl<'a> Cleaner<'a> {
         };
         let is_latest = self.map.last_offset(key).is_none_or(|last| offset >= last);
         Ok(is_latest && (record.value.is_some() || !self.is_past_horizon(header)))
+    }
+
+    fn new_horizon_ms(&self) -> i64 {
+        let policy = &self.policy;
+        policy.now_ms.saturating_add(policy.delete_retention_ms)
     }
 
     fn is_past_horizon(&self, header: &BatchHeader) -> bool {
@@ -255,9 +271,7 @@ impl<'a> Cleaner<'a> {
         let header = batch.header();
         let mut settings = settings_of(header)?;
         if starts_horizon {
-            let policy = &self.policy;
-            settings.delete_horizon_ms =
-                Some(policy.now_ms.saturating_add(policy.delete_retention_ms));
+            settings.delete_horizon_ms = Some(self.new_horizon_ms());
         }
         let mut builder = BatchBuilder::new(settings);
         for record in self.records(batch)? {

@@ -22,6 +22,7 @@ use super::producers::IdleProducers;
 use super::tail::{PendingEntry, UncommittedTail};
 use super::view::{PartitionView, Positions, Role};
 use bytes::Bytes;
+use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PeerId, PreparedCommand, StateMachine};
 use raft::eraftpb::{Entry, Snapshot};
@@ -107,6 +108,11 @@ impl Partition {
     /// Returns the largest timestamp ever committed, or -1.
     pub fn max_timestamp_ms(&self) -> i64 {
         self.committed.max_timestamp_ms
+    }
+
+    /// Returns the append times of the committed batches that have no timestamp.
+    pub fn append_times(&self) -> &AppendTimes {
+        &self.committed.append_times
     }
 
     /// Returns the committed state of each producer (DescribeProducers).

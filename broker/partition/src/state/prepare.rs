@@ -14,6 +14,7 @@ use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
 use millrace_common::ports::PreparedCommand;
+use millrace_wire::features::MillraceVersion;
 
 /// An append that has been positioned at `header.base_offset`.
 pub(super) struct PlacedAppend {
@@ -69,11 +70,15 @@ impl Partition {
         let fits = base_offset.0.checked_add(append.records).is_some();
         let offsets = u32::try_from(append.records).ok().filter(|_| fits);
         let log_append_time_ms = self.log_append_time_ms(append);
+        let needs_append_time = append.lacks_timestamp
+            && log_append_time_ms.is_none()
+            && self.config.millrace_version >= MillraceVersion::DataSafety.level();
         let header = EntryHeader {
             kind: EntryKind::Batches,
             base_offset,
             offset_count: offsets.ok_or(exhausted)?,
             max_timestamp_ms: log_append_time_ms.unwrap_or(append.max_timestamp_ms),
+            append_time_ms: needs_append_time.then_some(append.now_ms),
         };
         let batches = append.effects.iter();
         let batches = batches.map(|batch| batch.shifted(base_offset, log_append_time_ms));
@@ -307,6 +312,7 @@ impl Partition {
             base_offset: offset,
             offset_count: 0,
             max_timestamp_ms: -1,
+            append_time_ms: None,
         };
         let prepared = PreparedCommand::Entry {
             context: header.encode(),

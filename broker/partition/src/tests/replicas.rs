@@ -80,6 +80,7 @@ fn inconsistent_entry_is_a_fault() {
         base_offset: Offset(0),
         offset_count: 5,
         max_timestamp_ms: 0,
+        append_time_ms: None,
     };
     let mut entry = replica.log[1].clone();
     entry.context = header.encode();

@@ -1,5 +1,6 @@
 //! Engine tests on real disks and real threads.
 
+mod cleanup;
 mod deferred_read;
 mod isolation;
 mod moves;

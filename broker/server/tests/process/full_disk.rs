@@ -251,6 +251,7 @@ mod fake {
             base_offset: log.log_end(),
             offset_count: 1,
             max_timestamp_ms: 0,
+            append_time_ms: None,
         };
         let entry = Entry {
             index: log.last_index() + 1,

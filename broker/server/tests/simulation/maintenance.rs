@@ -140,7 +140,11 @@ impl World {
         }
         let limits = CompactionParams {
             now_ms,
+            log_start: positions.log_start,
             last_stable: positions.last_stable,
+            // All simulated records have timestamps.
+            append_times: Default::default(),
+            delete_horizon_ms: 0,
             buffer_bytes: 64 << 10,
             step_bytes: self.rng.random_range(1..=16 << 10),
             hash_key,

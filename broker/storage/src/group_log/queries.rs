@@ -88,7 +88,7 @@ pub(crate) struct TruncationPoint {
 
 impl GroupLog {
     /// Returns the end offset, size and largest timestamp of each entry that holds records, oldest
-    /// first. Used by retention.
+    /// first. The size counts only the record batches.
     pub(crate) fn tail_spans(&self) -> Vec<(Offset, u64, i64)> {
         let inner = self.lock();
         let spans = inner
@@ -96,8 +96,8 @@ impl GroupLog {
             .iter_from(0)
             .filter(|(_, slot)| slot.has_records);
         spans
-            .map(|(index, slot)| {
-                let bytes = inner.slots.bytes(index);
+            .map(|(_, slot)| {
+                let bytes = u64::from(slot.data_len);
                 (slot.next_offset, bytes, slot.max_timestamp_ms)
             })
             .collect()

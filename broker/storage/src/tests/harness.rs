@@ -144,6 +144,7 @@ impl Harness {
             base_offset: base,
             offset_count: records as u32,
             max_timestamp_ms: base.0 + records - 1,
+            append_time_ms: None,
         };
         let index = log.last_index() + 1;
         let data = batch(base, records, bytes);

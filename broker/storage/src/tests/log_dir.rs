@@ -10,6 +10,7 @@ use crate::read::ReadRange;
 use crate::retention::Retention;
 use crate::seal::SealScope;
 use bytes::Bytes;
+use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use raft::Storage as _;
@@ -237,11 +238,20 @@ fn compacted_run_does_not_hide_later_runs() {
     let by_age = Retention {
         max_age_ms: Some(5),
         max_bytes: None,
+        slack_ms: i64::MAX,
+        slack_bytes: u64::MAX,
     };
     let start = |now_ms| {
         let end = harness.log_end(1);
         let log_dir = &harness.log_dir;
-        let start = log_dir.retention_start_offset(group(1), by_age, now_ms, Offset(0), end);
+        let start = log_dir.retention_start_offset(
+            group(1),
+            by_age,
+            now_ms,
+            Offset(0),
+            end,
+            &AppendTimes::default(),
+        );
         start.expect("compute retention")
     };
     assert_eq!(start(20), None);
@@ -265,17 +275,33 @@ fn retention_by_size_and_age_reclaims_space() {
     assert_eq!(
         harness
             .log_dir
-            .retention_start_offset(group(1), none, 1 << 40, Offset(0), end)
+            .retention_start_offset(
+                group(1),
+                none,
+                1 << 40,
+                Offset(0),
+                end,
+                &AppendTimes::default()
+            )
             .expect("compute retention"),
         None
     );
     let by_size = Retention {
         max_bytes: Some(15_000),
         max_age_ms: None,
+        slack_ms: i64::MAX,
+        slack_bytes: u64::MAX,
     };
     let start = harness
         .log_dir
-        .retention_start_offset(group(1), by_size, 0, Offset(0), end)
+        .retention_start_offset(
+            group(1),
+            by_size,
+            0,
+            Offset(0),
+            end,
+            &AppendTimes::default(),
+        )
         .expect("compute retention");
     assert_eq!(
         start,
@@ -286,10 +312,19 @@ fn retention_by_size_and_age_reclaims_space() {
     let by_age = Retention {
         max_age_ms: Some(5),
         max_bytes: None,
+        slack_ms: i64::MAX,
+        slack_bytes: u64::MAX,
     };
     let start = harness
         .log_dir
-        .retention_start_offset(group(1), by_age, 38, Offset(0), end)
+        .retention_start_offset(
+            group(1),
+            by_age,
+            38,
+            Offset(0),
+            end,
+            &AppendTimes::default(),
+        )
         .expect("compute retention");
     assert_eq!(
         start,
@@ -298,7 +333,14 @@ fn retention_by_size_and_age_reclaims_space() {
     );
     let capped = harness
         .log_dir
-        .retention_start_offset(group(1), by_age, 1000, Offset(0), Offset(5))
+        .retention_start_offset(
+            group(1),
+            by_age,
+            1000,
+            Offset(0),
+            Offset(5),
+            &AppendTimes::default(),
+        )
         .expect("compute retention");
     assert_eq!(capped, None, "nothing above the high watermark expires");
 

@@ -31,6 +31,7 @@ fn entry(index: u64, base: Offset, bytes: usize) -> Entry {
         base_offset: base,
         offset_count: 1,
         max_timestamp_ms: base.0,
+        append_time_ms: None,
     };
     Entry {
         index,

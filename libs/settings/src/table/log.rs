@@ -54,10 +54,10 @@ settings! {
         "How often the broker checks for records that are past their retention.";
     "log.segment.bytes", Int, "1073741824", AtLeast(1_048_576), High, ClusterWide, Supported,
         "How many bytes of a compacted partition's newest records are held back from compaction. \
-         It has no effect on other partitions, which have no segments.";
+         It also limits how far a partition exceeds its retention size.";
     "log.roll.ms", Long, none, Any, High, ClusterWide, Supported,
         "The longest time that a compacted partition's newest records are held back from \
-         compaction. It has no effect on other partitions, which have no segments.";
+         compaction. It also limits how long expired records stay readable.";
     "log.roll.hours", Int, "168", AtLeast(1), High, ReadOnly, Supported,
         "The equivalent of log.roll.ms in hours. It applies if log.roll.ms is not set.";
     "log.roll.jitter.ms", Long, none, Any, High, ClusterWide, Ignored(SHARED_LOG),

@@ -85,6 +85,7 @@ impl Harness {
                 base_offset: base,
                 offset_count: RECORDS_PER_ENTRY as u32,
                 max_timestamp_ms: base.0 + RECORDS_PER_ENTRY - 1,
+                append_time_ms: None,
             };
             let entry = Entry {
                 index: log.last_index() + 1,

@@ -1,0 +1,140 @@
+//! Turns a topic's cleanup settings into decisions: the limits for retention, when to seal records
+//! for log compaction, when to compact, and up to which offset. The caller supplies the time.
+//!
+//! **Invariant:** every deadline follows from stored records and replicated state, so neither
+//! sealing, a restart nor a leader change postpones it.
+
+use crate::compaction::CompactionParams;
+use millrace_common::append_times::TimeRange;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use millrace_partition::TopicConfig;
+use millrace_storage::Error;
+use millrace_storage::log_dir::LogDir;
+use millrace_storage::retention::Retention;
+use millrace_storage::rows::SealedRun;
+use millrace_storage::spans::Span;
+
+/// The longest time that expired records wait for the rest of their run. The runs of a busy broker
+/// cover less time than this, so they expire whole and are not read through.
+const MAX_EXPIRY_SLACK_MS: i64 = 60_000;
+
+/// Returns the limits for retention. As in Kafka, a partition exceeds them by at most one segment.
+pub(crate) fn retention(config: &TopicConfig) -> Retention {
+    if !config.cleanup_policy.is_delete() {
+        return Retention::default();
+    }
+    Retention {
+        max_age_ms: config.retention_ms,
+        max_bytes: config.retention_bytes,
+        slack_ms: config.segment_ms.clamp(0, MAX_EXPIRY_SLACK_MS),
+        slack_bytes: config.segment_bytes,
+    }
+}
+
+/// Seals the stable part of the tail if a record has waited for `max.compaction.lag.ms`, or if
+/// Kafka would roll a segment and the dirty ratio justifies a round. Returns true for the former.
+///
+/// `seal_run` seals one run, and returns false if it should not be called again.
+pub(crate) fn seal_tail_if_due(
+    log_dir: &LogDir,
+    group: GroupId,
+    config: &TopicConfig,
+    params: &CompactionParams,
+    seal_run: &mut dyn FnMut() -> bool,
+) -> Result<bool, Error> {
+    let spans = log_dir.spans(
+        group,
+        params.log_start,
+        params.last_stable,
+        &params.append_times,
+    )?;
+    let tail = spans.unsealed();
+    let times = tail.iter().map(times_of).reduce(TimeRange::union);
+    let (Some(times), Some(last)) = (times, tail.last()) else {
+        return Ok(false);
+    };
+    let tail_bytes: u64 = tail.iter().map(|span| span.bytes).sum();
+    // Timestamps that are ahead of the broker's clock roll a segment too.
+    let width_ms = params
+        .now_ms
+        .max(times.newest_ms)
+        .saturating_sub(times.oldest_ms);
+    let would_roll = width_ms >= config.segment_ms || tail_bytes >= config.segment_bytes;
+    let (runs, cleaned_to) = log_dir.sealed_runs(group)?;
+    let is_dirty = dirty_ratio(&runs, cleaned_to, tail_bytes) >= config.min_cleanable_dirty_ratio;
+    let is_overdue = exceeds_max_lag(times.oldest_ms, config, params);
+    if is_overdue || (would_roll && is_dirty) {
+        while seal_run() && log_dir.sealed_end_offset(group)? < last.next_offset {}
+    }
+    Ok(is_overdue)
+}
+
+/// Returns the offset at which a compaction round should end, or `None` if no round is due.
+///
+/// A round for the dirty ratio takes whole runs. An overdue round may end inside a run, so that the
+/// younger or unstable records of that run do not delay the older ones.
+pub(crate) fn round_end(
+    log_dir: &LogDir,
+    group: GroupId,
+    config: &TopicConfig,
+    params: &CompactionParams,
+) -> Result<Option<Offset>, Error> {
+    let (runs, cleaned_to) = log_dir.sealed_runs(group)?;
+    let from = cleaned_to.max(params.log_start);
+    let sealed_to = runs.last().map_or(Offset(0), |run| run.next_offset);
+    let upto = sealed_to.min(params.last_stable);
+    if from < upto {
+        let dirty = log_dir.spans(group, from, upto, &params.append_times)?;
+        // Without a minimum lag, even records from the future are compacted.
+        let cutoff_ms = (config.min_compaction_lag_ms > 0)
+            .then_some(params.now_ms.saturating_sub(config.min_compaction_lag_ms));
+        let runs_end = match cutoff_ms {
+            Some(cutoff_ms) => dirty.end_of_old_prefix(cutoff_ms, None),
+            None => dirty.sealed().last().map_or(from, |run| run.next_offset),
+        };
+        let has_waited = |span: Span| {
+            span.bytes > 0 && exceeds_max_lag(times_of(&span).oldest_ms, config, params)
+        };
+        let mut old_runs = dirty.sealed().take_while(|run| run.next_offset <= runs_end);
+        // A run's row has only its newest timestamp, so the oldest dirty batch is read.
+        let is_overdue = params.is_overdue
+            || old_runs.any(has_waited)
+            || (config.max_compaction_lag_ms < i64::MAX
+                && dirty.first_sealed_batch()?.is_some_and(has_waited));
+        let round = &runs[..runs.partition_point(|run| run.next_offset <= runs_end)];
+        let end = if is_overdue {
+            cutoff_ms.map_or(upto, |cutoff_ms| {
+                dirty.end_of_old_prefix(cutoff_ms, Some(0))
+            })
+        } else if dirty_ratio(round, cleaned_to, 0) >= config.min_cleanable_dirty_ratio {
+            runs_end
+        } else {
+            from
+        };
+        if end > from {
+            return Ok(Some(end));
+        }
+    }
+    // Without new records, only a round over the clean part removes expired tombstones.
+    let has_clean_part = params.log_start < cleaned_to && cleaned_to <= upto;
+    let is_due = has_clean_part && exceeds_max_lag(params.delete_horizon_ms, config, params);
+    Ok(is_due.then_some(cleaned_to))
+}
+
+fn exceeds_max_lag(since_ms: i64, config: &TopicConfig, params: &CompactionParams) -> bool {
+    params.now_ms.saturating_sub(since_ms) >= config.max_compaction_lag_ms
+}
+
+/// Returns a span's times for the purpose of a deadline. An unknown time counts as long ago.
+fn times_of(span: &Span) -> TimeRange {
+    span.times.unwrap_or(TimeRange::at(0))
+}
+
+fn dirty_ratio(runs: &[SealedRun], cleaned_to: Offset, tail_bytes: u64) -> f64 {
+    let bytes_above = |offset: Offset| {
+        let above = runs.iter().filter(|run| run.next_offset > offset);
+        tail_bytes + above.map(|run| run.bytes).sum::<u64>()
+    };
+    bytes_above(cleaned_to) as f64 / bytes_above(Offset(0)).max(1) as f64
+}

@@ -1,0 +1,306 @@
+//! A sole replica on in-memory storage, with a clock that the test sets. It runs the broker's state
+//! machine, storage layer and cleanup decisions, without raft or threads.
+
+use crate::cleanup_plan;
+use crate::compaction::{self, CompactionParams};
+use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{
+    BOOTSTRAP_TERM, GroupId, GroupLog as _, GroupWrite, PreparedCommand, StateMachine as _,
+};
+use millrace_partition::{
+    Append, AppendOrigin, Command, Partition, Positions, SetLogStart, TopicConfig,
+};
+use millrace_storage::column_families::fake::FakeColumnFamilies;
+use millrace_storage::disk::{FakeDisk, UnsyncedWrites};
+use millrace_storage::log_dir::{LogDir, LogDirOptions};
+use millrace_storage::read::ReadRange;
+use millrace_storage::seal::Checkpoint;
+use millrace_wire::batch::split;
+use millrace_wire::{BatchBuilder, BatchSettings};
+use raft::eraftpb::{Entry, HardState};
+use std::collections::HashMap;
+use std::sync::Arc;
+
+const GROUP: GroupId = GroupId(1);
+const MAX_ENTRY_BYTES: usize = 32 << 10;
+
+/// A batch as a consumer finds it.
+pub struct ReadBatch {
+    pub bytes: u64,
+    /// The offsets of its records at or above the log start offset.
+    pub offsets: Vec<i64>,
+}
+
+pub struct FakeReplica {
+    pub now_ms: i64,
+    pub config: TopicConfig,
+    /// The memory for the cleaner's key map.
+    pub buffer_bytes: usize,
+    disk: FakeDisk,
+    families: FakeColumnFamilies,
+    log_dir: LogDir,
+    partition: Partition,
+    term: u64,
+    /// All committed entries, for replay after a restart.
+    entries: Vec<Entry>,
+    delete_horizon_ms: i64,
+}
+
+impl FakeReplica {
+    pub fn new(config: TopicConfig, max_run_bytes: u64) -> FakeReplica {
+        let mut options = LogDirOptions {
+            max_run_bytes,
+            packed_below_bytes: 2 << 10,
+            min_free_bytes: 0,
+            ..LogDirOptions::default()
+        };
+        options.log.segment_bytes = 64 << 10;
+        options.log.max_retained_bytes = 0;
+        let (disk, families) = (FakeDisk::new(), FakeColumnFamilies::new());
+        let log_dir = LogDir::open(
+            Arc::new(disk.clone()),
+            Arc::new(families.clone()),
+            options,
+            BOOTSTRAP_TERM,
+        )
+        .expect("open");
+        log_dir.create(&[(GROUP, vec![1])]).expect("create");
+        let mut replica = FakeReplica {
+            now_ms: 1_700_000_000_000,
+            partition: Partition::new(config.clone(), MAX_ENTRY_BYTES),
+            config,
+            buffer_bytes: 1 << 20,
+            disk,
+            families,
+            log_dir,
+            term: BOOTSTRAP_TERM,
+            entries: Vec::new(),
+            delete_horizon_ms: 0,
+        };
+        replica.lead();
+        replica
+    }
+
+    /// Loses power. Like a follower, the new state machine knows only a snapshot and later entries.
+    pub fn restart(&mut self) {
+        self.disk = self.disk.crash(UnsyncedWrites::Lost);
+        self.families = self.families.crash(&mut |_| 0);
+        let options = self.log_dir.options().clone();
+        self.log_dir = LogDir::open(
+            Arc::new(self.disk.clone()),
+            Arc::new(self.families.clone()),
+            options,
+            self.term,
+        )
+        .expect("reopen");
+        let state = self.log_dir.start_state(GROUP).expect("the group exists");
+        let config = self.config.clone();
+        self.partition = if state.state_machine.is_empty() {
+            Partition::new(config, MAX_ENTRY_BYTES)
+        } else {
+            Partition::from_snapshot_row(config, MAX_ENTRY_BYTES, &state.state_machine)
+                .expect("restore")
+        };
+        for entry in self
+            .entries
+            .iter()
+            .filter(|entry| entry.index > state.applied)
+        {
+            self.partition.apply(entry).expect("replay");
+        }
+        self.delete_horizon_ms = 0;
+        self.lead();
+    }
+
+    /// Appends one batch. Each record is a key and its value size, or `None` for a tombstone.
+    pub fn append(&mut self, timestamp_ms: i64, records: &[(u8, Option<usize>)]) {
+        let mut builder = BatchBuilder::new(BatchSettings::default());
+        for &(key, value_bytes) in records {
+            let value = value_bytes.map(|bytes| vec![0u8; bytes]);
+            builder.push(timestamp_ms, Some([key].as_slice()), value.as_deref());
+        }
+        let batch = builder.build().expect("a valid batch");
+        let append = Append::new(batch, self.now_ms, AppendOrigin::Client, &self.config);
+        self.submit(Command::Append(append.expect("a valid append")));
+    }
+
+    pub fn delete_records(&mut self, offset: Offset) {
+        self.submit(Command::SetLogStart(SetLogStart {
+            offset: Some(offset),
+        }));
+    }
+
+    /// Seals one run, as the log's budget would.
+    pub fn seal(&mut self) {
+        let checkpoint = self.checkpoint();
+        self.log_dir.seal(&[checkpoint]).expect("seal");
+    }
+
+    pub fn run_retention(&mut self) {
+        let positions = self.positions();
+        let start = self.log_dir.retention_start_offset(
+            GROUP,
+            cleanup_plan::retention(&self.config),
+            self.now_ms,
+            positions.log_start,
+            positions.high_watermark,
+            self.partition.append_times(),
+        );
+        if let Some(start) = start.expect("retention") {
+            self.delete_records(start);
+        }
+        let checkpoint = self.checkpoint();
+        self.log_dir.expire(&checkpoint).expect("expire");
+    }
+
+    /// Compacts until the cleaner would back off.
+    pub fn run_compaction(&mut self) {
+        let (checkpoints, positions) = ([self.checkpoint()], self.positions());
+        let (log_dir, config) = (&self.log_dir, &self.config);
+        loop {
+            let mut params = CompactionParams {
+                now_ms: self.now_ms,
+                log_start: positions.log_start,
+                last_stable: positions.last_stable,
+                append_times: self.partition.append_times().clone(),
+                delete_horizon_ms: self.delete_horizon_ms,
+                buffer_bytes: self.buffer_bytes,
+                step_bytes: 8 << 10,
+                hash_key: [1, 2],
+                is_overdue: false,
+            };
+            let mut seal_run = || log_dir.seal(&checkpoints).expect("seal").truncated > 0;
+            params.is_overdue =
+                cleanup_plan::seal_tail_if_due(log_dir, GROUP, config, &params, &mut seal_run)
+                    .expect("seal the tail");
+            let report = compaction::compact(
+                log_dir,
+                GROUP,
+                config,
+                &params,
+                &HashMap::new(),
+                &|_, _| Ok(Vec::new()),
+                &mut || true,
+            );
+            let Some(report) = report.expect("compact") else {
+                return;
+            };
+            assert!(report.is_complete);
+            self.delete_horizon_ms = report.delete_horizon_ms;
+            if !report.is_map_full {
+                return;
+            }
+        }
+    }
+
+    pub fn positions(&self) -> Positions {
+        self.partition.view().positions()
+    }
+
+    /// Returns the size that DescribeLogDirs reports.
+    pub fn retained_bytes(&self) -> u64 {
+        let log_start = self.positions().log_start;
+        self.log_dir
+            .group_bytes_from(GROUP, log_start)
+            .expect("size")
+    }
+
+    pub fn batches(&self) -> Vec<ReadBatch> {
+        let positions = self.positions();
+        let mut range = ReadRange {
+            from: positions.log_start,
+            upto: positions.high_watermark,
+            max_bytes: 1 << 20,
+        };
+        let mut found = Vec::new();
+        while range.from < range.upto {
+            let read = self.log_dir.read(GROUP, range).expect("read");
+            assert!(!read.is_empty(), "a consumer cannot get past {range:?}");
+            for batch in split(read).map(|batch| batch.expect("whole batches")) {
+                let header = batch.header();
+                let offsets = batch
+                    .records(1 << 20)
+                    .expect("records")
+                    .map(|record| i64::from(record.expect("a record").offset_delta))
+                    .map(|delta| header.base_offset + delta)
+                    .filter(|offset| *offset >= positions.log_start.0)
+                    .collect();
+                found.push(ReadBatch {
+                    bytes: header.size_bytes as u64,
+                    offsets,
+                });
+                range.from = Offset(header.next_offset());
+            }
+        }
+        found
+    }
+
+    /// Returns the offsets of the readable records, in order.
+    pub fn offsets(&self) -> Vec<i64> {
+        self.batches()
+            .into_iter()
+            .flat_map(|batch| batch.offsets)
+            .collect()
+    }
+
+    fn lead(&mut self) {
+        self.term += 1;
+        self.partition.become_leader(self.term, &[]);
+        self.commit(Bytes::new(), Bytes::new());
+    }
+
+    fn submit(&mut self, command: Command) {
+        let prepared = self.partition.prepare(self.term, command).expect("prepare");
+        if let PreparedCommand::Entry { context, data, .. } = prepared {
+            let index = self.log().last_index() + 1;
+            self.partition.proposed(self.term, index);
+            self.commit(context, data);
+        }
+    }
+
+    fn commit(&mut self, context: Bytes, data: Bytes) {
+        let mut log = self.log();
+        let (term, index) = (self.term, log.last_index() + 1);
+        let entry = Entry {
+            term,
+            index,
+            context,
+            data,
+            ..Entry::default()
+        };
+        let write = GroupWrite {
+            entries: vec![entry.clone()],
+            ..GroupWrite::default()
+        };
+        log.stage(&write);
+        self.log_dir.append(&[(GROUP, write)]).expect("append");
+        self.log_dir.sync().expect("sync");
+        log.note_commit(&HardState {
+            term,
+            vote: 1,
+            commit: index,
+            ..HardState::default()
+        });
+        self.partition.apply(&entry).expect("apply");
+        self.entries.push(entry);
+    }
+
+    fn log(&self) -> millrace_storage::GroupLog {
+        self.log_dir
+            .start_state(GROUP)
+            .expect("the group exists")
+            .log
+    }
+
+    fn checkpoint(&mut self) -> Checkpoint {
+        let log = self.log();
+        Checkpoint {
+            group: GROUP,
+            applied: log.last_index(),
+            conf_state: log.conf_state(),
+            state_machine: self.partition.snapshot().expect("snapshot"),
+            aborted: Vec::new(),
+        }
+    }
+}
