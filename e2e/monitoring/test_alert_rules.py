@@ -139,6 +139,7 @@ CASES = {
     "ReplicasOffline": single("partitions", 1, 0, state="offline")
     + single("partitions", 1, state="leader"),
     "ReplicaRebuilt": single("replicas_rebuilt_total", "0x9 1x50", 1),
+    "StrayReplicas": single("stray_replicas", 1, 0),
     "ConsumerLagGrowing": [
         lag(rising(25), rising(25)),
         lag(rising(10)),

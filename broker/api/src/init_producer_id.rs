@@ -102,11 +102,13 @@ async fn init(
     broker.check_transactions_enabled()?;
     let expected = transactions::producer(request.producer_id, request.producer_epoch);
     let expected = (expected.id != NO_PRODUCER_ID).then_some(expected);
+    let first_reusable_producer_id = broker.metadata.image().last_rewind.producer_id;
     let admitted = broker.transactions.admit(id);
     let result = broker.transaction_step(id, |transactions, step| {
         if transactions.get(id).is_none() {
             admitted?;
         }
+        step.first_reusable_producer_id = first_reusable_producer_id;
         transactions.init_producer(step, id, request.transaction_timeout_ms, expected)
     });
     let knows_producer_fenced = ctx.version >= FIRST_VERSION_WITH_PRODUCER_FENCED;

@@ -7,7 +7,7 @@ use super::deleted_topics::DeletedTopicRecord;
 use super::features::{LevelRange, MillraceVersion};
 use super::quotas::{EntityQuotas, QuotasChanged};
 use super::scram::ScramChanged;
-use super::{BrokerId, UncleanElection};
+use super::{BrokerId, Rewind, UncleanElection};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -366,6 +366,8 @@ pub struct MetadataSnapshot {
     /// The brokers that are not active.
     #[prost(message, repeated, tag = "43")]
     pub broker_states: Vec<BrokerStateRecord>,
+    #[prost(message, optional, tag = "50")]
+    pub last_rewind: Option<Rewind>,
 }
 
 impl MetadataSnapshot {

@@ -6,7 +6,7 @@ use super::features::{FeatureUpdate, SupportedFeatures};
 use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
 use super::scram::ScramChanged;
-use super::{BrokerId, BrokerState, placement};
+use super::{Adoption, BrokerId, BrokerState, placement};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -126,6 +126,8 @@ pub enum MetadataCommand {
         survivor: BrokerId,
         term: u64,
     },
+    /// Makes a stray replica the only voter of its partition, and replaces all other replicas.
+    AdoptStray(Box<Adoption>),
     /// Allocates a block of [`super::PRODUCER_ID_BLOCK`] unique producer IDs.
     AllocateProducerIds,
     /// Applies all of the alterations atomically.

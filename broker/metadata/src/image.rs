@@ -12,7 +12,7 @@ use super::machine::MetadataFault;
 use super::quotas::{self, EntityQuotas, Quotas};
 use super::scram::{ScramChanged, ScramCredentials};
 use super::usage::{self, ImageUsage};
-use super::{BrokerId, ChunkedVec, Topics, UncleanElection};
+use super::{BrokerId, ChunkedVec, Rewind, Topics, UncleanElection};
 use millrace_common::ports::{GroupId, PeerId};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +51,7 @@ pub struct MetadataImage {
     /// How much of the metadata log each replica was observed to have. A replica that restarts with
     /// less has a stale (rolled-back) disk.
     pub replica_progress: BTreeMap<PeerId, ObservedProgress>,
+    pub last_rewind: Rewind,
 }
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -154,6 +155,7 @@ impl Default for MetadataImage {
             fenced_replicas: BTreeSet::new(),
             excluded_from_voting: BTreeSet::new(),
             replica_progress: BTreeMap::new(),
+            last_rewind: Rewind::default(),
         }
     }
 }
@@ -491,6 +493,7 @@ impl MetadataImage {
             excluded_from_voting: self.excluded_from_voting.iter().copied().collect(),
             replica_progress: self.replica_progress.values().cloned().collect(),
             broker_states: self.broker_states.values().cloned().collect(),
+            last_rewind: self.was_rewound().then_some(self.last_rewind),
         }
     }
 
@@ -521,6 +524,7 @@ impl MetadataImage {
         image.next_producer_id = snapshot.next_producer_id;
         image.next_group = image.next_group.max(snapshot.next_group);
         image.version = snapshot.version;
+        image.last_rewind = snapshot.last_rewind.unwrap_or_default();
         image.topics.restart_journal(snapshot.version);
         image.change_broker_states(&snapshot.broker_states)?;
         image.change_quotas(&snapshot.quotas)?;

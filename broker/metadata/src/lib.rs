@@ -9,6 +9,7 @@
 //! a command.
 
 pub mod acls;
+mod adoption;
 mod broker_state;
 pub mod change;
 pub mod chunked_vec;
@@ -21,11 +22,13 @@ mod limits;
 mod machine;
 mod placement;
 mod quotas;
+mod rewind;
 mod scram;
 mod topics;
 mod unclean_election;
 mod usage;
 
+pub use adoption::Adoption;
 pub use broker_state::BrokerState;
 pub use change::ObservedProgress;
 pub use chunked_vec::ChunkedVec;
@@ -39,6 +42,7 @@ pub use placement::PlacementRejection;
 pub use placement::check_one as check_assignment;
 pub use quotas::{EntityQuotas, NameRecord as QuotaNameRecord};
 pub use quotas::{QuotaAlteration, QuotaEntity, QuotaName, QuotaValues, Quotas};
+pub use rewind::{Rewind, RewindMode};
 pub use scram::{ScramChanged, ScramCredentials, ScramRecord};
 pub use topics::Topics;
 pub use unclean_election::UncleanElection;

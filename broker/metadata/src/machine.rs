@@ -10,7 +10,9 @@ use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopi
 use super::features::{self, MILLRACE_VERSION};
 use super::image::{Broker, ConfigResource, MetadataImage, Partition, Topic};
 use super::limits::{self, MetadataLimits};
-use super::{BrokerId, PRODUCER_ID_BLOCK, broker_state, placement, quotas, unclean_election};
+use super::{
+    BrokerId, PRODUCER_ID_BLOCK, adoption, broker_state, placement, quotas, unclean_election,
+};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
@@ -399,6 +401,9 @@ fn change_for(
                 record.map(ChangeKind::UncleanLeaderElected),
                 MetadataOutput::Done,
             ))
+        }
+        MetadataCommand::AdoptStray(request) => {
+            Ok((adoption::decide(image, &request)?, MetadataOutput::Done))
         }
         MetadataCommand::AllocateProducerIds => {
             let first = image.next_producer_id;

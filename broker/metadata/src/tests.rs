@@ -13,6 +13,8 @@ mod feature_levels;
 mod journal;
 #[path = "tests/moves.rs"]
 mod moves;
+#[path = "tests/rewinds.rs"]
+mod rewinds;
 #[path = "tests/unclean.rs"]
 mod unclean;
 

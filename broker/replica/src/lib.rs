@@ -34,6 +34,7 @@ mod mover;
 mod network;
 pub mod prune;
 mod shared;
+mod stored;
 #[cfg(any(test, feature = "test-util"))]
 pub mod test_util;
 #[cfg(test)]
@@ -48,6 +49,7 @@ pub use deferred_read::{DeferredRead, DeferredReadError, next_offset};
 pub use handle::{AppendError, PartitionHandle, ReadError};
 pub use maintenance::MaintenanceOptions;
 pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
+pub use stored::StoredLog;
 pub use unclean_election::{LogSummary, survivor_membership};
 
 use millrace_common::ports::{GroupId, PeerId};
@@ -398,12 +400,7 @@ impl Engine {
 
     /// Returns the directory path of a running, dormant or corrupt replica.
     pub fn directory_of(&self, group: GroupId) -> Option<String> {
-        let running = self.partition(group).and_then(|h| h.shared.host().ok());
-        let dormant = || self.dormant.read().expect(LOCK).get(&group).cloned();
-        let mut hosts = self.healthy_log_dirs();
-        let corrupt = || hosts.find(|host| host.corrupt.contains(group)).cloned();
-        let host = running.or_else(dormant).or_else(corrupt)?;
-        Some(host.path.clone())
+        Some(self.host_of(group)?.path.clone())
     }
 
     /// Returns the set of replicas whose role has changed. It supports only one consumer.

@@ -48,16 +48,15 @@ impl MetadataHost {
         failure: MetadataFailure,
     ) -> Result<MetadataHost, Error> {
         let is_new = !log_dir.group_ids().contains(&GROUP);
-        // With empty metadata, the existing partitions would belong to no topic and would be
-        // deleted.
+        // Empty metadata could bootstrap a new cluster, which would reuse the partitions' IDs.
         if is_new
             && !(others_are_empty
                 && log_dir.group_ids().is_empty()
                 && log_dir.corrupt_groups().is_empty())
         {
             return Err(group_error(
-                "the metadata is missing, but partitions exist: restore this directory or clear \
-                 all log directories",
+                "the metadata is missing, but partitions exist: run `millrace metadata join` if \
+                 another broker has the metadata, and otherwise `millrace metadata restore`",
             ));
         }
         let machine = match is_new {

@@ -6,6 +6,7 @@
 //! | rows | `g` group u64 | [`super::rows::GroupRow`] |
 //! | rows | `r` group u64, generation u32, base offset u64 | [`super::rows::SealedRun`] |
 //! | rows | `a` group u64, last marker offset u64 | aborted transactions |
+//! | rows | `n` group u64 | [`super::log_dir::ReplicaLabel`] |
 //! | rows | `x` group u64 | empty: the group is being deleted |
 //! | rows | `m` group u64 | [`super::rows::MoveId`]: the group is arriving from another directory |
 //! | rows | `l` group u64 | [`super::rows::MoveId`]: the group is leaving, or has left |
@@ -22,6 +23,7 @@ pub const ERASURE_KEY: &[u8] = b"e";
 const GROUP: u8 = b'g';
 const RUN: u8 = b'r';
 const ABORTED: u8 = b'a';
+const LABEL: u8 = b'n';
 const DELETING: u8 = b'x';
 const ARRIVING: u8 = b'm';
 const LEAVING: u8 = b'l';
@@ -63,6 +65,15 @@ pub fn aborted_of(group: GroupId) -> (Vec<u8>, Vec<u8>) {
         prefixed(ABORTED, group),
         prefixed(ABORTED, GroupId(group.0 + 1)),
     )
+}
+
+pub fn label(group: GroupId) -> Vec<u8> {
+    prefixed(LABEL, group)
+}
+
+/// Returns the key range of all replica labels.
+pub fn labels() -> (Vec<u8>, Vec<u8>) {
+    (vec![LABEL], vec![LABEL + 1])
 }
 
 pub fn deleting(group: GroupId) -> Vec<u8> {

@@ -12,7 +12,7 @@ use protobuf::Message as _;
 use raft::eraftpb::{ConfState, HardState};
 
 /// The row format version, stored as the first byte of each row.
-const VERSION: u8 = 1;
+pub(crate) const VERSION: u8 = 1;
 
 /// The state from which a group starts before its log is replayed.
 #[derive(Clone, Debug, PartialEq)]
@@ -215,13 +215,13 @@ pub(crate) fn decode_timestamp(row: &[u8]) -> Result<i64, RowError> {
     Ok(get_u64(&mut verify_row(row)?)? as i64)
 }
 
-fn append_checksum(mut out: BytesMut) -> Vec<u8> {
+pub(crate) fn append_checksum(mut out: BytesMut) -> Vec<u8> {
     let crc = crc32c::crc32c(&out);
     out.put_u32(crc);
     out.to_vec()
 }
 
-fn verify_row(row: &[u8]) -> Result<&[u8], RowError> {
+pub(crate) fn verify_row(row: &[u8]) -> Result<&[u8], RowError> {
     let (body, crc) = row.split_last_chunk::<4>().ok_or(RowError::Malformed)?;
     if crc32c::crc32c(body) != u32::from_be_bytes(*crc) {
         return Err(RowError::Checksum);
@@ -238,16 +238,16 @@ fn put_position(out: &mut BytesMut, position: Position) {
     out.put_u32(position.offset);
 }
 
-fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
+pub(crate) fn put_bytes(out: &mut BytesMut, bytes: &[u8]) {
     out.put_u32(u32::try_from(bytes.len()).expect("a row field is far smaller than 4 GiB"));
     out.put_slice(bytes);
 }
 
-fn get_u64(row: &mut &[u8]) -> Result<u64, RowError> {
+pub(crate) fn get_u64(row: &mut &[u8]) -> Result<u64, RowError> {
     row.try_get_u64().map_err(|_| RowError::Malformed)
 }
 
-fn get_u32(row: &mut &[u8]) -> Result<u32, RowError> {
+pub(crate) fn get_u32(row: &mut &[u8]) -> Result<u32, RowError> {
     row.try_get_u32().map_err(|_| RowError::Malformed)
 }
 
@@ -258,7 +258,7 @@ fn get_position(row: &mut &[u8]) -> Result<Position, RowError> {
     })
 }
 
-fn get_bytes<'a>(row: &mut &'a [u8]) -> Result<&'a [u8], RowError> {
+pub(crate) fn get_bytes<'a>(row: &mut &'a [u8]) -> Result<&'a [u8], RowError> {
     let len = get_u32(row)? as usize;
     let (bytes, rest) = row.split_at_checked(len).ok_or(RowError::Malformed)?;
     *row = rest;

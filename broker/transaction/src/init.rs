@@ -43,8 +43,10 @@ impl TransactionStateMachine {
             recoverable_epoch: expected.map(|expected| expected.epoch),
             ..Transaction::new(current.producer, timeout_ms)
         };
+        // With an epoch that was used before, a new producer's batches would pass for duplicates.
+        let is_reusable = expected.is_some() || next.producer.id >= step.first_reusable_producer_id;
         match next.producer.epoch.checked_add(i16::from(!missed_bump)) {
-            Some(epoch @ ..=ProducerEpoch::LAST) => next.producer.epoch = epoch,
+            Some(epoch @ ..=ProducerEpoch::LAST) if is_reusable => next.producer.epoch = epoch,
             _ => next.replace_producer_id(new_id?),
         }
         let producer = next.producer;

@@ -12,6 +12,8 @@ pub struct Step {
     pub now_ms: i64,
     /// An unused producer ID, for a step that was rejected with [`Rejection::NeedsProducerId`].
     pub new_producer_id: Option<i64>,
+    /// Producer IDs below this predate a disaster recovery, which may have lost their latest epochs.
+    pub first_reusable_producer_id: i64,
     pub records: Vec<TransactionRecord>,
     /// The transactions that this step prepared, with the partitions that need their markers.
     pub prepared: Vec<(Name, Marker, Partitions)>,

@@ -107,6 +107,18 @@ impl Harness {
 }
 
 #[test]
+fn producer_id_from_before_a_recovery_is_replaced_once() {
+    let mut harness = Harness::at_epoch(5);
+    for epoch in 0..2 {
+        let initialized = harness.step(|machine, step| {
+            step.first_reusable_producer_id = 2;
+            machine.init_producer(step, ID, TIMEOUT_MS, None)
+        });
+        assert_eq!(initialized, Ok(producer(2, epoch)));
+    }
+}
+
+#[test]
 fn new_id_starts_at_epoch_zero() {
     let mut harness = Harness::default();
     let without_id = harness

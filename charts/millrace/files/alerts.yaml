@@ -276,6 +276,17 @@ groups:
             hour. Its disk or memory may be faulty.
           runbook: docs/runbooks.md#millracereplicarebuilt
 
+      - alert: MillraceStrayReplicas
+        expr: millrace_stray_replicas > 0
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A broker keeps replicas that the metadata does not account for.
+          description: >-
+            {{ $value }} replica(s) on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
+            must be adopted or deleted.
+          runbook: docs/runbooks.md#millracestrayreplicas
+
   - name: millrace-clients
     rules:
       - alert: MillraceConsumerLagGrowing

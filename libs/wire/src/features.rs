@@ -26,10 +26,12 @@ pub enum MillraceVersion {
     Security = 3,
     /// Adds balancing, cordoned and draining brokers, and dedicated controllers.
     Elasticity = 4,
+    /// Adds replica labels, the adoption of strays, and other safeguards against losing records.
+    DataSafety = 5,
 }
 
 impl MillraceVersion {
-    pub const LATEST: MillraceVersion = MillraceVersion::Elasticity;
+    pub const LATEST: MillraceVersion = MillraceVersion::DataSafety;
 
     pub const fn level(self) -> i16 {
         self as i16

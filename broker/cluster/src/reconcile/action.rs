@@ -1,5 +1,6 @@
 //! Decides what a broker must do for a partition, based on the metadata and the replicas on its
-//! disks. The reconciler carries out the action.
+//! disks. The reconciler carries out the action, unless the local replica is a stray (see
+//! [`super::evidence`]).
 
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition, UncleanElection};

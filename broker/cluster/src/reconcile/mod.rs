@@ -1,5 +1,6 @@
 //! Reconciles this broker's replicas with the metadata. It creates the replicas assigned to this
-//! broker, deletes those that are no longer assigned, and applies topic configuration changes.
+//! broker, deletes those that the metadata has removed, and applies topic configuration changes.
+//! It keeps any other replica as a stray; see [`evidence`].
 //!
 //! Request handlers look up partitions through [`Replicas`], which lags slightly behind the
 //! metadata image. A caller that changes the metadata can wait for the effect with
@@ -9,21 +10,26 @@ pub mod action;
 mod changes;
 mod directory_jobs;
 mod effective_config;
+pub mod evidence;
+mod labeling;
 mod reconciler;
+mod strays;
 mod topic;
 
 pub use effective_config::EffectiveConfig;
+pub use strays::{Stray, StrayError};
 pub use topic::{HostedTopic, HostedTopics};
 
 use crate::Cluster;
 use millrace_common::metrics::Metrics;
+use millrace_common::ports::GroupId;
 use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
 use millrace_partition::Role;
 use millrace_replica::{self as replica, Engine};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -39,6 +45,9 @@ pub struct Replicas {
     hosted: watch::Receiver<Arc<HostedTopics>>,
     engine: Arc<Engine>,
     cluster: Cluster,
+    metadata: metadata::MetadataHandle,
+    /// The strays to delete. The reconciler does so, because it may then create a replica.
+    stray_deletions: mpsc::Sender<GroupId>,
 }
 
 impl Replicas {
@@ -64,6 +73,7 @@ impl Replicas {
         let image = images.borrow_and_update().clone();
         let (sender, hosted) = watch::channel(Arc::new(HostedTopics::default()));
         reconciler = reconcile_once(reconciler, image, &sender).await;
+        let (stray_deletions, mut strays_to_delete) = mpsc::channel::<GroupId>(1);
         tasks.spawn(async move {
             loop {
                 let is_complete = sender.borrow().is_complete;
@@ -84,6 +94,7 @@ impl Replicas {
                 tokio::select! {
                     () = stop.cancelled() => return,
                     is_open = changed => if !is_open { return },
+                    Some(group) = strays_to_delete.recv() => reconciler.request_deletion(group),
                 }
                 let image = images.borrow_and_update().clone();
                 reconciler = reconcile_once(reconciler, image, &sender).await;
@@ -93,6 +104,8 @@ impl Replicas {
             hosted,
             engine,
             cluster,
+            metadata,
+            stray_deletions,
         }
     }
 

@@ -5,6 +5,7 @@ use super::changes::{Changes, UpdatedTopic};
 use super::directory_jobs::DirectoryJobs;
 use super::effective_config::EffectiveConfig;
 use super::topic::{HostedTopic, HostedTopics};
+use super::{evidence, labeling};
 use crate::{Cluster, ReplicationThrottles, ThrottleSpec};
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
@@ -45,6 +46,10 @@ pub struct Reconciler {
     hosted: HostedTopics,
     /// The replicas that still needed action after the previous reconciliation.
     pending: BTreeSet<GroupId>,
+    /// The replicas whose labels this reconciliation failed to write, and which must not start.
+    unlabeled: BTreeSet<GroupId>,
+    /// The stray that an administrator has asked the next reconciliation to delete.
+    stray_to_delete: Option<GroupId>,
     /// The topics that have throttled replicas.
     throttled_topics: BTreeMap<Uuid, ThrottledLists>,
     /// A command submitted by an earlier reconciliation that has not completed yet.
@@ -74,6 +79,8 @@ impl Reconciler {
             metrics,
             hosted: HostedTopics::default(),
             pending: BTreeSet::new(),
+            unlabeled: BTreeSet::new(),
+            stray_to_delete: None,
             throttled_topics: BTreeMap::new(),
             in_flight: None,
         }
@@ -87,6 +94,8 @@ impl Reconciler {
         let config = self.config.current().clone();
         let mut retried = self.jobs.begin();
         retried.append(&mut self.pending);
+        retried.append(&mut self.unlabeled);
+        retried.extend(self.hosted.strays.iter().copied());
         let changes = Changes::find(image, &self.hosted, &config, &retried, is_full);
         let changed = &changes.updated;
         let local = match is_full || !self.hosted.is_complete || self.hosted.has_deferred {
@@ -98,12 +107,14 @@ impl Reconciler {
         };
         // Throttle a new replica before it starts.
         self.apply_throttles(image, &changes, &config);
+        let local = self.set_strays_aside(image, local);
         let mut is_complete = self.delete(unassigned(image, self.broker, local));
         is_complete &= self.delete_stale(changed);
         is_complete &= self.create_replicas(changed, &config);
+        is_complete &= self.write_labels(image, changed);
         let is_marked = self.mark_created(changed);
         is_complete &= is_marked;
-        is_complete &= self.start(changed, &config, is_marked);
+        is_complete &= self.start(changed, &config, is_marked, image.last_rewind.term);
         is_complete &= self.record_cordon(image, &config);
         // Remove deleted topics first, to free their names and metric slots for new topics.
         changes
@@ -126,6 +137,61 @@ impl Reconciler {
         self.hosted.is_complete = is_complete;
         self.hosted.has_deferred = self.jobs.end();
         self.hosted.clone()
+    }
+
+    /// Makes the next reconciliation delete the replica of `group`, if it is still a stray then.
+    pub fn request_deletion(&mut self, group: GroupId) {
+        self.stray_to_delete = Some(group);
+    }
+
+    /// Updates the set of strays, and returns the replicas in `local` that are not strays.
+    fn set_strays_aside(
+        &mut self,
+        image: &MetadataImage,
+        mut local: BTreeSet<GroupId>,
+    ) -> BTreeSet<GroupId> {
+        let before = self.hosted.strays.clone();
+        let is_stray = |this: &Reconciler, group: GroupId| {
+            if this.jobs.is_deferred(group) {
+                return before.contains(&group);
+            }
+            this.engine.directory_of(group).is_some()
+                && evidence::is_stray(image, this.broker, group, &this.engine)
+        };
+        if let Some(group) = self.stray_to_delete.take()
+            && is_stray(self, group)
+        {
+            tracing::warn!(%group, "deleting a stray replica at an administrator's request");
+            self.delete(vec![group]);
+            local.remove(&group);
+        }
+        let mut strays: BTreeSet<GroupId> = local.union(&before).copied().collect();
+        strays.retain(|group| is_stray(self, *group));
+        let found = strays.difference(&before).count();
+        if found > 0 {
+            tracing::warn!(
+                replicas = found,
+                "keeping replicas that the metadata does not account for; see `millrace strays list`"
+            );
+        }
+        local.retain(|group| !strays.contains(group));
+        self.hosted.strays = Arc::new(strays);
+        local
+    }
+
+    /// Labels the strays, and the replicas that are about to run. Returns false if this must be
+    /// retried.
+    fn write_labels(&mut self, image: &MetadataImage, changed: &[UpdatedTopic]) -> bool {
+        if !labeling::is_enabled(image) {
+            return true;
+        }
+        let may_run = |partition: &metadata::Partition| self.action(partition).may_run(true);
+        let mut labels =
+            labeling::assigned_labels(image, self.broker, &self.engine, changed, may_run);
+        let strays = self.hosted.strays.iter();
+        labels.extend(strays.filter_map(|group| labeling::stray_label(&self.engine, *group)));
+        self.unlabeled = labeling::write(&mut self.jobs, labels);
+        self.unlabeled.is_empty()
     }
 
     /// Tells the controller whether all log directories are cordoned. Returns false if this must be
@@ -322,15 +388,25 @@ impl Reconciler {
     }
 
     fn action(&self, partition: &metadata::Partition) -> ReplicaAction {
-        match self.jobs.is_deferred(partition.group) {
+        let group = partition.group;
+        if self.jobs.is_deferred(group)
+            || self.hosted.strays.contains(&group)
+            || self.unlabeled.contains(&group)
+        {
             // This action changes nothing.
-            true => ReplicaAction::NotAssigned,
-            false => replica_action(partition, self.broker, &*self.engine),
+            return ReplicaAction::NotAssigned;
         }
+        replica_action(partition, self.broker, &*self.engine)
     }
 
     /// Starts dormant replicas and updates the members of running replicas.
-    fn start(&mut self, changed: &[UpdatedTopic], broker: &BrokerConfig, is_marked: bool) -> bool {
+    fn start(
+        &mut self,
+        changed: &[UpdatedTopic],
+        broker: &BrokerConfig,
+        is_marked: bool,
+        min_term: u64,
+    ) -> bool {
         let mut specs = Vec::new();
         let mut survivors = Vec::new();
         let mut leaderless = Vec::new();
@@ -371,6 +447,10 @@ impl Reconciler {
         }
         let restarted = self.jobs.run_by_directory(survivors, restart_survivors);
         is_complete &= restarted.into_iter().all(|is_done| is_done);
+        if min_term > 0 {
+            let terms = specs.iter().map(|(group, _)| (*group, min_term)).collect();
+            self.jobs.run_by_directory(terms, raise_terms);
+        }
         let started = self.jobs.run_by_directory(specs, Engine::start);
         for (group, started) in started.into_iter().flatten() {
             match started {
@@ -515,6 +595,13 @@ impl LocalReplicas for Engine {
 
     fn is_complete(&self) -> bool {
         Engine::is_complete(self)
+    }
+}
+
+/// Skips the leader epochs that clients may have seen before the metadata was rewound.
+fn raise_terms(engine: &Engine, terms: Vec<(GroupId, u64)>) {
+    for (group, term) in terms {
+        engine.raise_term(group, term);
     }
 }
 

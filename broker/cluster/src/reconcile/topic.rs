@@ -1,10 +1,12 @@
 //! The hosted topics as seen by request handlers.
 
 use millrace_common::metrics::TopicCounters;
+use millrace_common::ports::GroupId;
 use millrace_config::TopicConfig;
 use millrace_metadata::{self as metadata, ChunkedVec};
 use millrace_replica as replica;
 use rpds::HashTrieMapSync;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use uuid::Uuid;
 
@@ -17,6 +19,8 @@ pub struct HostedTopics {
     pub is_complete: bool,
     /// Whether changes to some replicas wait for a log directory that is not responding.
     pub has_deferred: bool,
+    /// The local replicas that the metadata does not account for. See [`super::evidence`].
+    pub strays: Arc<BTreeSet<GroupId>>,
     pub topics: HashTrieMapSync<Arc<str>, Arc<HostedTopic>>,
     by_id: HashTrieMapSync<Uuid, Arc<HostedTopic>>,
 }

@@ -231,6 +231,9 @@ metrics! {
     REPLICAS_REBUILT: Counter "millrace_replicas_rebuilt" []
         "Corrupt replicas on this broker that were abandoned and rebuilt from the other replicas. \
          If this increases, check the disk.",
+    STRAY_REPLICAS: Gauge "millrace_stray_replicas" []
+        "Replicas that this broker keeps but does not run, because the metadata does not account \
+         for them. Adopt or delete them with millrace strays.",
     RAFT_QUEUE: Gauge "millrace_raft_queued_events" ["directory"]
         "Events queued for the raft worker threads. When a queue is full, produce requests are \
          rejected as overloaded.",

@@ -136,7 +136,7 @@ impl<'a> Cleaner<'a> {
             aborted,
             last_producer_batches,
             open: OpenTransactions::default(),
-delete_horizon_ms: i64::MAX,
+            delete_horizon_ms: i64::MAX,
             purge_limit: None,
             purged_to: None,
         }

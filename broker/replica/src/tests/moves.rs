@@ -175,3 +175,36 @@ fn unknown_directory_or_partition_is_rejected() {
     assert!(engine.move_to(GroupId(9), &name(b.path())).is_err());
     append_with_retry(&handle, "a");
 }
+
+#[test]
+fn label_moves_with_its_replica_and_is_deleted_with_it() {
+    let folders = [(); 2].map(|()| tempfile::tempdir().expect("a folder"));
+    let dirs = [folders[0].path(), folders[1].path()];
+    let (engine, handle) = open_with_two_partitions(&dirs);
+    let label = millrace_storage::log_dir::ReplicaLabel {
+        topic_id: millrace_wire::uuid::random(),
+        topic: "orders".to_owned(),
+        partition: 2,
+        peer: 3,
+        assigned_at: Some(4),
+        group_ranges: vec![(1, 2), (9, 1)],
+    };
+    engine
+        .set_labels(vec![(MOVED, label.clone())])
+        .expect("label");
+    let target = name(other_directory(&dirs, &handle));
+    engine.move_to(MOVED, &target).expect("move");
+    wait_for_moves(&engine);
+    assert_eq!(engine.label(MOVED).as_deref(), Some(&label));
+    drop((handle, engine));
+
+    let engine = open(&dirs);
+    assert_eq!(engine.label(MOVED).as_deref(), Some(&label));
+    engine.delete(MOVED).expect("delete");
+    engine
+        .create_replicas_in(&target, &[(MOVED, vec![1])])
+        .expect("create");
+    assert_eq!(engine.label(MOVED), None);
+    drop(engine);
+    assert_eq!(open(&dirs).label(MOVED), None);
+}

@@ -1,23 +1,26 @@
 //! The control port, which changes a running broker's state. It has no authentication.
 
+use super::{Admin, strays};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
-use axum::routing::get;
+use axum::routing::{get, post};
 use millrace_common::log_filter::{LogFilter, LogFilterError};
+use std::sync::Arc;
 
 /// Maximum size of a request body.
 const MAX_BODY_BYTES: usize = 4096;
 
 type TextResponse = (StatusCode, String);
 
-pub fn router(filter: Option<LogFilter>) -> Router {
+pub fn router(admin: Arc<Admin>, filter: Option<LogFilter>) -> Router {
     Router::new()
         .route("/log-level", get(log_level).put(set_log_level))
+        .route("/strays", post(strays::handle).with_state(admin))
         .fallback(async || {
             (
                 StatusCode::NOT_FOUND,
-                "not found; the only endpoint is /log-level\n",
+                "not found; the endpoints are /log-level and /strays\n",
             )
         })
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))

@@ -369,6 +369,10 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
             &table::REPLICAS_REBUILT,
             broker.replicas.cluster().isr().rebuilt_replicas(),
         ),
+        MetricFamily::single(
+            &table::STRAY_REPLICAS,
+            broker.replicas.hosted().strays.len() as u64,
+        ),
         each(&table::RAFT_QUEUE, |directory| {
             Some(MetricValue::Integer(directory.queued_events as u64))
         }),

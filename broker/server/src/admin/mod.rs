@@ -22,6 +22,7 @@ mod liveness;
 mod probes;
 mod process;
 mod restart_impact;
+pub mod strays;
 mod transactions;
 
 use http::HttpPort;
@@ -199,7 +200,11 @@ impl AdminPorts {
         };
         Ok(AdminServers {
             metrics_address: serve(self.metrics, "metrics", probes::router(admin.clone()))?,
-            control_address: serve(self.control, "control", control::router(filter))?,
+            control_address: serve(
+                self.control,
+                "control",
+                control::router(admin.clone(), filter),
+            )?,
             servers,
         })
     }

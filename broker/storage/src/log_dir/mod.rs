@@ -6,6 +6,7 @@
 //!
 //! - `opening.rs`: loading the directory at startup.
 //! - `group.rs`: the state of one group.
+//! - `labels.rs`: the identity of the replica that each group stores.
 //! - `append.rs`: writing to the log.
 //! - `free_space.rs`: detecting a full disk, and using the space reserve.
 //! - `relocate.rs`: moving entries that cannot be sealed to the head of the log.
@@ -17,12 +18,14 @@
 mod append;
 mod free_space;
 mod group;
+mod labels;
 mod opening;
 mod relocate;
 mod rewrite;
 mod salvage;
 
 pub use group::{GroupStartState, GroupStorage};
+pub use labels::ReplicaLabel;
 pub use relocate::RelocationReport;
 pub use rewrite::GroupRewrite;
 
@@ -110,6 +113,8 @@ pub struct LogDir {
     pub(super) placement_lock: RwLock<()>,
     /// Groups being copied from other directories. Lock order: after `log` and `rows`.
     pub(super) incoming: Mutex<BTreeMap<GroupId, IncomingCopy>>,
+    /// The label rows. Lock order: after all others.
+    labels: RwLock<BTreeMap<GroupId, Arc<ReplicaLabel>>>,
     /// Groups whose rows or entries are corrupt, with the error.
     corrupt_groups: Mutex<BTreeMap<GroupId, Error>>,
     /// The bytes that relocated entries occupy in each segment. Lock order: after all others.
@@ -141,6 +146,7 @@ impl LogDir {
             .values()
             .map(|row| row.entries_from.max(row.hard_state_from));
         let referenced = positions.max().unwrap_or_default();
+        let labels = labels::read_labels(&*column_families)?;
         let reader = Arc::new(OnceLock::new());
         let mut groups: BTreeMap<GroupId, Arc<GroupStorage>> = BTreeMap::new();
         for (id, row) in rows {
@@ -206,6 +212,7 @@ impl LogDir {
             rows: Mutex::default(),
             placement_lock: RwLock::new(()),
             incoming: Mutex::default(),
+            labels: RwLock::new(labels),
             corrupt_groups: Mutex::new(corrupt_groups),
             relocated: Mutex::default(),
             accepts_records: AtomicBool::new(true),
@@ -373,6 +380,7 @@ impl LogDir {
             changes.push((keys::group(*id), None));
             changes.push((keys::deleting(*id), Some(Vec::new())));
             changes.push((keys::leaving(*id), None));
+            changes.push((keys::label(*id), None));
             changes.extend(self.row_removals(keys::aborted_of(*id))?);
             let runs = sealed.runs.iter();
             changes.extend(runs.map(|run| (keys::run(*id, run), None)));
@@ -385,6 +393,7 @@ impl LogDir {
             .write()
             .expect(LOCK_POISONED)
             .retain(|id, _| !ids.contains(id));
+        ids.iter().for_each(|id| self.cache_label(*id, None));
         drop((rows, sealed));
         // If one fails, it and the remaining groups stay partly deleted, and a retry detects that.
         for id in ids {

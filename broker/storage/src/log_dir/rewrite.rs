@@ -16,7 +16,8 @@ use raft::eraftpb::{ConfState, HardState};
 pub struct GroupRewrite {
     pub group: GroupId,
     pub term: u64,
-    /// The index of the last log entry. `state_machine` is the state as of this index.
+    /// The index of the last log entry. `state_machine` is the state as of this index. With
+    /// `discard_entries`, it may be higher, and the log then skips to it.
     pub applied: u64,
     pub conf_state: ConfState,
     pub state_machine: Bytes,
@@ -39,7 +40,7 @@ impl LogDir {
                 reason,
             };
             let (last, applied) = (group.log.last_index(), change.applied);
-            if last != applied {
+            if applied < last || (applied > last && !change.discard_entries) {
                 let reason = format!(
                     "its log ends at index {last}, but the new state is as of index {applied}"
                 );
@@ -59,10 +60,10 @@ impl LogDir {
                 ..group.sealed.lock().expect(LOCK_POISONED).row.clone()
             };
             if change.discard_entries {
-                row.next_offset = group.log.next_offset_at(applied);
+                row.next_offset = group.log.next_offset_at(last);
                 row.truncated_term = group
                     .log
-                    .term(applied)
+                    .term(last)
                     .map_err(|error| group_error(error.to_string()))?;
                 row.truncated_index = applied;
                 row.entries_from = position;

@@ -275,10 +275,12 @@ impl LogDir {
         changes.extend([
             (keys::group(id), None),
             (keys::leaving(id), None),
+            (keys::label(id), None),
             (keys::arriving(id), None),
             (keys::deleting(id), Some(Vec::new())),
         ]);
         self.commit_rows(&mut rows, &changes)?;
+        self.cache_label(id, None);
         let group = self.groups.write().expect(LOCK_POISONED).remove(&id);
         if let Some(group) = group {
             group.sealed.lock().expect(LOCK_POISONED).deleted = true;

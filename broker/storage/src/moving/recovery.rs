@@ -78,8 +78,15 @@ impl DuplicatePolicy {
         let mut found: Vec<_> = dir_indexes.iter().map(rank).collect::<Option<_>>()?;
         found.sort_unstable();
         let (newest, others) = found.split_last()?;
-        let is_older =
-            |other: &(PeerId, (u64, u64), usize)| other.0 < newest.0 && other.1 <= newest.1;
+        // The newest copy was not rebuilt from a stray, so it may lack the stray's records.
+        let is_stray = |at: usize| {
+            log_dirs[at]
+                .label(group)
+                .is_some_and(|label| label.assigned_at.is_none())
+        };
+        let is_older = |other: &(PeerId, (u64, u64), usize)| {
+            other.0 < newest.0 && other.1 <= newest.1 && !is_stray(other.2)
+        };
         others.iter().all(is_older).then_some(newest.2)
     }
 }

@@ -6,7 +6,7 @@ use crate::column_families;
 use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::keys;
-use crate::log_dir::{GroupStartState, GroupStorage, LOCK_POISONED, LogDir};
+use crate::log_dir::{GroupStartState, GroupStorage, LOCK_POISONED, LogDir, ReplicaLabel};
 use crate::rows::{GroupRow, MoveId, SealedRun};
 use crate::seal::Checkpoint;
 use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
@@ -95,7 +95,9 @@ impl LogDir {
         };
         self.sync()?;
         from.mark_leaving(id, move_id)?;
-        self.commit_move(id, &row)?;
+        let label = from.label(id);
+        self.commit_move(id, &row, label.as_deref())?;
+        self.cache_label(id, label);
         let start = GroupStartState {
             log: group.log.clone(),
             applied: row.applied,
@@ -113,10 +115,16 @@ impl LogDir {
     }
 
     /// Commits the move with one durable row update.
-    fn commit_move(&self, id: GroupId, row: &GroupRow) -> Result<(), TakeOverError> {
+    fn commit_move(
+        &self,
+        id: GroupId,
+        row: &GroupRow,
+        label: Option<&ReplicaLabel>,
+    ) -> Result<(), TakeOverError> {
         let _rows = self.lock_rows().map_err(TakeOverError::Aborted)?;
         let changes = [
             (keys::group(id), Some(row.encode())),
+            (keys::label(id), label.map(ReplicaLabel::encode)),
             (keys::arriving(id), None),
             // A leaving marker left by an earlier move would indicate that another directory is the
             // owner.

@@ -2,10 +2,12 @@
 //! partition's replicas and commits the chosen survivor to the metadata. Each broker's reconciler
 //! then restarts or replaces its replica. See `docs/design/unclean-election.md`.
 
+mod adoption;
 mod choice;
 
 use super::Leadership;
 use crate::connections::dispatcher::{SURVEY_REPLICA, decode, encode};
+use crate::reconcile::evidence;
 use choice::{ReplicaReport, choose_survivor};
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataCommand, MetadataError, Partition, Topic};
@@ -48,7 +50,7 @@ pub enum UncleanElectionError {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) enum SurveyResponse {
     Running(ReplicaReport),
-    /// The replica does not exist, is corrupt, or its directory is offline.
+    /// The replica does not exist, is corrupt or a stray, or its directory is offline.
     Lost,
     /// The replica has not started yet, or not under the requested peer ID.
     Starting,
@@ -168,12 +170,17 @@ impl Leadership {
         let (Some(engine), me) = (self.context.engine(), self.context.me) else {
             return SurveyResponse::Starting;
         };
+        let image = self.context.metadata.get().map(|metadata| metadata.image());
         let response = tokio::task::spawn_blocking(move || {
             // Read this first, so that a replica that starts meanwhile is not missed.
             let is_dormant = engine.is_dormant(group);
             let is_lost = match engine.partition(group) {
                 Some(handle) => handle.is_offline(),
-                None => !is_dormant || engine.is_corrupt(group),
+                None => {
+                    !is_dormant
+                        || engine.is_corrupt(group)
+                        || image.is_some_and(|image| evidence::is_stray(&image, me, group, &engine))
+                }
             };
             match engine.log_summary(group).filter(|log| log.peer == peer) {
                 _ if is_lost => SurveyResponse::Lost,

@@ -5,6 +5,7 @@ mod backup;
 mod dump_log;
 mod recover;
 mod serve;
+mod strays;
 
 use clap::{Parser, Subcommand};
 use millrace_common::log_filter::LogFilter;
@@ -41,6 +42,8 @@ enum Command {
     Recover(recover::RecoverOptions),
     /// Run a broker until SIGTERM or Ctrl-C
     Server(serve::Options),
+    /// List, adopt or delete a running broker's replicas that the metadata does not account for
+    Strays(strays::StraysOptions),
 }
 
 fn main() -> ExitCode {
@@ -48,7 +51,9 @@ fn main() -> ExitCode {
     // The broker logs at info level. The other commands print their own output and only log
     // warnings.
     let level = match &command {
-        Command::DumpLog(_) | Command::Metadata(_) | Command::Recover(_) => LevelFilter::WARN,
+        Command::DumpLog(_) | Command::Metadata(_) | Command::Recover(_) | Command::Strays(_) => {
+            LevelFilter::WARN
+        }
         Command::Server(_) => LevelFilter::INFO,
     };
     let filter = EnvFilter::builder()
@@ -75,6 +80,7 @@ fn main() -> ExitCode {
         Command::Recover(options) => serve::load(&options.settings, &options.overrides)
             .and_then(|config| recover::run(&options, &config)),
         Command::Server(options) => serve::run(options, filter),
+        Command::Strays(options) => strays::run(&options),
     };
     match result {
         Ok(()) => ExitCode::SUCCESS,

@@ -130,6 +130,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_catch_up_sent_bytes counter []
         millrace_catch_up_received_bytes counter []
         millrace_replicas_rebuilt counter []
+        millrace_stray_replicas gauge []
         millrace_raft_queued_events gauge [directory]
         millrace_brokers gauge [state]
         millrace_under_replicated_partitions gauge []

@@ -119,11 +119,6 @@ async fn partitions_in_surviving_directories_are_reused() {
     // The first directory, which holds the metadata, is lost. The second one survives.
     brokers.lose_disk(0);
     brokers.format(0);
-    let outdated = expect_failure(&tool(&["restore", file]));
-    assert!(
-        outdated.contains("partitions that were created after the backup"),
-        "{outdated}"
-    );
     let conflicting = expect_failure(&tool(&["restore", file, "--without-records"]));
     assert!(
         conflicting.contains("omit --without-records to keep using them"),

@@ -4,6 +4,7 @@
 //! `backup.rs` covers the case with no survivors.
 
 mod backup;
+mod strays;
 use crate::support::multi_broker;
 use crate::support::server;
 

@@ -155,7 +155,7 @@ impl ErasureModel {
             data.extend_from_slice(&builder.build().expect("the batch is valid"));
         }
         let header = EntryHeader {
-append_time_ms: None,
+            append_time_ms: None,
             kind: EntryKind::Batches,
             base_offset: base,
             offset_count: 2 * records as u32,

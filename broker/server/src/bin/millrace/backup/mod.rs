@@ -11,7 +11,7 @@ mod take;
 use crate::recover::OfflineLogDirs;
 use file::{Backup, write_atomically};
 use millrace_config::BrokerConfig;
-use restore::RestoreMode;
+use millrace_metadata::RewindMode;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -51,12 +51,12 @@ enum MetadataCommand {
 }
 
 #[derive(clap::Args)]
-struct BrokerArgs {
+pub struct BrokerArgs {
     /// The broker's config file, in Kafka's server.properties format
-    settings: PathBuf,
+    pub settings: PathBuf,
     /// Override a setting from the file, as name=value. Can be repeated
     #[arg(long = "override", value_name = "NAME=VALUE")]
-    overrides: Vec<String>,
+    pub overrides: Vec<String>,
 }
 
 pub fn run(
@@ -102,14 +102,14 @@ pub fn run(
         } => {
             let backup = Backup::read(file)?;
             let partitions = match without_records {
-                true => RestoreMode::RecreateEmpty,
-                false => RestoreMode::KeepRecords,
+                true => RewindMode::RecreateEmpty,
+                false => RewindMode::KeepRecords,
             };
             let log_dirs = OfflineLogDirs::open_or_init(&load(broker)?)?;
             println!("{}", restore::restore(&log_dirs, &backup, partitions)?);
             println!(
-                "Start this broker, then start the other brokers with formatted directories and no \
-                 metadata. They will join it."
+                "Run `millrace metadata join` on every other broker, and start all brokers. Then run \
+                 `millrace strays list` on each, to find the replicas that are newer than the backup."
             );
             Ok(())
         }

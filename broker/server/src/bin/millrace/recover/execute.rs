@@ -12,8 +12,9 @@
 //! The broker refuses to start between the first step and the last.
 
 use super::survey::{OfflineLogDirs, for_each_entry};
+use millrace_common::clock;
 use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
-use millrace_metadata::{self as metadata, MetadataStateMachine};
+use millrace_metadata::{self as metadata, MetadataStateMachine, Rewind, RewindMode};
 use millrace_partition::{Partition, TopicConfig};
 use millrace_server::recovery::{Recovery, RecoveryAction, RecoveryStage, RecoveryStep};
 use millrace_storage::log_dir::{GroupRewrite, GroupStartState};
@@ -107,14 +108,15 @@ fn rewrite(
         ));
     }
     let is_metadata = order.group == metadata::GROUP.0;
-    let state_machine = match is_metadata {
-        true => metadata_snapshot(log_dirs, fenced)?,
-        false => partition_snapshot(start)?,
+    let (state_machine, rewind) = if is_metadata {
+        rewound_metadata(log_dirs, fenced, *last_index)?
+    } else {
+        (partition_snapshot(start)?, Rewind::default())
     };
     Ok(Some(GroupRewrite {
         group: GroupId(order.group),
-        term: *term,
-        applied: *last_index,
+        term: rewind.term.max(*term),
+        applied: rewind.index.max(*last_index),
         conf_state: single_voter(*peer),
         state_machine,
         discard_entries: is_metadata,
@@ -128,14 +130,22 @@ fn single_voter(peer: PeerId) -> ConfState {
     }
 }
 
-fn metadata_snapshot(
+fn rewound_metadata(
     log_dirs: &OfflineLogDirs,
     fenced: &BTreeSet<PeerId>,
-) -> Result<bytes::Bytes, String> {
+    last_index: u64,
+) -> Result<(bytes::Bytes, Rewind), String> {
     let state_machine: Option<MetadataStateMachine> = log_dirs.metadata()?;
     let mut state_machine = state_machine.ok_or("the metadata replica is missing")?;
-    state_machine.amend(|image| image.fenced_replicas.extend(fenced));
-    state_machine.snapshot().map_err(|fault| fault.to_string())
+    let (survivor, now_ms) = (log_dirs.meta.replica(), clock::now_ms().unsigned_abs());
+    state_machine.amend(|image| {
+        image.fenced_replicas.extend(fenced);
+        image.rewind(RewindMode::KeepRecords, survivor, last_index, now_ms);
+    });
+    let snapshot = state_machine
+        .snapshot()
+        .map_err(|fault| fault.to_string())?;
+    Ok((snapshot, state_machine.image().last_rewind))
 }
 
 fn partition_snapshot(start: &GroupStartState) -> Result<bytes::Bytes, String> {

@@ -197,6 +197,9 @@ fn groups<'a>(reports: &'a [BrokerReport], newest: &'a BrokerReport) -> Vec<Grou
             members: partition.replicas.clone(),
             replicas: replicas
                 .filter_map(|report| Some((report.broker, report.replicas.get(&partition.group)?)))
+                // A broker with older metadata may report a replica that has since been removed. It
+                // would never run, so the other replicas could not be rebuilt from it.
+                .filter(|(broker, replica)| partition.replicas.contains(&(replica.peer, *broker)))
                 .collect(),
         });
     }

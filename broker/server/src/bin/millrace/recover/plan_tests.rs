@@ -220,3 +220,14 @@ fn contradictory_input_is_rejected() {
     let reason = plan_error(1, &[one, other], &[3]);
     assert!(reason.contains("in cluster d"), "{reason}");
 }
+
+#[test]
+fn no_replica_is_deleted_in_favor_of_a_removed_replica() {
+    // Broker 2 has the longer log, and has not learned that its replica was replaced.
+    let mut one = with_partition(report(&FIVE, 1, (7, 40)), 4, &[1, 2, 3], Some((5, 8)));
+    one.partitions[0].replicas[1].0 = 9;
+    let two = with_partition(report(&FIVE, 2, (7, 30)), 4, &[1, 2, 3], Some((5, 9)));
+    let reports = [one, two];
+    check(1, &reports, &[3], &["4: 1 decides in 1005 without {3: 3}"]);
+    check(2, &reports, &[3], &[]);
+}

@@ -1,6 +1,7 @@
 //! Opens the log directories of a stopped broker and reports their contents.
 
 use super::report::{BrokerReport, FORMAT, Membership, PartitionReport, ReplicaReport};
+use millrace_cluster::reconcile::evidence;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
 use millrace_config::BrokerConfig;
@@ -184,9 +185,16 @@ impl OfflineLogDirs {
         for partition in &report.partitions {
             let mut members = partition.replicas.iter();
             let local = members.find(|(_, broker)| *broker == report.broker);
-            if let (Some((peer, _)), Some((_, start))) =
+            if let (Some((peer, _)), Some((index, start))) =
                 (local, self.find(GroupId(partition.group)))
             {
+                // A stray is neither chosen nor deleted.
+                let group = GroupId(partition.group);
+                if let (Some(image), Some(label)) = (&image, self.dirs[index].1.label(group))
+                    && !evidence::is_assigned(image, report.broker, group, &label)
+                {
+                    continue;
+                }
                 let known = image
                     .as_ref()
                     .and_then(|image| image.partition_of(start.log.id()));

@@ -1,0 +1,114 @@
+//! Decides whether the metadata accounts for a local replica. Only such a replica is ever run or
+//! deleted. Any other replica is a *stray*, and is kept until an administrator decides.
+//!
+//! Before a replica runs, it is labeled with its peer ID and the current metadata log index. An
+//! image that continues the same log contains that assignment. If it no longer assigns the peer,
+//! a committed record must have deleted, moved or replaced the replica, however long ago. After a
+//! rewind, this holds only for labels that were written since.
+
+use super::action::{LocalReplicas, ReplicaAction, replica_action};
+use millrace_common::ports::GroupId;
+use millrace_metadata::{BrokerId, MetadataImage, Topic};
+use millrace_replica::Engine;
+use millrace_storage::log_dir::ReplicaLabel;
+
+/// The maximum number of group ID ranges in a label. Each growth of a topic may add one.
+const MAX_GROUP_RANGES: usize = 64;
+
+/// Returns true if `image` assigns the labeled replica itself, and not another peer, to `broker`.
+pub fn is_assigned(
+    image: &MetadataImage,
+    broker: BrokerId,
+    group: GroupId,
+    label: &ReplicaLabel,
+) -> bool {
+    let Some((topic_id, _, partition)) = image.locate_group(group) else {
+        return false;
+    };
+    partition.peer_of(broker).is_some_and(|peer| {
+        // An unclean election or an adoption gives the chosen replica a new peer ID.
+        let was_chosen = label.peer < peer && partition.election_won_by(peer).is_some();
+        was_chosen || (label.peer == peer && label.topic_id == topic_id)
+    })
+}
+
+/// Returns true if `image` continues the metadata log from which `label` was written.
+pub(super) fn is_in_history(image: &MetadataImage, group: GroupId, label: &ReplicaLabel) -> bool {
+    let indexes = image.last_rewind.index..=image.version;
+    let located = image.locate_group(group);
+    label.assigned_at.is_some_and(|at| indexes.contains(&at))
+        && group.0 < image.next_group
+        && located.is_none_or(|(topic_id, ..)| topic_id == label.topic_id)
+}
+
+/// Returns true if the local replica of `group` is a stray.
+pub(crate) fn is_stray(
+    image: &MetadataImage,
+    broker: BrokerId,
+    group: GroupId,
+    engine: &Engine,
+) -> bool {
+    if let Some(label) = engine.label(group) {
+        return !is_in_history(image, group, &label) && !is_assigned(image, broker, group, &label);
+    }
+    // The replica has not run since labels were enabled. Without a rewind, the image has seen every
+    // change to the groups that it allocated.
+    let is_known = !image.was_rewound() && group.0 < image.next_group;
+    if is_known || engine.running_peer(group).is_some() {
+        return false;
+    }
+    let is_unwanted = image.partition_of(group).is_none_or(|partition| {
+        matches!(
+            replica_action(partition, broker, engine),
+            ReplicaAction::NotAssigned | ReplicaAction::DeleteStale
+        )
+    });
+    is_unwanted
+        && engine
+            .stored_log(group)
+            .is_none_or(|log| log.end_offset > 0)
+}
+
+/// Returns the value of [`ReplicaLabel::group_ranges`], which is empty if there are too many.
+pub(super) fn group_ranges(topic: &Topic) -> Vec<(u64, u32)> {
+    let mut ranges: Vec<(u64, u32)> = Vec::new();
+    for partition in &topic.partitions {
+        match ranges.last_mut() {
+            Some((first, length)) if *first + u64::from(*length) == partition.group.0 => {
+                *length += 1;
+            }
+            _ => ranges.push((partition.group.0, 1)),
+        }
+    }
+    if ranges.len() > MAX_GROUP_RANGES {
+        return Vec::new();
+    }
+    ranges
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_metadata::RewindMode;
+
+    fn has_evidence(image: &MetadataImage, group: u64, assigned_at: Option<u64>) -> bool {
+        let label = ReplicaLabel {
+            assigned_at,
+            ..ReplicaLabel::default()
+        };
+        is_in_history(image, GroupId(group), &label)
+    }
+
+    #[test]
+    fn absence_is_evidence_only_in_the_history_that_assigned_the_replica() {
+        let mut image = MetadataImage::default();
+        (image.version, image.next_group) = (100, 10);
+        assert!(has_evidence(&image, 9, Some(50)));
+        assert!(!has_evidence(&image, 9, Some(101)), "the image is older");
+        assert!(!has_evidence(&image, 10, Some(50)), "an unknown group");
+        assert!(!has_evidence(&image, 9, None), "a marked stray");
+        image.rewind(RewindMode::KeepRecords, 1, 100, 1_800_000_000_000);
+        assert!(!has_evidence(&image, 9, Some(101)), "a lost change");
+        assert!(has_evidence(&image, 9, Some(image.version)));
+    }
+}

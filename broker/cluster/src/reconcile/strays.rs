@@ -1,0 +1,184 @@
+//! An administrator's operations on this broker's strays: list, adopt and delete. See
+//! [`super::evidence`] for what makes a replica a stray.
+
+use super::Replicas;
+use crate::UncleanElectionError;
+use millrace_common::ports::GroupId;
+use millrace_config::topic_name;
+use millrace_metadata::{
+    self as metadata, Adoption, BrokerId, MetadataCommand, MetadataError, MetadataImage,
+};
+use millrace_partition::epochs::leader_epoch_of;
+use millrace_storage::log_dir::ReplicaLabel;
+use serde::{Deserialize, Serialize};
+
+/// The description of a stray. Its topic and partition are unknown if it was never labeled, and its
+/// epoch, offsets and size if it is corrupt.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Stray {
+    pub group: u64,
+    pub topic: Option<String>,
+    pub partition: Option<u32>,
+    /// The leader epoch of the last entry.
+    pub leader_epoch: Option<i32>,
+    pub start_offset: Option<i64>,
+    pub end_offset: Option<i64>,
+    pub bytes: Option<u64>,
+    /// The metadata assigns another replica of the partition to this broker, which cannot be
+    /// created while the stray exists.
+    pub is_blocking: bool,
+    pub directory: Option<String>,
+}
+
+#[derive(Debug, thiserror::Error)]
+pub enum StrayError {
+    #[error("this broker has no stray of that group")]
+    NotFound,
+    #[error("the stray is corrupt, or was still being copied from its leader")]
+    Unusable,
+    #[error("the stray's topic is unknown: choose a new topic name with --as")]
+    NeedsName,
+    #[error("the stray belongs to the existing topic '{0}', and cannot get another name")]
+    CannotRename(String),
+    #[error("invalid topic name: {0}")]
+    InvalidName(String),
+    #[error(
+        "{0}, and the adoption would delete the partition's other replicas with any records that \
+         the stray lacks: delete the stray instead, or accept that loss with --force"
+    )]
+    WouldLoseRecords(String),
+    #[error(transparent)]
+    Election(#[from] UncleanElectionError),
+    #[error(transparent)]
+    Metadata(#[from] MetadataError),
+    #[error("the broker is shutting down")]
+    Stopped,
+}
+
+impl Replicas {
+    /// Describes this broker's strays. May block on a directory's locks.
+    pub fn strays(&self) -> Vec<Stray> {
+        let (hosted, image) = (self.hosted(), self.metadata.image());
+        let describe = |group: GroupId| {
+            let label = self.engine.label(group);
+            let label = label.filter(|label| !label.topic_id.is_nil());
+            let located = image.topics.locate(group);
+            let (topic, partition) = label
+                .map(|label| (label.topic.clone(), label.partition))
+                .or_else(|| located.map(|(topic, index)| (topic.name.clone(), index as u32)))
+                .unzip();
+            let log = self.engine.stored_log(group);
+            Stray {
+                group: group.0,
+                topic,
+                partition,
+                leader_epoch: log.and_then(|log| leader_epoch_of(log.last_term)),
+                start_offset: log.map(|log| log.start_offset),
+                end_offset: log.map(|log| log.end_offset),
+                bytes: log.map(|log| log.bytes),
+                is_blocking: image
+                    .partition_of(group)
+                    .is_some_and(|partition| partition.replicas.contains(&self.cluster.me())),
+                directory: self.engine.directory_of(group),
+            }
+        };
+        hosted.strays.iter().copied().map(describe).collect()
+    }
+
+    /// Deletes a stray. The caller is responsible for a timeout.
+    pub async fn delete_stray(&self, group: GroupId) -> Result<(), StrayError> {
+        if !self.hosted().strays.contains(&group) {
+            return Err(StrayError::NotFound);
+        }
+        let sent = self.stray_deletions.send(group).await;
+        sent.map_err(|_| StrayError::Stopped)?;
+        self.wait_until_resolved(group).await
+    }
+
+    /// Continues the stray's partition from the stray, in the topic `name` if one is given. With
+    /// `is_forced`, this may discard newer replicas. The caller is responsible for a timeout.
+    pub async fn adopt_stray(
+        &self,
+        group: GroupId,
+        name: Option<String>,
+        is_forced: bool,
+    ) -> Result<(), StrayError> {
+        if !self.hosted().strays.contains(&group) {
+            return Err(StrayError::NotFound);
+        }
+        let engine = self.engine.clone();
+        let log = tokio::task::spawn_blocking(move || engine.stored_log(group)).await;
+        let log = log.map_err(|_| StrayError::Stopped)?;
+        let log = log.filter(|log| log.is_electable);
+        let log = log.ok_or(StrayError::Unusable)?;
+        let image = self.metadata.image();
+        let label = self.engine.label(group).unwrap_or_default();
+        let mut adoption = plan(&image, self.cluster.me(), group, &label, name)?;
+        let (term, risk) = self
+            .cluster
+            .leadership()
+            .assess_adoption(&image, group, log)
+            .await?;
+        if let Some(risk) = risk.filter(|_| !is_forced) {
+            return Err(StrayError::WouldLoseRecords(risk));
+        }
+        adoption.term = term;
+        tracing::warn!(%group, topic = adoption.topic, is_forced, "adopting a stray replica");
+        let command = MetadataCommand::AdoptStray(Box::new(adoption));
+        self.metadata.submit(command).await?;
+        self.wait_until_resolved(group).await
+    }
+
+    async fn wait_until_resolved(&self, group: GroupId) -> Result<(), StrayError> {
+        let mut hosted = self.hosted.clone();
+        let resolved = hosted.wait_for(|hosted| !hosted.strays.contains(&group));
+        resolved.await.map(drop).map_err(|_| StrayError::Stopped)
+    }
+}
+
+/// Chooses the topic that adopts a stray. The caller fills in the term.
+fn plan(
+    image: &MetadataImage,
+    broker: BrokerId,
+    group: GroupId,
+    label: &ReplicaLabel,
+    name: Option<String>,
+) -> Result<Adoption, StrayError> {
+    let ranges = label.group_ranges.iter();
+    let groups = ranges.flat_map(|(first, length)| *first..*first + u64::from(*length));
+    let mut adoption = Adoption {
+        broker,
+        group,
+        topic_id: label.topic_id,
+        topic: label.topic.clone(),
+        groups: groups.map(GroupId).collect(),
+        surveyed: image.partition_of(group).cloned(),
+        term: 0,
+    };
+    if let Some((topic, _)) = image.topics.locate(group) {
+        if name.is_some_and(|name| name != topic.name) {
+            return Err(StrayError::CannotRename(topic.name.clone()));
+        }
+        if label.topic_id.is_nil() {
+            adoption.topic_id = topic.id;
+        }
+    } else if let Some(name) = name {
+        topic_name::check(&name).map_err(|error| StrayError::InvalidName(error.to_string()))?;
+        if name == metadata::TOPIC || metadata::is_internal(&name) {
+            return Err(StrayError::InvalidName(format!("'{name}' is reserved")));
+        }
+        let mut groups = adoption.groups.iter();
+        let is_topic_taken = match image.topic_by_id(&label.topic_id) {
+            Some(topic) => topic.name != name,
+            None => groups.any(|id| image.partition_of(*id).is_some()),
+        };
+        if is_topic_taken || adoption.groups.is_empty() {
+            adoption.topic_id = millrace_wire::uuid::random();
+            adoption.groups = vec![group];
+        }
+        adoption.topic = name;
+    } else if adoption.groups.is_empty() {
+        return Err(StrayError::NeedsName);
+    }
+    Ok(adoption)
+}

@@ -1,0 +1,161 @@
+//! Adoption: makes a stray replica the log of a partition again.
+//!
+//! An adoption is an unclean election that the stray wins. If the image lacks the partition, the
+//! same record adds it, together with the topic's other missing partitions. Those stay offline
+//! until their strays are adopted too, so that no producer restarts them at offset 0.
+
+use super::change::{ChangeKind, PartitionReassigned, PartitionsAdded, TopicRecord};
+use super::features::{MILLRACE_VERSION, MillraceVersion};
+use super::rewind::IDS_PER_INDEX;
+use super::{BrokerId, MetadataImage, MetadataRejection, Partition, is_internal, unclean_election};
+use millrace_common::ports::GroupId;
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+/// A request to continue a partition from the stray of `group` on `broker`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct Adoption {
+    pub broker: BrokerId,
+    pub group: GroupId,
+    pub topic_id: Uuid,
+    /// The name of the topic, if it has to be created.
+    pub topic: String,
+    /// The raft groups of all partitions of the topic, in order.
+    pub groups: Vec<GroupId>,
+    /// The partition whose replicas were compared with the stray, if it existed.
+    pub surveyed: Option<Partition>,
+    /// A term above those of the stray and of all other replicas.
+    pub term: u64,
+}
+
+/// Returns the record of the adoption, or `None` if the adoption has already happened.
+pub(super) fn decide(
+    image: &MetadataImage,
+    adoption: &Adoption,
+) -> Result<Option<ChangeKind>, MetadataRejection> {
+    let required = MillraceVersion::DataSafety.level();
+    let finalized = image.level(MILLRACE_VERSION.name);
+    if finalized < required {
+        return Err(MetadataRejection::FeatureNotFinalized {
+            required,
+            finalized,
+        });
+    }
+    let broker = image.brokers.get(&adoption.broker);
+    if broker.is_none_or(|broker| broker.is_dedicated_controller) {
+        return Err(MetadataRejection::UnknownBroker(adoption.broker));
+    }
+    let Some((id, index, current)) = image.locate_group(adoption.group) else {
+        return add_partitions(image, adoption).map(Some);
+    };
+    if id != adoption.topic_id {
+        return Err(MetadataRejection::InvalidPartitions(format!(
+            "group {} now belongs to another topic",
+            adoption.group
+        )));
+    }
+    let peer = current.peer_of(adoption.broker);
+    let won = peer.and_then(|peer| current.election_won_by(peer));
+    if won.is_some_and(|election| election.term == adoption.term) {
+        return Ok(None);
+    }
+    if adoption.surveyed.as_ref() != Some(current) {
+        return Err(MetadataRejection::PartitionChanged);
+    }
+    let mut partition = current.with_reassignment_completed();
+    if !partition.replicas.contains(&adoption.broker) {
+        partition.replicas.pop();
+        partition.replicas.insert(0, adoption.broker);
+    }
+    Ok(Some(ChangeKind::UncleanLeaderElected(
+        PartitionReassigned {
+            id: id.as_bytes().to_vec(),
+            partition: index,
+            assignment: Some(elect(partition, adoption)?.record()),
+            is_manual: false,
+        },
+    )))
+}
+
+fn elect(mut partition: Partition, adoption: &Adoption) -> Result<Partition, MetadataRejection> {
+    partition.created = vec![adoption.broker];
+    unclean_election::decide(&partition, &partition, adoption.broker, adoption.term)?
+        .ok_or(MetadataRejection::PartitionChanged)
+}
+
+/// Returns the record that creates the stray's topic, or adds the partitions that the topic lacks.
+fn add_partitions(
+    image: &MetadataImage,
+    adoption: &Adoption,
+) -> Result<ChangeKind, MetadataRejection> {
+    let topic = image.topic_by_id(&adoption.topic_id);
+    let known = topic.into_iter().flat_map(|topic| &topic.partitions);
+    let known: Vec<GroupId> = known.map(|partition| partition.group).collect();
+    let missing = adoption.groups.strip_prefix(known.as_slice());
+    let missing = missing.unwrap_or_default();
+    let is_name_taken = image.topics.contains_key(&adoption.topic)
+        || image.topics.colliding(&adoption.topic).is_some();
+    if !missing.contains(&adoption.group)
+        || missing.iter().any(|id| image.partition_of(*id).is_some())
+        || (topic.is_none() && is_name_taken)
+    {
+        return Err(MetadataRejection::InvalidPartitions(format!(
+            "the stray cannot become a partition of '{}', because that name or partition is in \
+             use: choose a new topic name with --as",
+            adoption.topic
+        )));
+    }
+    // The groups' earlier peer IDs are unknown, but they belong to lower log indexes.
+    let peer = (image.version + 1) * IDS_PER_INDEX;
+    let mut partitions = Vec::new();
+    for group in missing.iter().copied() {
+        let mut partition = Partition {
+            group,
+            replicas: vec![adoption.broker],
+            peers: vec![peer],
+            last_peer: peer,
+            adding: Vec::new(),
+            removing: Vec::new(),
+            is_original: false,
+            created: vec![adoption.broker],
+            unclean_election: None,
+        };
+        if group == adoption.group {
+            partition = elect(partition, adoption)?;
+        }
+        partitions.push(partition.record());
+    }
+    let id = adoption.topic_id.as_bytes().to_vec();
+    Ok(match topic {
+        Some(_) => ChangeKind::PartitionsAdded(PartitionsAdded {
+            id,
+            partitions,
+            is_manual: false,
+        }),
+        None => ChangeKind::TopicCreated(TopicRecord {
+            id,
+            name: adoption.topic.clone(),
+            partitions,
+            configs: configs_that_keep_records(&adoption.topic),
+            // The balancer could choose brokers that still hold strays of the topic. A pin would
+            // keep a coordinator from adding replicas to its topic.
+            is_pinned: !is_internal(&adoption.topic),
+        }),
+    })
+}
+
+/// The topic's own configs were lost, and the broker's defaults could delete its records at once.
+fn configs_that_keep_records(topic: &str) -> BTreeMap<String, String> {
+    let policy = if is_internal(topic) {
+        "compact"
+    } else {
+        "delete"
+    };
+    let configs = [
+        ("cleanup.policy", policy),
+        ("retention.bytes", "-1"),
+        ("retention.ms", "-1"),
+    ];
+    BTreeMap::from(configs.map(|(name, value)| (name.to_owned(), value.to_owned())))
+}

@@ -1,0 +1,121 @@
+//! Rewinding: continuing the cluster from metadata that may lack its latest changes.
+//!
+//! `millrace recover` and `millrace metadata restore` both do so. The lost changes may have handed
+//! out IDs and epochs that live on in replicas and clients, so every counter skips ahead. It skips
+//! to a value derived from the clock, because a fixed distance would reach the same IDs each time
+//! that one backup is restored. See `docs/design/disaster-recovery.md`.
+
+use super::{BrokerId, MetadataImage, PRODUCER_ID_BLOCK, Partition};
+use crate::features::{MILLRACE_VERSION, MillraceVersion};
+use millrace_common::ports::{GroupId, PeerId};
+
+/// 2025-01-01 in Unix time. Log indexes count the milliseconds since then, and terms the seconds.
+const CLOCK_ORIGIN_MS: u64 = 1_735_689_600_000;
+/// Keeps a clock that is far in the future from using up the 31 bits of a leader epoch.
+const MAX_CLOCK_MS: u64 = 2_000_000_000_000;
+
+/// The number of group, peer and producer IDs that are reserved for each log index.
+pub(super) const IDS_PER_INDEX: u64 = PRODUCER_ID_BLOCK as u64;
+
+/// How far log indexes and terms skip if the clock is behind them.
+const FALLBACK_SKIP: u64 = 1_000_000;
+
+/// The values from which the latest rewind continued. All are 0 if there has been none.
+#[derive(Clone, Copy, PartialEq, Eq, prost::Message)]
+pub struct Rewind {
+    /// The metadata log index. What a broker learned at a lower index may be missing from the image.
+    #[prost(uint64, tag = "1")]
+    pub index: u64,
+    /// The lowest term in which any raft group runs.
+    #[prost(uint64, tag = "2")]
+    pub term: u64,
+    /// The first producer ID. Lower IDs may have been used with epochs that are no longer known.
+    #[prost(int64, tag = "3")]
+    pub producer_id: i64,
+}
+
+/// How a rewind treats the partitions.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RewindMode {
+    /// Keep the partitions. Their replicas are in the surviving log directories.
+    KeepRecords,
+    /// Recreate the partitions empty.
+    RecreateEmpty,
+}
+
+impl MetadataImage {
+    pub fn was_rewound(&self) -> bool {
+        self.last_rewind.index > 0
+    }
+
+    /// Prepares this image, whose log ends at `last_index`, to continue with `survivor` as its only
+    /// replica. The caller must restart the log at the index and term of `self.last_rewind`.
+    pub fn rewind(&mut self, mode: RewindMode, survivor: PeerId, last_index: u64, now_ms: u64) {
+        let clock_ms = now_ms.saturating_sub(CLOCK_ORIGIN_MS).min(MAX_CLOCK_MS);
+        let index = skip(last_index.max(self.version), clock_ms, FALLBACK_SKIP);
+        let skip_ids = |used| skip(used, index * IDS_PER_INDEX, FALLBACK_SKIP * IDS_PER_INDEX);
+        let partitions = self.topics.values().flat_map(|topic| &topic.partitions);
+        let known_term = partitions
+            .filter_map(|partition| partition.unclean_election)
+            .map(|election| election.term)
+            .fold(self.last_rewind.term, u64::max);
+        let producer_id = skip_ids(self.next_producer_id.unsigned_abs());
+        self.next_producer_id = i64::try_from(producer_id).unwrap_or(i64::MAX);
+        self.next_group = skip_ids(self.next_group);
+        self.version = index;
+        self.last_rewind = Rewind {
+            index,
+            term: skip(known_term, clock_ms / 1_000, FALLBACK_SKIP),
+            producer_id: self.next_producer_id,
+        };
+
+        let replicas = self.brokers.values().map(|broker| broker.metadata_replica);
+        self.fenced_replicas.extend(replicas);
+        self.fenced_replicas.remove(&survivor);
+        self.replica_progress.clear();
+
+        let has_labels = self.level(MILLRACE_VERSION.name) >= MillraceVersion::DataSafety.level();
+        let mut next_group = self.next_group;
+        self.amend_partitions(|partition| match mode {
+            RewindMode::KeepRecords => {
+                partition.last_peer = skip_ids(partition.last_peer);
+                // Any replica may have been created and may have voted since, so a missing replica
+                // is lost. Without labels, only `created` tells a replica from its predecessor.
+                if has_labels || partition.is_original {
+                    partition.created.clone_from(&partition.replicas);
+                }
+            }
+            RewindMode::RecreateEmpty => {
+                recreate(partition, GroupId(next_group));
+                next_group += 1;
+            }
+        });
+    }
+}
+
+/// Returns the value at which a counter continues that is known to have reached `used`.
+fn skip(used: u64, from_clock: u64, fallback: u64) -> u64 {
+    if from_clock > used {
+        from_clock
+    } else {
+        used.saturating_add(fallback)
+    }
+}
+
+/// Resets a partition to a new raft group, so that leftovers of the old group are never mistaken
+/// for it.
+fn recreate(partition: &mut Partition, group: GroupId) {
+    let brokers = partition.target_members().map(|(_, broker)| broker);
+    let replicas: Vec<BrokerId> = brokers.collect();
+    *partition = Partition {
+        group,
+        peers: (1..=replicas.len() as u64).collect(),
+        last_peer: replicas.len() as u64,
+        replicas,
+        adding: Vec::new(),
+        removing: Vec::new(),
+        is_original: true,
+        unclean_election: None,
+        created: Vec::new(),
+    };
+}

@@ -1,0 +1,103 @@
+//! Restoring a stale backup keeps the replicas that it does not account for.
+
+use super::multi_broker::{
+    Brokers, TIMEOUT, assert_contains_numbers, create_topic, expect_failure, expect_success,
+    produce,
+};
+use crate::support::ports::free_port;
+use millrace_client::TopicPartition;
+use millrace_cluster::reconcile::Stray;
+use millrace_wire::meta_properties::MetaProperties;
+use std::collections::BTreeMap;
+use std::process::Output;
+use std::time::{Duration, Instant};
+use tokio::task::block_in_place;
+
+/// Returns two brokers whose first log directories hold only the metadata.
+fn two_brokers() -> Brokers {
+    let mut brokers = Brokers::new(2);
+    for n in 0..2 {
+        let (first, second) = (brokers.data(n), brokers.dirs[n].path().join("second"));
+        let meta = MetaProperties::read(&first).expect("read meta.properties");
+        let meta = meta.expect("directory is formatted");
+        meta.write(&second).expect("format directory");
+        let (first, second, port) = (first.display(), second.display(), free_port());
+        let settings = format!(
+            "log.dirs={first},{second}\ncordoned.log.dirs={first}\n\
+             millrace.control.listener=127.0.0.1:{port}\n"
+        );
+        brokers.add_settings(n, &settings);
+    }
+    brokers
+}
+
+fn tool(brokers: &Brokers, n: usize, command: &str) -> Output {
+    let words: Vec<&str> = command.split(' ').collect();
+    block_in_place(|| brokers.tool(n, &words[..2], &words[2..], ""))
+}
+
+/// Returns the topic of each stray on broker `n`.
+fn strays(brokers: &Brokers, n: usize) -> Vec<String> {
+    let listed = tool(brokers, n, "strays list --json");
+    expect_success(&listed);
+    let strays: Vec<Stray> = serde_json::from_slice(&listed.stdout).expect("a list of strays");
+    let topics = strays.into_iter().map(|stray| stray.topic);
+    topics.map(Option::unwrap_or_default).collect()
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn replicas_newer_than_the_backup_are_kept_until_adopted_or_deleted() {
+    let brokers = two_brokers();
+    let running = block_in_place(|| brokers.start_all(&[0, 1]));
+    let client = brokers.client_for(&[0, 1]);
+    create_topic(&client, "moved", &[&[1]], &[]).await;
+    produce(&client, "moved", 0, 0..10).await;
+    let file = brokers.dirs[0].path().join("metadata.backup");
+    let file = file.display().to_string();
+    expect_success(&tool(&brokers, 1, &format!("metadata backup {file}")));
+
+    let target = BTreeMap::from([(TopicPartition::new("moved", 0), Some(vec![0]))]);
+    let started = client.alter_reassignments(&target, true).await;
+    started.expect("start the move");
+    let deadline = Instant::now() + TIMEOUT;
+    while !client.list_reassignments().await.expect("list").is_empty() {
+        assert!(Instant::now() < deadline, "the move did not finish");
+        tokio::time::sleep(Duration::from_millis(50)).await;
+    }
+    create_topic(&client, "later", &[&[0, 1], &[0, 1]], &[]).await;
+    let partitions = [("moved", 0), ("later", 0), ("later", 1)];
+    for partition in 0..2 {
+        produce(&client, "later", partition, 0..10).await;
+    }
+    drop(running);
+    for n in 0..2 {
+        brokers.lose_disk(n);
+        brokers.format(n);
+    }
+    expect_success(&tool(&brokers, 0, &format!("metadata restore {file}")));
+    expect_success(&tool(&brokers, 1, "metadata join"));
+
+    let running = block_in_place(|| brokers.start_all(&[0, 1]));
+    assert_eq!(strays(&brokers, 0), ["moved", "later", "later"]);
+    for topic in ["moved", "later"] {
+        expect_success(&tool(&brokers, 0, &format!("strays adopt --topic {topic}")));
+    }
+    for (topic, partition) in partitions {
+        produce(&client, topic, partition, 10..20).await;
+    }
+    let rejected = expect_failure(&tool(&brokers, 1, "strays adopt --topic later"));
+    assert!(
+        rejected.contains("the partition is available"),
+        "{rejected}"
+    );
+    expect_failure(&tool(&brokers, 1, "strays delete --topic later"));
+
+    drop(running);
+    let _running = block_in_place(|| brokers.start_all(&[0, 1]));
+    assert_eq!(strays(&brokers, 1), ["later", "later"]);
+    expect_success(&tool(&brokers, 1, "strays delete --topic later --yes"));
+    assert!(strays(&brokers, 0).is_empty() && strays(&brokers, 1).is_empty());
+    for (topic, partition) in partitions {
+        assert_contains_numbers(&client, topic, partition, 20).await;
+    }
+}

@@ -1,0 +1,115 @@
+//! Replica labels: a row next to each group that says which replica of which partition it is.
+//!
+//! A label identifies a replica even if the cluster metadata has forgotten it. Storage only keeps
+//! the label, moves it and deletes it together with its group.
+
+use super::{LOCK_POISONED, LogDir};
+use crate::column_families::{ColumnFamilies, ColumnFamily, RowChange};
+use crate::error::Error;
+use crate::keys;
+use crate::rows::{self, RowError};
+use bytes::{BufMut, BytesMut};
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_wire::uuid::Uuid;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// The identity of a replica. The default stands for a replica whose identity is unknown.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct ReplicaLabel {
+    pub topic_id: Uuid,
+    pub topic: String,
+    pub partition: u32,
+    pub peer: PeerId,
+    /// A metadata log index at which `peer` was assigned to this broker. `None` marks a stray.
+    pub assigned_at: Option<u64>,
+    /// The raft groups of the topic's partitions, as the first ID and the length of each range.
+    pub group_ranges: Vec<(u64, u32)>,
+}
+
+impl ReplicaLabel {
+    pub(crate) fn encode(&self) -> Vec<u8> {
+        let mut out = BytesMut::new();
+        out.put_u8(rows::VERSION);
+        rows::put_bytes(&mut out, self.topic_id.as_bytes());
+        rows::put_bytes(&mut out, self.topic.as_bytes());
+        out.put_u32(self.partition);
+        out.put_u64(self.peer);
+        out.put_u64(self.assigned_at.unwrap_or(u64::MAX));
+        for (first, length) in &self.group_ranges {
+            out.put_u64(*first);
+            out.put_u32(*length);
+        }
+        rows::append_checksum(out)
+    }
+
+    fn decode(row: &[u8]) -> Result<ReplicaLabel, RowError> {
+        let mut row = rows::verify_row(row)?;
+        let row = &mut row;
+        let mut label = ReplicaLabel {
+            topic_id: Uuid::from_slice(rows::get_bytes(row)?).map_err(|_| RowError::Malformed)?,
+            topic: String::from_utf8_lossy(rows::get_bytes(row)?).into_owned(),
+            partition: rows::get_u32(row)?,
+            peer: rows::get_u64(row)?,
+            assigned_at: Some(rows::get_u64(row)?).filter(|index| *index != u64::MAX),
+            group_ranges: Vec::new(),
+        };
+        while !row.is_empty() {
+            let range = (rows::get_u64(row)?, rows::get_u32(row)?);
+            label.group_ranges.push(range);
+        }
+        Ok(label)
+    }
+}
+
+impl LogDir {
+    /// Returns a group's label. Never waits for the disk.
+    pub fn label(&self, id: GroupId) -> Option<Arc<ReplicaLabel>> {
+        self.labels.read().expect(LOCK_POISONED).get(&id).cloned()
+    }
+
+    /// Stores labels in one durable update. The groups must not be moving between directories.
+    pub fn set_labels(&self, labels: Vec<(GroupId, ReplicaLabel)>) -> Result<(), Error> {
+        let mut rows = self.lock_rows()?;
+        let mut changes: Vec<RowChange> = Vec::with_capacity(labels.len());
+        for (id, label) in &labels {
+            if self.group(*id).is_err() && !self.is_corrupt(*id) {
+                return Err(Error::UnknownGroup(*id));
+            }
+            changes.push((keys::label(*id), Some(label.encode())));
+        }
+        self.commit_rows(&mut rows, &changes)?;
+        for (id, label) in labels {
+            self.cache_label(id, Some(Arc::new(label)));
+        }
+        Ok(())
+    }
+
+    /// Updates the in-memory copy of a label whose row has changed.
+    pub(crate) fn cache_label(&self, id: GroupId, label: Option<Arc<ReplicaLabel>>) {
+        let mut labels = self.labels.write().expect(LOCK_POISONED);
+        match label {
+            Some(label) => labels.insert(id, label),
+            None => labels.remove(&id),
+        };
+    }
+}
+
+pub(super) fn read_labels(
+    column_families: &dyn ColumnFamilies,
+) -> Result<BTreeMap<GroupId, Arc<ReplicaLabel>>, Error> {
+    let mut labels = BTreeMap::new();
+    let (from, to) = keys::labels();
+    column_families.scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, value| {
+        if let Some(group) = keys::parse_group(key) {
+            match ReplicaLabel::decode(value) {
+                Ok(label) => {
+                    labels.insert(group, Arc::new(label));
+                }
+                Err(error) => tracing::warn!(%group, %error, "ignoring the label of a replica"),
+            }
+        }
+        true
+    })?;
+    Ok(labels)
+}

@@ -1,0 +1,338 @@
+"""Runs the procedures of docs/recover.md, with stale backups and clients that stay connected."""
+
+import json
+import os
+import shutil
+import subprocess
+import urllib.request
+from contextlib import closing
+
+import pytest
+from confluent_kafka import Consumer, Producer, TopicPartition
+from harness.admin import Admin
+from harness.clients import TIMEOUT_S, consume, create_topic
+from harness.systems import REPOSITORY, Millrace
+from harness.wait import wait_until
+
+pytestmark = pytest.mark.millrace_only("Apache Kafka has no such recovery tools")
+
+GUIDE = (REPOSITORY / "docs" / "recover.md").read_text()
+FORMAT = "kafka-storage.sh format --ignore-formatted -t <cluster id> -c server.properties"
+RESTORE = "millrace metadata restore server.properties cluster.backup"
+JOIN = "millrace metadata join server.properties"
+ADOPT = "millrace strays adopt server.properties --topic orders"
+DELETE = "millrace strays delete server.properties --topic orders --yes"
+ELECT = "--election-type unclean --all-topic-partitions"
+
+
+def follow(node, command, replacements=None, stdin="", succeeds=True):
+    """Runs a command of the guide on a node, after replacing the values of the guide's example."""
+    assert command in GUIDE, f"the guide does not contain `{command}`"
+    for old, new in (replacements or {}).items():
+        command = command.replace(old, new)
+    result = subprocess.run(
+        ["sh", "-c", command.replace("kafka-storage.sh", "millrace-tools kafka-storage")],
+        cwd=node.directory,
+        env={"PATH": f"{Millrace().tools.parent.resolve()}:{os.environ['PATH']}"},
+        input=stdin,
+        capture_output=True,
+        text=True,
+        timeout=TIMEOUT_S,
+    )
+    assert (result.returncode == 0) == succeeds, result.stdout + result.stderr
+    return result.stdout if succeeds else result.stderr
+
+
+def two_directories(node):
+    """Returns the settings of a node whose first log directory holds only the metadata."""
+    first, second = node.directory / "data", node.directory / "second"
+    return {"log.dirs": f"{first},{second}", "cordoned.log.dirs": first}
+
+
+def start(*nodes):
+    for node in nodes:
+        node.start(wait=False)
+    for node in nodes:
+        node.wait_until_serving()
+
+
+def lose_directory(cluster, *nodes, name="data"):
+    for node in nodes:
+        node.kill()
+    for node in nodes:
+        shutil.rmtree(node.directory / name)
+        follow(node, FORMAT, {"-t <cluster id>": f"--cluster-id={cluster.id}"})
+
+
+def back_up(cluster):
+    follow(cluster.nodes[1], "millrace metadata backup server.properties cluster.backup")
+
+
+def restore(cluster, command=RESTORE):
+    first, *others = cluster.nodes.values()
+    lose_directory(cluster, first, *others)
+    follow(first, command)
+    for node in others:
+        follow(node, JOIN)
+    start(first, *others)
+
+
+def strays(node):
+    """Returns the topic, partition and end offset of each stray, and checks the metric."""
+    table = follow(node, "millrace strays list server.properties")
+    rows = [line.split() for line in table.splitlines()[1:]]
+    url = f"http://{node.settings['millrace.metrics.listener']}/metrics"
+    with urllib.request.urlopen(url, timeout=TIMEOUT_S) as response:
+        assert f"\nmillrace_stray_replicas {len(rows)}\n" in response.read().decode()
+    return [(row[1], int(row[2]), int(row[5])) for row in rows]
+
+
+def wait_in_sync(cluster, replicas):
+    admin = Admin(cluster)
+
+    def is_in_sync():
+        _, assigned, in_sync = admin.partitions("orders")[0]
+        return sorted(assigned) == sorted(in_sync) == replicas
+
+    admin.wait_until(f"orders-0 is in sync on {replicas}", is_in_sync)
+
+
+def move(cluster, replicas, wait=True):
+    plan = cluster.directory / "plan.json"
+    partition = {"topic": "orders", "partition": 0, "replicas": replicas}
+    plan.write_text(json.dumps({"version": 1, "partitions": [partition]}))
+    arguments = ("--execute", "--reassignment-json-file", plan)
+    Admin(cluster).run("kafka-reassign-partitions.sh", *arguments)
+    if wait:
+        wait_in_sync(cluster, replicas)
+
+
+def delete_orders(cluster):
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "orders")
+
+
+def new_producer(cluster, config=None):
+    defaults = {"enable.idempotence": True, "reconnect.backoff.max.ms": 200}
+    return Producer(cluster.client_config() | defaults | (config or {}))
+
+
+def new_consumer(cluster, topic="orders", partition=0):
+    config = {
+        "group.id": "unused",
+        "enable.auto.commit": False,
+        "auto.offset.reset": "earliest",
+        "reconnect.backoff.max.ms": 200,
+    }
+    consumer = Consumer(cluster.client_config() | config)
+    consumer.assign([TopicPartition(topic, partition, 0)])
+    return closing(consumer)
+
+
+def write(producer, numbers, partition=0):
+    """Writes each number in its own batch, so that the sequence numbers of producers coincide."""
+    errors = []
+    for number in numbers:
+        producer.produce(
+            "orders",
+            b"%d" % number,
+            partition=partition,
+            on_delivery=lambda error, _: errors.append(error),
+        )
+        assert producer.flush(TIMEOUT_S) == 0, f"record {number} was not acknowledged"
+    assert errors == [None] * len(numbers)
+
+
+def expect(consumer, numbers):
+    assert [int(value) for _, value in consume(consumer, len(numbers))] == list(numbers)
+
+
+def assert_contains(cluster, numbers, topic="orders", partition=0):
+    with new_consumer(cluster, topic, partition) as consumer:
+        expect(consumer, numbers)
+
+
+def create_orders(cluster, replicas):
+    """Creates the topic with the records 0 to 3, and returns their producer."""
+    create_topic(
+        cluster, "orders", config={"min.insync.replicas": "1"}, replica_assignment=[replicas]
+    )
+    producer = new_producer(cluster)
+    write(producer, range(4))
+    return producer
+
+
+@pytest.fixture
+def cluster(start_cluster):
+    settings = {"auto.create.topics.enable": "false"}
+    return start_cluster(nodes=3, settings=settings, node_settings=two_directories)
+
+
+def test_one_survivor_does_not_reuse_producer_ids(start_cluster):
+    cluster = start_cluster(nodes=3)
+    survivor, *lost = cluster.nodes.values()
+    create_topic(cluster, "orders", replica_assignment=[[1]])
+    # The survivor misses the allocation of the first block of IDs, but its partition sees an ID.
+    survivor.stop()
+    statistics = []
+    config = {"stats_cb": statistics.append, "statistics.interval.ms": 100}
+    connected = new_producer(cluster, config)
+
+    def has_producer_id():
+        connected.poll(0.1)
+        return statistics and json.loads(statistics[-1])["eos"]["producer_id"] >= 0
+
+    wait_until("the producer has an ID", has_producer_id)
+    lose_directory(cluster, *lost)
+    command = "millrace recover server.properties --lost 0,2 --dry-run"
+    assert "Nothing was changed" in follow(survivor, command, {"0,2": "2,3"})
+    follow(survivor, command, {"0,2 --dry-run": "2,3"}, stdin=f"{cluster.id}\n")
+    start(survivor)
+    write(connected, range(4))
+    write(new_producer(cluster), range(4, 14))
+    assert_contains(cluster, range(14))
+    start(*lost)
+    move(cluster, [1, 2, 3])
+
+
+def test_several_survivors_continue_with_connected_clients(start_cluster):
+    cluster = start_cluster(nodes=5)
+    first, second, *lost = cluster.nodes.values()
+    producer = create_orders(cluster, [1, 2, 3, 4, 5])
+    with new_consumer(cluster) as consumer:
+        expect(consumer, range(4))
+        lose_directory(cluster, *lost)
+        for number, node in enumerate((first, second)):
+            node.stop()
+            command = "millrace recover server.properties --json > survivor-0.json"
+            follow(node, command, {"survivor-0": f"../survivor-{number}"})
+        for node in (first, second):
+            command = "millrace recover server.properties --lost 2,3,4 --reports "
+            command += "survivor-0.json,survivor-1.json"
+            replacements = {"2,3,4": "3,4,5", "survivor": "../survivor"}
+            follow(node, command, replacements, stdin=f"{cluster.id}\n")
+        start(first, second)
+        write(producer, range(4, 8))
+        expect(consumer, range(4, 8))
+    start(*lost)
+    wait_in_sync(cluster, [1, 2, 3, 4, 5])
+
+
+@pytest.mark.parametrize("route", [[1], [1, 2]], ids=["away", "away_and_back"])
+def test_only_replica_that_moved_after_the_backup_is_adopted(cluster, route):
+    producer = create_orders(cluster, [2])
+    back_up(cluster)
+    for broker in route:
+        move(cluster, [broker])
+    holder = cluster.nodes[route[-1]]
+    with new_consumer(cluster) as consumer:
+        expect(consumer, range(4))
+        restore(cluster)
+        assert strays(holder) == [("orders", 0, 4)]
+        follow(holder, ADOPT)
+        write(producer, range(4, 8))
+        expect(consumer, range(4, 8))
+    assert_contains(cluster, range(8))
+
+
+def test_move_that_was_in_progress_during_the_backup_completes(cluster):
+    producer = create_orders(cluster, [1])
+    cluster.nodes[3].stop()
+    move(cluster, [3], wait=False)
+    back_up(cluster)
+    start(cluster.nodes[3])
+    wait_in_sync(cluster, [3])
+    restore(cluster)
+    wait_in_sync(cluster, [3])
+    write(producer, range(4, 8))
+    assert_contains(cluster, range(8))
+
+
+def test_newer_topic_is_kept_even_when_it_is_reassigned_onto_its_stray(cluster):
+    back_up(cluster)
+    create_orders(cluster, [2, 3])
+    restore(cluster)
+    follow(cluster.nodes[2], ADOPT)
+    move(cluster, [2, 3], wait=False)
+    assert_contains(cluster, range(4))
+    assert strays(cluster.nodes[3]) == [("orders", 0, 4)]
+    follow(cluster.nodes[3], DELETE)
+    wait_in_sync(cluster, [2, 3])
+
+
+def test_recreated_topic_is_adopted_under_another_name(cluster):
+    create_orders(cluster, [1])
+    back_up(cluster)
+    delete_orders(cluster)
+    write(create_orders(cluster, [1]), range(4, 8))
+    restore(cluster)
+    assert "--as" in follow(cluster.nodes[1], ADOPT, succeeds=False)
+    follow(cluster.nodes[1], f"{ADOPT} --as orders-recovered")
+    assert_contains(cluster, range(8), topic="orders-recovered")
+
+
+def test_added_partition_is_adopted(cluster):
+    create_orders(cluster, [1])
+    back_up(cluster)
+    arguments = ("--topic", "orders", "--partitions", 2, "--replica-assignment", "1,2")
+    admin = Admin(cluster)
+    admin.run("kafka-topics.sh", "--alter", *arguments)
+    admin.wait_until("orders-1 has a leader", lambda: admin.partitions("orders")[-1].leader == 2)
+    write(new_producer(cluster), range(3), partition=1)
+    restore(cluster)
+    assert strays(cluster.nodes[2]) == [("orders", 1, 3)]
+    follow(cluster.nodes[2], ADOPT)
+    assert_contains(cluster, range(3), partition=1)
+
+
+def test_replica_rebuilt_after_the_backup_does_not_replace_the_majority(cluster):
+    producer = create_orders(cluster, [1, 2, 3])
+    back_up(cluster)
+    rebuilt = cluster.nodes[3]
+    lose_directory(cluster, rebuilt, name="second")
+    start(rebuilt)
+    wait_in_sync(cluster, [1, 2, 3])
+    restore(cluster)
+    write(producer, range(4, 8))
+    assert "--force" in follow(rebuilt, ADOPT, succeeds=False)
+    follow(rebuilt, DELETE)
+    wait_in_sync(cluster, [1, 2, 3])
+    assert_contains(cluster, range(8))
+
+
+def test_partition_whose_majority_is_lost_with_the_metadata_is_elected(cluster):
+    producer = create_orders(cluster, [1, 2])
+    back_up(cluster)
+    lose_directory(cluster, cluster.nodes[2], name="second")
+    restore(cluster)
+    assert ELECT in GUIDE
+    Admin(cluster).run("kafka-leader-election.sh", *ELECT.split())
+    write(producer, range(4, 8))
+    assert_contains(cluster, range(8))
+
+
+def test_connected_clients_continue_after_each_restore_without_records(start_cluster):
+    cluster = start_cluster(nodes=3)
+    producer = create_orders(cluster, [1, 2, 3])
+    back_up(cluster)
+    with new_consumer(cluster) as consumer:
+        expect(consumer, range(4))
+        for first in (100, 200):
+            restore(cluster, f"{RESTORE} --without-records")
+            write(producer, range(first, first + 4))
+            # The next round's new producer must not get this producer's ID.
+            producer = new_producer(cluster)
+            write(producer, range(first + 4, first + 8))
+            expect(consumer, range(first, first + 8))
+
+
+def test_broker_that_lost_its_first_directory_deletes_only_deleted_topics(cluster):
+    node = cluster.nodes[2]
+    create_orders(cluster, [2])
+    create_topic(cluster, "deleted", replica_assignment=[[2]])
+    lose_directory(cluster, node)
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "deleted")
+    follow(node, JOIN)
+    start(node)
+    assert_contains(cluster, range(4))
+    assert "replica deleted" in node.log()
+    assert strays(node) == []
