@@ -81,7 +81,8 @@ impl MembershipPlanner {
     ) -> MembershipStep {
         let group = self.observe(status, partition, broker_problem);
         if !status.is_membership_durable || !status.membership.voters_outgoing.is_empty() {
-            return MembershipStep::Idle;
+            let wait = group.stalled_voter().filter(|_| partition.is_reassigning());
+            return wait.map_or(MembershipStep::Idle, MembershipStep::Wait);
         }
         if let Some(leaving) = group.voter_to_demote() {
             return propose(&[(AddLearnerNode, &[leaving])]);
@@ -117,7 +118,9 @@ impl MembershipPlanner {
             self.probed_target.clear();
             return MembershipStep::Idle;
         }
-        let is_unfinished = surplus.iter().any(|peer| partition.peers.contains(peer))
+        // A leader that an unclean election has replaced does not know which replicas have records.
+        let is_unfinished = surplus.contains(&status.peer)
+            || surplus.iter().any(|peer| partition.peers.contains(peer))
             || learners.iter().any(|peer| group.is_added(*peer));
         if is_unfinished {
             return group
@@ -245,6 +248,18 @@ impl GroupView<'_> {
             && has_live_majority(&after, |peer| self.is_ready(peer))
             && after.len() >= before.len().min(self.target.len())
             && ready_after.len() >= ready_before.len().min(self.target.len())
+    }
+
+    /// Returns a voter whose disk keeps the change in progress from committing. Such a voter may
+    /// still answer heartbeats, so the group keeps its leader.
+    fn stalled_voter(&self) -> Option<ReassignmentWait> {
+        let membership = &self.status.membership;
+        [&membership.voters, &membership.voters_outgoing]
+            .into_iter()
+            .filter(|voters| !has_live_majority(voters, |peer| self.is_ready(peer)))
+            .flatten()
+            .filter_map(|peer| self.unready.get(peer).copied())
+            .find(|wait| wait.reason == WaitReason::DiskUnhealthy)
     }
 
     /// Returns the target replica that holds the reassignment up. A new replica comes first,

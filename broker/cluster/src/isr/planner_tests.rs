@@ -238,3 +238,26 @@ fn leader_hands_over_to_a_ready_voter_before_it_is_removed() {
     }
     assert_eq!(group.step(), swap(&[4], &[1]));
 }
+
+#[test]
+fn change_that_cannot_commit_names_the_voter_with_the_unhealthy_disk() {
+    let pending = |mut group: TestGroup| {
+        group.status.is_membership_durable = false;
+        group.with(2, DiskUnhealthy).step()
+    };
+    assert_eq!(
+        pending(group(2, &[1, 3], &[1, 2], &[])),
+        wait(2, DiskUnhealthy)
+    );
+    assert_eq!(pending(group(3, &[1, 3, 4], &[1, 2, 3], &[])), Idle);
+}
+
+#[test]
+fn leader_from_before_an_unclean_election_does_not_end_the_reassignment() {
+    // The election chose broker 3, whose replica the end of the reassignment would delete.
+    let mut replaced = group(3, &[1, 2], &[1, 2, 3], &[5, 6]);
+    replaced.partition.peers = vec![5, 6, 4];
+    replaced.progress(5).matched = 0;
+    replaced.progress(6).matched = 0;
+    assert_eq!(replaced.step(), wait(2, CatchingUp));
+}
