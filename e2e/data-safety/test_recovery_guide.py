@@ -259,6 +259,20 @@ def test_newer_topic_is_kept_even_when_it_is_reassigned_onto_its_stray(cluster):
     wait_in_sync(cluster, [2, 3])
 
 
+def test_rejected_adoption_does_not_skip_the_other_partitions(cluster):
+    back_up(cluster)
+    create_topic(cluster, "orders", partitions=2, replica_assignment=[[1, 2], [2, 3]])
+    producer = new_producer(cluster)
+    for partition in range(2):
+        write(producer, range(4), partition)
+    restore(cluster)
+    follow(cluster.nodes[1], ADOPT)
+    assert_contains(cluster, range(4))
+    assert "is available" in follow(cluster.nodes[2], ADOPT, succeeds=False)
+    assert strays(cluster.nodes[2]) == [("orders", 0, 4)]
+    assert_contains(cluster, range(4), partition=1)
+
+
 def test_recreated_topic_is_adopted_under_another_name(cluster):
     create_orders(cluster, [1])
     back_up(cluster)

@@ -225,6 +225,19 @@ fn blocked_reassignment_is_explained_and_cancelled_once_its_blocker_is_drained()
 }
 
 #[test]
+fn silent_replica_is_explained_with_a_hint_at_strays() {
+    let mut cluster = TestCluster::new(3);
+    let topic = cluster.create_topic_on(vec![vec![0, 1]], true);
+    reassign(&mut cluster, topic, &[0, 2]);
+    cluster.status_mut(topic, 0).wait = Some(ReassignmentWait {
+        broker: 2,
+        reason: WaitReason::NotResponding,
+    });
+    let blocked = format!("{:?}", cluster.plan().blocked_reassignments);
+    assert!(blocked.contains("`millrace strays list`"), "{blocked}");
+}
+
+#[test]
 fn down_broker_postpones_balancing_but_not_draining() {
     let mut cluster = grown_from_three(5, 12);
     assert!(!cluster.plan().moves.is_empty());

@@ -66,7 +66,10 @@ fn explain(partition: &PartitionModel<'_>) -> Option<BlockedReassignment> {
         WaitReason::Down => "which is down; start that broker",
         WaitReason::ShuttingDown => "which is shutting down; start that broker again",
         WaitReason::DiskUnhealthy => "which has a stalled or full disk; repair that disk",
-        WaitReason::NotResponding => "whose replica does not respond; check that broker's log",
+        WaitReason::NotResponding => {
+            "whose replica does not respond; check that broker's log and whether `millrace strays \
+             list` shows a blocking stray there"
+        }
     };
     let alternative = if partition.current().is_cancelled() {
         "assign the partition to other brokers"

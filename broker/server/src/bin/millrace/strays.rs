@@ -87,13 +87,21 @@ pub fn run(options: &StraysOptions) -> Result<(), String> {
             force,
             ..
         } => {
+            // A partition that another broker has adopted must not keep the later ones offline.
+            let mut failed = 0_usize;
             for Stray { group, .. } in selection.select(strays)? {
                 let request = StrayRequest::Adopt {
                     group,
                     name: name.clone(),
                     is_forced: *force,
                 };
-                change(group, request, "Adopted")?;
+                if let Err(error) = change(group, request, "Adopted") {
+                    eprintln!("{error}");
+                    failed += 1;
+                }
+            }
+            if failed > 0 {
+                return Err(format!("the adoption failed for {failed} of the strays"));
             }
         }
         StraysCommand::Delete { selection, yes, .. } => {
