@@ -25,7 +25,7 @@ DIST_BUILD := $(call programs,dist)
 .PHONY: help
 help:
 	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } \
-		/^[a-z0-9-]+:.*## / { printf "  %-14s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
+		/^[a-z0-9-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(firstword $(MAKEFILE_LIST))
 
 ##@ Run
 
@@ -131,10 +131,10 @@ smoke: build-tests sql-deps ## Run only the pytest project in e2e/ (PYTEST='-k n
 	$(TEST_BUILD) e2e/pytest.sh $(PYTEST)
 
 .PHONY: test-all
-test-all: ## Run `test`, then the image, chaos, elasticity, security, monitoring, client and Kubernetes suites
+test-all: ## Run `test`, then the image, chaos, elasticity, data safety, security, monitoring, client and Kubernetes suites
 	$(MAKE) --no-print-directory -j1 test image-test chaos chaos-transactions chaos-drain \
 		exactly-once e2e-sql e2e-processors e2e-connect e2e-gateway e2e-registry e2e-console \
-		e2e-elasticity e2e-security authorization e2e-monitoring e2e
+		e2e-elasticity e2e-data-safety e2e-security authorization e2e-monitoring e2e
 
 # CLIENTS=all selects every client; see e2e/clients/run.sh.
 CLIENTS ?= java,librdkafka,kcat,kafka-python,aiokafka
@@ -152,6 +152,10 @@ e2e-security: build-tests ## Test TLS, SASL and ACLs with five clients and Keycl
 .PHONY: e2e-elasticity
 e2e-elasticity: build-tests ## Test balancing, draining and dedicated controllers (4 minutes)
 	$(TEST_BUILD) e2e/pytest.sh elasticity $(PYTEST)
+
+.PHONY: e2e-data-safety
+e2e-data-safety: build-tests ## Test the recovery guide, retention, erasure and coordinator settings
+	$(TEST_BUILD) e2e/pytest.sh data-safety $(PYTEST)
 
 .PHONY: e2e-sql
 e2e-sql: build-tests sql-deps ## Test SQL jobs and the SQL shell, with kills (10 minutes)

@@ -26,7 +26,7 @@ pub enum MillraceVersion {
     Security = 3,
     /// Adds balancing, cordoned and draining brokers, and dedicated controllers.
     Elasticity = 4,
-    /// Adds replica labels, the adoption of strays, and other safeguards against losing records.
+    /// Adds replica labels, the adoption of strays, and append times for batches without timestamps.
     DataSafety = 5,
 }
 

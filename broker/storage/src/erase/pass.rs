@@ -12,7 +12,7 @@ use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
-/// A pass gives up on a segment or a group after this many consecutive steps without progress.
+/// A pass abandons a segment or a group after this many consecutive steps without progress.
 const MAX_STALLED_STEPS: u32 = 16;
 
 /// The number of groups that one step checks. A step changes the runs of at most one.
