@@ -23,6 +23,8 @@ pub enum WaitReason {
     DiskUnhealthy,
     /// The broker is up, but its replica does not answer the leader.
     NotResponding,
+    /// Repeated snapshot transfers bring the replica no closer to the leader.
+    TransfersStalled,
 }
 
 /// A reassignment that cannot end until a broker recovers or an administrator acts.
@@ -63,6 +65,7 @@ fn explain(partition: &PartitionModel<'_>) -> Option<BlockedReassignment> {
     let ReassignmentWait { broker, reason } = partition.wait?;
     let cause = match reason {
         WaitReason::CatchingUp => return None,
+        WaitReason::TransfersStalled => "whose replica is not catching up; see the leader's log",
         WaitReason::Down => "which is down; start that broker",
         WaitReason::ShuttingDown => "which is shutting down; start that broker again",
         WaitReason::DiskUnhealthy => "which has a stalled or full disk; repair that disk",

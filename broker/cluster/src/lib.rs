@@ -159,24 +159,26 @@ impl Cluster {
             settings.bootstrap,
         ));
         let leadership = Arc::new(Leadership::new(context.clone()));
+        let snapshot_transfer = SnapshotTransfer::new(
+            Box::new(PeerSnapshotTransport(context.clone())),
+            TransferSettings::new(
+                settings.catch_up_bytes_per_second,
+                settings.max_catch_up_backpressure,
+            ),
+            stop.clone(),
+            tasks,
+        );
         let components = Arc::new(Components {
             quorum: Arc::new(Quorum::new(context.clone(), discovery.clone())),
             isr: Arc::new(IsrManager::new(
                 context.clone(),
                 leadership.clone(),
+                snapshot_transfer.clone(),
                 settings.max_replica_lag,
             )),
             impact: ImpactReporter::new(context.clone(), leadership.clone()),
             balancer: Balancer::new(context.clone()),
-            snapshot_transfer: SnapshotTransfer::new(
-                Box::new(PeerSnapshotTransport(context.clone())),
-                TransferSettings::new(
-                    settings.catch_up_bytes_per_second,
-                    settings.max_catch_up_backpressure,
-                ),
-                stop.clone(),
-                tasks,
-            ),
+            snapshot_transfer,
             metadata_snapshots: Arc::new(MetadataSnapshots::new(
                 context.clone(),
                 settings.peers.max_frame_bytes,

@@ -9,6 +9,7 @@ mod tracker;
 
 use crate::context::Context;
 use crate::leadership::Leadership;
+use crate::snapshot::SnapshotTransfer;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
 use std::time::Duration;
@@ -17,6 +18,7 @@ use std::time::Duration;
 pub struct IsrManager {
     context: Arc<Context>,
     leadership: Arc<Leadership>,
+    snapshot_transfer: SnapshotTransfer,
     /// `replica.lag.time.max.ms`
     max_replica_lag: Duration,
     rebuilt_replicas: AtomicU64,
@@ -26,11 +28,13 @@ impl IsrManager {
     pub(crate) fn new(
         context: Arc<Context>,
         leadership: Arc<Leadership>,
+        snapshot_transfer: SnapshotTransfer,
         max_replica_lag: Duration,
     ) -> IsrManager {
         IsrManager {
             context,
             leadership,
+            snapshot_transfer,
             max_replica_lag,
             rebuilt_replicas: AtomicU64::new(0),
         }

@@ -137,7 +137,10 @@ impl MembershipPlanner {
         broker_problem: impl Fn(BrokerId) -> Option<WaitReason>,
     ) -> GroupView<'a> {
         let required_index = self.required_index.unwrap_or(status.commit).max(1);
-        // The limit matters if the worker dropped a probe, whose index then does not exist.
+        if required_index > status.last_index {
+            // The worker has dropped the probe, so it must be proposed again.
+            self.probed_target.clear();
+        }
         let required_index = required_index.min(status.last_index);
         self.required_index = Some(required_index.max(status.commit));
         let silent_before = std::mem::take(&mut self.silent_checks);

@@ -144,6 +144,7 @@ fn lowering_the_replication_factor_does_not_leave_the_partition_under_replicated
 fn remaining_voters_of_an_idle_group_must_persist_a_probe() {
     let mut group = group(3, &[1, 3], &[1, 2, 3], &[]);
     assert_eq!(group.step(), swap(&[1], &[]));
+    assert_eq!(group.step(), swap(&[1], &[]), "the first was dropped");
     (group.status.last_index, group.status.commit) = (51, 51);
     assert_eq!(group.step(), wait(3, CatchingUp));
     group.progress(3).matched = 51;

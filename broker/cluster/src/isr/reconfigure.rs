@@ -2,9 +2,9 @@
 
 use super::IsrManager;
 use super::planner::MembershipStep;
-use millrace_balancer::WaitReason;
+use millrace_balancer::{ReassignmentWait, WaitReason};
 use millrace_common::ports::GroupId;
-use millrace_metadata::{BrokerId, MetadataCommand, MetadataHandle, MetadataImage};
+use millrace_metadata::{BrokerId, MetadataCommand, MetadataHandle, MetadataImage, Partition};
 use millrace_replica::Engine;
 use std::time::Instant;
 use tokio::sync::oneshot::{self, error::TryRecvError};
@@ -42,6 +42,19 @@ impl IsrManager {
         } else {
             health.is_stuck(broker).then_some(WaitReason::DiskUnhealthy)
         }
+    }
+
+    /// Turns the wait for a replica that is catching up into a blocker if its transfers are stalled.
+    pub(super) fn with_transfer_state(
+        &self,
+        partition: &Partition,
+        mut wait: ReassignmentWait,
+    ) -> ReassignmentWait {
+        let is_stalled = |peer| self.snapshot_transfer.is_stalled(partition.group, peer);
+        if !wait.is_blocked() && partition.peer_of(wait.broker).is_some_and(is_stalled) {
+            wait.reason = WaitReason::TransfersStalled;
+        }
+        wait
     }
 
     /// Starts `step`, which was planned with `image`. If it fails, the next check plans it again.

@@ -197,7 +197,7 @@ impl IsrManager {
             let is_converged =
                 step == MembershipStep::Idle && members::is_converged(&status, &partition.peers);
             if let MembershipStep::Wait(wait) = step {
-                waits.push((group, wait));
+                waits.push((group, self.with_transfer_state(partition, wait)));
             }
             self.take_step(&engine, &image, group, step, &mut led.metadata_refresh);
             let in_sync = members.iter().filter(|(peer, broker)| {

@@ -81,6 +81,9 @@ pub(crate) enum JoinResponse {
     Failed(String),
 }
 
+const REJOIN_ADVICE: &str = "to rejoin, it needs newly formatted log directories; after a recovery, \
+     the old ones may hold the only copy of some records, so see docs/recover.md first";
+
 impl Quorum {
     pub(crate) async fn bootstrap_or_join(
         &self,
@@ -278,7 +281,7 @@ impl Quorum {
         }
         let image = metadata.image();
         if image.fenced_replicas.contains(&replica) {
-            return JoinResponse::Failed(format!("{FENCED_REASON}: reformat its log directories"));
+            return JoinResponse::Failed(format!("{FENCED_REASON}: {REJOIN_ADVICE}"));
         }
         let previous = image
             .brokers
@@ -328,8 +331,7 @@ impl Quorum {
         tracing::warn!(
             from,
             replica,
-            "this broker was fenced: {FENCED_REASON}; reformat its log \
-             directories and start it as a new member"
+            "this broker was fenced: {FENCED_REASON}; {REJOIN_ADVICE}"
         );
         match self.context.engine() {
             Some(engine) => engine.fence_metadata(FENCED_REASON),

@@ -41,6 +41,7 @@ pub fn assigned_labels(
                     partition: index as u32,
                     peer,
                     assigned_at: Some(image.version),
+                    rewind_index: image.last_rewind.index,
                     group_ranges: ranges.get_or_insert_with(|| group_ranges(topic)).clone(),
                 };
                 labels.push((group, label));

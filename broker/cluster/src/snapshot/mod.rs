@@ -212,6 +212,11 @@ impl SnapshotTransfer {
         self.inner.reassigned_in.set(rate, groups);
     }
 
+    /// Returns true if repeated transfers have brought a follower no closer to this leader.
+    pub fn is_stalled(&self, group: GroupId, follower: millrace_common::ports::PeerId) -> bool {
+        self.inner.queue.is_stalled((group, follower))
+    }
+
     pub fn stats(&self) -> SnapshotTransferStats {
         let Inner {
             counters, queue, ..

@@ -159,6 +159,11 @@ impl CatchUps {
         catch_up.is_some_and(|catch_up| catch_up.stall == Some(StallReason::Failing))
     }
 
+    pub fn is_stalled(&self, target: Target, now: Instant) -> bool {
+        let catch_up = self.by_target.get(&target);
+        catch_up.is_some_and(|catch_up| catch_up.stall.is_some() && !catch_up.is_over(now))
+    }
+
     /// Returns the number of stalled followers for each of [`StallReason::ALL`].
     pub fn stalled(&self, now: Instant) -> [u64; 4] {
         StallReason::ALL.map(|reason| {

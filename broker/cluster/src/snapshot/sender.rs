@@ -113,6 +113,10 @@ impl TransferQueue {
         self.lock().waiting.contains_key(&target)
     }
 
+    pub fn is_stalled(&self, target: Target) -> bool {
+        self.lock().catch_ups.is_stalled(target, Instant::now())
+    }
+
     pub fn stalled(&self) -> [u64; 4] {
         self.lock().catch_ups.stalled(Instant::now())
     }

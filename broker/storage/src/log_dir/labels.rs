@@ -23,6 +23,9 @@ pub struct ReplicaLabel {
     pub peer: PeerId,
     /// A metadata log index at which `peer` was assigned to this broker. `None` marks a stray.
     pub assigned_at: Option<u64>,
+    /// The metadata log index of the last rewind before that assignment, or 0. Copies that differ in
+    /// it belong to different histories, so neither is evidence against the other.
+    pub rewind_index: u64,
     /// The raft groups of the topic's partitions, as the first ID and the length of each range.
     pub group_ranges: Vec<(u64, u32)>,
 }
@@ -36,6 +39,7 @@ impl ReplicaLabel {
         out.put_u32(self.partition);
         out.put_u64(self.peer);
         out.put_u64(self.assigned_at.unwrap_or(u64::MAX));
+        out.put_u64(self.rewind_index);
         for (first, length) in &self.group_ranges {
             out.put_u64(*first);
             out.put_u32(*length);
@@ -52,6 +56,7 @@ impl ReplicaLabel {
             partition: rows::get_u32(row)?,
             peer: rows::get_u64(row)?,
             assigned_at: Some(rows::get_u64(row)?).filter(|index| *index != u64::MAX),
+            rewind_index: rows::get_u64(row)?,
             group_ranges: Vec::new(),
         };
         while !row.is_empty() {
@@ -66,6 +71,11 @@ impl LogDir {
     /// Returns a group's label. Never waits for the disk.
     pub fn label(&self, id: GroupId) -> Option<Arc<ReplicaLabel>> {
         self.labels.read().expect(LOCK_POISONED).get(&id).cloned()
+    }
+
+    /// Returns [`ReplicaLabel::rewind_index`], which is 0 for a group without a label.
+    pub fn rewind_index(&self, id: GroupId) -> u64 {
+        self.label(id).map_or(0, |label| label.rewind_index)
     }
 
     /// Stores labels in one durable update. The groups must not be moving between directories.

@@ -78,14 +78,15 @@ impl DuplicatePolicy {
         let mut found: Vec<_> = dir_indexes.iter().map(rank).collect::<Option<_>>()?;
         found.sort_unstable();
         let (newest, others) = found.split_last()?;
-        // The newest copy was not rebuilt from a stray, so it may lack the stray's records.
-        let is_stray = |at: usize| {
-            log_dirs[at]
-                .label(group)
-                .is_some_and(|label| label.assigned_at.is_none())
+        // The newest copy was not rebuilt from a stray, so it may lack the stray's records. A copy
+        // whose directory was absent during a rewind may be a stray without having been marked.
+        let may_be_stray = |at: usize| {
+            let label = log_dirs[at].label(group);
+            label.is_some_and(|label| label.assigned_at.is_none())
+                || log_dirs[at].rewind_index(group) != log_dirs[newest.2].rewind_index(group)
         };
         let is_older = |other: &(PeerId, (u64, u64), usize)| {
-            other.0 < newest.0 && other.1 <= newest.1 && !is_stray(other.2)
+            other.0 < newest.0 && other.1 <= newest.1 && !may_be_stray(other.2)
         };
         others.iter().all(is_older).then_some(newest.2)
     }

@@ -371,6 +371,28 @@ fn duplicate_with_the_newest_member_is_kept() {
 }
 
 #[test]
+fn duplicate_from_before_a_rewind_is_not_dropped() {
+    let pair = DirPair::new();
+    for (harness, voter, rewind_index) in [(&pair.a, 4, 100), (&pair.b, 1, 0)] {
+        let label = crate::log_dir::ReplicaLabel {
+            assigned_at: Some(rewind_index + 1),
+            rewind_index,
+            ..Default::default()
+        };
+        harness
+            .log_dir
+            .create(&[(group(7), vec![voter])])
+            .expect("create the group");
+        harness
+            .log_dir
+            .set_labels(vec![(group(7), label)])
+            .expect("label the group");
+    }
+    assert_eq!(pair.resolve_moves().len(), 2, "both copies stay offline");
+    assert!(pair.b.log_dir.group(group(7)).is_ok());
+}
+
+#[test]
 fn source_does_not_resume_a_moved_group_without_the_target() {
     let mut acked = Acknowledged::default();
     let pair = taken_over(&mut acked);
