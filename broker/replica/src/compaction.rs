@@ -161,7 +161,7 @@ pub fn compact(
                 cleaned_to
             };
             let purged_to = cleaner.take_purged_to().map(Offset);
-            if !log_dir.replace_purged_runs(group, step, entries, cleaned_to, purged_to)? {
+            if !log_dir.replace_runs(group, step, entries, cleaned_to, purged_to)? {
                 break;
             }
         }

@@ -56,14 +56,12 @@ pub fn prune_and_import(
                 push(&mut entries, base, bytes, newest_ms);
             }
         }
-        if is_changed
-            && !log_dir.replace_purged_runs(group, step, entries, cleaned_to, purged_to)?
-        {
+        if is_changed && !log_dir.replace_runs(group, step, entries, cleaned_to, purged_to)? {
             return Err(storage::Error::Moving(group).into());
         }
     }
     if rest.is_empty() {
-        log_dir.import_purged_run(group, import, purged_to)?;
+        log_dir.import_run(group, import, purged_to)?;
     }
     Ok(log_dir.set_pruned(group, source, upto)?)
 }

@@ -40,23 +40,12 @@ impl LogDir {
     }
 
     /// Replaces the runs `old` with `entries`, their compacted contents. Offsets are preserved, and
-    /// the new runs cover the same range.
+    /// the new runs cover the same range. `purged_to` records, in the same step, that tombstones or
+    /// transaction markers below that offset were removed.
     ///
     /// Returns false and changes nothing if the group changed concurrently: retention dropped one
     /// of the runs, or the group was deleted or is being moved.
     pub fn replace_runs(
-        &self,
-        id: GroupId,
-        old: &[SealedRun],
-        entries: Vec<(Offset, Bytes, i64)>,
-        cleaned_to: Offset,
-    ) -> Result<bool, Error> {
-        self.replace_purged_runs(id, old, entries, cleaned_to, None)
-    }
-
-    /// Like [`LogDir::replace_runs`], and records in the same step that tombstones or transaction
-    /// markers below `purged_to` were removed.
-    pub fn replace_purged_runs(
         &self,
         id: GroupId,
         old: &[SealedRun],

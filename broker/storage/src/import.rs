@@ -62,17 +62,12 @@ impl LogDir {
     }
 
     /// Stores `import` as one sealed run, durable on return. Skips records that are already sealed,
-    /// and returns false if all of them are.
+    /// and returns false if all of them are. The source may have removed tombstones or transaction
+    /// markers below `purged_to`.
     ///
     /// Must not run concurrently with sealing or compaction of the same group. A single task
     /// performs all maintenance of a group.
-    pub fn import_run(&self, id: GroupId, import: ImportBatch) -> Result<bool, Error> {
-        self.import_purged_run(id, import, None)
-    }
-
-    /// Like [`LogDir::import_run`], for records from which the source may have removed tombstones
-    /// or transaction markers below `purged_to`.
-    pub fn import_purged_run(
+    pub fn import_run(
         &self,
         id: GroupId,
         import: ImportBatch,

@@ -49,7 +49,7 @@ impl LogDir {
         })?;
         match failure {
             Some(reason) => Err(Error::Group { group: id, reason }),
-            None if is_changed => self.replace_runs(id, &[*run], entries, cleaned_to),
+            None if is_changed => self.replace_runs(id, &[*run], entries, cleaned_to, None),
             None => Ok(true),
         }
     }

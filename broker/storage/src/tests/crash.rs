@@ -174,7 +174,7 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
             .fail_after_ops(harness.column_families.ops() + ops);
         let done = harness
             .log_dir
-            .replace_runs(group(1), &runs, kept.clone(), upto)
+            .replace_runs(group(1), &runs, kept.clone(), upto, None)
             .is_ok();
         let harness = harness.crash(ops).expect("reopen");
         let (now, cleaned_to) = harness.log_dir.sealed_runs(group(1)).expect("runs");
@@ -193,7 +193,7 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
             assert!(
                 harness
                     .log_dir
-                    .replace_runs(group(1), &now, kept, upto)
+                    .replace_runs(group(1), &now, kept, upto, None)
                     .expect("compaction can be repeated")
             );
         } else {
@@ -202,7 +202,7 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
             assert!(
                 harness
                     .log_dir
-                    .replace_runs(group(1), &now, kept, upto)
+                    .replace_runs(group(1), &now, kept, upto, None)
                     .expect("compaction can be retried")
             );
             assert_eq!(bases(&harness).len(), 5);

@@ -218,7 +218,7 @@ fn compacted_run_does_not_hide_later_runs() {
         let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
         let cleaned = harness
             .log_dir
-            .replace_runs(group(1), &runs[..1], kept, Offset(10));
+            .replace_runs(group(1), &runs[..1], kept, Offset(10), None);
         assert!(cleaned.expect("clean"));
     };
     // The run's largest timestamp belongs to a removed record.
@@ -553,7 +553,7 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
     assert!(
         harness
             .log_dir
-            .replace_runs(group(1), &runs, kept, upto)
+            .replace_runs(group(1), &runs, kept, upto, None)
             .expect("replace")
     );
     let check = |harness: &Harness| {
@@ -589,14 +589,14 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
     assert!(
         !harness
             .log_dir
-            .replace_runs(group(1), &runs, Vec::new(), upto)
+            .replace_runs(group(1), &runs, Vec::new(), upto, None)
             .expect("replace"),
         "the old runs are gone"
     );
     assert!(
         harness
             .log_dir
-            .replace_runs(group(1), &new, Vec::new(), upto)
+            .replace_runs(group(1), &new, Vec::new(), upto, None)
             .expect("replace")
     );
     assert_eq!(
@@ -624,7 +624,7 @@ fn a_read_whose_whole_range_was_compacted_away_is_empty() {
     assert!(
         harness
             .log_dir
-            .replace_runs(group(1), &runs[..1], Vec::new(), upto)
+            .replace_runs(group(1), &runs[..1], Vec::new(), upto, None)
             .expect("replace")
     );
     // A read_committed consumer reads like this while the last stable offset is at `upto`.

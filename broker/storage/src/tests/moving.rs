@@ -514,7 +514,7 @@ fn runs_compacted_during_a_move_reach_the_target() {
     assert!(
         pair.a
             .log_dir
-            .replace_runs(id, &runs, kept, upto)
+            .replace_runs(id, &runs, kept, upto, None)
             .expect("compact")
     );
     copy_all(&pair.a, &pair.b).expect("copy");

@@ -393,7 +393,7 @@ fn imported_records_are_readable_after_the_snapshot_and_not_reimported() {
     ] {
         let done = harness
             .log_dir
-            .import_run(group(1), import)
+            .import_run(group(1), import, None)
             .expect("import");
         assert_eq!(done, expect_imported);
     }
@@ -434,7 +434,7 @@ fn imported_records_are_not_sealed_again() {
     }
     harness
         .log_dir
-        .import_run(group(1), import(0, 2))
+        .import_run(group(1), import(0, 2), None)
         .expect("import");
     let harness = harness.crash(1).expect("reopen");
     harness.append(1, 1, 100).expect("append");
@@ -456,11 +456,16 @@ fn import_can_be_retried_after_a_crash() {
         harness
             .column_families
             .fail_after_ops(harness.column_families.ops() + ops);
-        assert!(harness.log_dir.import_run(group(1), import(0, 5)).is_err());
+        assert!(
+            harness
+                .log_dir
+                .import_run(group(1), import(0, 5), None)
+                .is_err()
+        );
         let harness = harness.crash(ops).expect("reopen");
         harness
             .log_dir
-            .import_run(group(1), import(0, 5))
+            .import_run(group(1), import(0, 5), None)
             .expect("import");
         harness.append(1, 1, 100).expect("append");
     }
@@ -589,7 +594,12 @@ fn export_and_import_round_trip() {
         {
             let chunk = source.log_dir.export(group(1), from, end, max_bytes);
             let chunk = chunk.expect("the read succeeds").expect("the range exists");
-            assert!(target.log_dir.import_run(group(1), chunk).expect("import"));
+            assert!(
+                target
+                    .log_dir
+                    .import_run(group(1), chunk, None)
+                    .expect("import")
+            );
         }
         let target = target.crash(7).expect("open");
         // Compare exports, because ordinary reads use the log until the snapshot is installed.

@@ -160,7 +160,9 @@ impl Harness {
             })?;
         }
         let upto = runs.last().expect("something is sealed").next_offset;
-        let replaced = self.log_dir.replace_runs(GroupId(id), &runs, kept, upto)?;
+        let replaced = self
+            .log_dir
+            .replace_runs(GroupId(id), &runs, kept, upto, None)?;
         assert!(replaced, "the runs are not modified concurrently");
         Ok(())
     }

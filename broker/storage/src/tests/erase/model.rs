@@ -228,7 +228,7 @@ impl ErasureModel {
         let log_dir = self.host.harness.log_dir.clone();
         let (runs, cleaned_to) = log_dir.sealed_runs(group(id)).expect("runs");
         if let Some(run) = runs.last() {
-            let replaced = log_dir.replace_runs(group(id), &[*run], Vec::new(), cleaned_to);
+            let replaced = log_dir.replace_runs(group(id), &[*run], Vec::new(), cleaned_to, None);
             assert!(replaced.expect("replace"));
             self.remove(id, run.base_offset.0, run.next_offset.0);
         }
