@@ -4,6 +4,7 @@ use super::log_dir_host::LogDirHost;
 use super::throttle::IoThrottle;
 use millrace_common::ports::GroupId;
 use millrace_metadata as metadata;
+use millrace_partition::Partition;
 use millrace_storage as storage;
 use millrace_storage::seal::Checkpoint;
 use std::sync::atomic::AtomicBool;
@@ -18,7 +19,11 @@ impl LogDirHost {
         if !self.is_stopped(group) || self.log_thread.has_failed() {
             return None;
         }
-        let stored = self.log_dir.stored_checkpoint(group)?;
+        let mut stored = self.log_dir.stored_checkpoint(group)?;
+        // Sealing must index the abort markers that it moves into runs. A replica whose state
+        // cannot be decoded has either applied nothing or cannot start again.
+        stored.aborted =
+            Partition::aborted_in_snapshot_row(&stored.state_machine).unwrap_or_default();
         let shared = self.find(group);
         let last = shared.and_then(|shared| shared.last_checkpoint.get().cloned());
         let newer = last.filter(|last| last.applied >= stored.applied);

@@ -125,6 +125,11 @@ impl Partition {
         self.committed.aborted.entries()
     }
 
+    /// Returns the [`Partition::recent_aborted`] of the partition that wrote the snapshot `row`.
+    pub fn aborted_in_snapshot_row(row: &[u8]) -> Result<Vec<AbortedTransaction>, PartitionFault> {
+        Ok(CommittedState::decode(row)?.aborted.entries().to_vec())
+    }
+
     /// Drops the aborted transactions with markers below `sealed_end` from memory, once the storage
     /// layer has them. Replicas do this at different times.
     pub fn release_aborted(&mut self, sealed_end: Offset) {

@@ -1,11 +1,14 @@
 //! Replicas that are not running must not keep the shared log from shrinking.
 
 use super::{open, open_with_leader};
-use crate::test_util::{append, batch, contents, is_leader, options, wait_until};
+use crate::test_util::{ALL, append, batch, contents, is_leader, options, wait_until};
 use crate::{Engine, PartitionHandle};
+use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use millrace_partition::TopicConfig;
+use millrace_partition::{AppendOrigin, TopicConfig, TransactionGuard};
 use millrace_storage as storage;
+use millrace_wire::control::{ControlType, EndMarker};
+use millrace_wire::{BatchBuilder, BatchSettings};
 
 /// Writes three times the log's limit to `healthy`, and waits until the log is within its budget.
 pub(super) fn assert_log_shrinks(engine: &Engine, healthy: impl Fn() -> PartitionHandle) {
@@ -60,4 +63,64 @@ fn replica_that_is_never_started_is_relocated() {
     assert!(engine.stats()[0].relocated_bytes > 0);
     drop(engine);
     assert_record_survives(&dir);
+}
+
+/// Appends a transactional record at offset 0 and its abort marker at offset 1.
+fn append_aborted_transaction(handle: &PartitionHandle) {
+    let settings = BatchSettings {
+        producer_id: 7,
+        producer_epoch: 0,
+        is_transactional: true,
+        ..BatchSettings::default()
+    };
+    let mut data = BatchBuilder::new(BatchSettings {
+        base_sequence: 0,
+        ..settings
+    });
+    data.push(1000, None, Some(b"aborted"));
+    append(handle, data.build().expect("a batch")).expect("append");
+    let mut marker = BatchBuilder::new(BatchSettings {
+        is_control: true,
+        ..settings
+    });
+    let value = EndMarker {
+        coordinator_epoch: 0,
+    };
+    marker.push(
+        1000,
+        Some(&ControlType::Abort.encode_key()),
+        Some(&value.encode()),
+    );
+    let marker = marker.build().expect("a marker");
+    let origin = AppendOrigin::TransactionMarkers {
+        transaction_version: 1,
+    };
+    handle.append_from(origin, TransactionGuard::None, marker, 1000, ALL, |_| ());
+    wait_until("the abort", || handle.positions().last_stable == Offset(2));
+}
+
+#[test]
+fn transaction_stays_aborted_when_a_stopped_replica_is_sealed() {
+    let dir = tempfile::tempdir().expect("dir");
+    let mut options = options(&[dir.path()]);
+    options.log_dir.max_run_bytes = 1;
+    let group = GroupId(1);
+    let seal_to = |engine: &Engine, end: Offset| {
+        let host = &engine.log_dirs[0].host;
+        wait_until("a sealed run", || {
+            let checkpoints = host.checkpoints(vec![group]);
+            host.log_dir.seal(&checkpoints).expect("seal");
+            host.log_dir.sealed_end_offset(group).expect("end") == end
+        });
+    };
+    let (engine, handle) = open_with_leader(&options, &TopicConfig::default());
+    append_aborted_transaction(&handle);
+    // The stored checkpoint then covers the marker, which is still in the shared log.
+    seal_to(&engine, Offset(1));
+    drop((handle, engine));
+    seal_to(&Engine::open_dormant(&options).expect("open"), Offset(2));
+    let engine = open(&[dir.path()]);
+    let handle = engine.partition(group).expect("the replica starts");
+    let aborted = handle.aborted_in(Offset(0), Offset(2)).expect("read");
+    assert_eq!(aborted.len(), 1);
 }

@@ -40,6 +40,7 @@ pub struct RelocationReport {
 
 impl LogDir {
     /// Returns the checkpoint in a group's row. It stands in for a replica that is not running.
+    /// Before sealing records with it, the caller must fill in [`Checkpoint::aborted`].
     pub fn stored_checkpoint(&self, id: GroupId) -> Option<Checkpoint> {
         Some(self.group(id).ok()?.stored_checkpoint())
     }
@@ -219,7 +220,6 @@ impl GroupStorage {
             applied: row.applied,
             conf_state: row.conf_state.clone(),
             state_machine: row.state_machine.clone(),
-            // This checkpoint is never used to seal records.
             aborted: Vec::new(),
         }
     }
