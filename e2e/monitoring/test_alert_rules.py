@@ -56,6 +56,14 @@ def syncs(fast, slow):
     return {series(name, le=bound): rising(count) for bound, count in buckets.items()}
 
 
+def erasure(age_s, delay_s):
+    return {
+        series("erasure_pending_age_seconds", directory="/a"): age_s,
+        series("erasure_pending_age_seconds", directory="/b"): 0,
+        series("erasure_delay_seconds"): delay_s,
+    }
+
+
 def lag(*by_broker):
     return {
         series("group_lag_records", broker, group="billing", topic="orders"): values
@@ -140,6 +148,12 @@ CASES = {
     + single("partitions", 1, state="leader"),
     "ReplicaRebuilt": single("replicas_rebuilt_total", "0x9 1x50", 1),
     "StrayReplicas": single("stray_replicas", 1, 0),
+    "ErasureOverdue": [
+        erasure(rising(60), delay_s=60),
+        erasure(rising(60), delay_s=DAY_S),
+        # The delay ran out while the broker was down.
+        erasure(briefly(DAY_S, 3), delay_s=60),
+    ],
     "ConsumerLagGrowing": [
         lag(rising(25), rising(25)),
         lag(rising(10)),

@@ -287,6 +287,19 @@ groups:
             must be adopted or deleted.
           runbook: docs/runbooks.md#millracestrayreplicas
 
+      - alert: MillraceErasureOverdue
+        expr: >-
+          millrace_erasure_pending_age_seconds
+          > ignoring (directory) group_left () millrace_erasure_delay_seconds
+        for: 5m
+        labels: { severity: warning }
+        annotations:
+          summary: Removed records stay on disk for longer than the erase delay.
+          description: >-
+            {{ $labels.directory }} on {{ or $labels.pod $labels.instance }} of {{ $labels.job }}
+            may still hold records that were removed {{ $value | humanizeDuration }} ago.
+          runbook: docs/runbooks.md#millraceerasureoverdue
+
   - name: millrace-clients
     rules:
       - alert: MillraceConsumerLagGrowing

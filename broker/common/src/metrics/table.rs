@@ -203,6 +203,8 @@ metrics! {
         "Bytes written to column families by sealing and log compaction, including indexes.",
     EXPIRED_BYTES: Counter "millrace_expired_bytes" ["directory"]
         "Bytes of records deleted from column families by retention.",
+    ERASURE_DELAY: Gauge "millrace_erasure_delay_seconds" []
+        "The longest time that a removed record may stay in a file: millrace.erase.delay.ms.",
     ERASURE_PENDING_AGE: Gauge "millrace_erasure_pending_age_seconds" ["directory"]
         "Time since the oldest removal of records that may still be in a file, or 0 if no erasure \
          is due. Above millrace.erase.delay.ms, erasure is failing or too slow.",

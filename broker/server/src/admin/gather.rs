@@ -274,6 +274,7 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
     let engine = broker.replicas.engine();
     let (open, moves) = (engine.directories(), engine.moves());
     let transfers = broker.replicas.cluster().snapshot_stats();
+    let erase_delay = MetricValue::Float(broker.static_config.erase_delay_ms as f64 / 1000.0);
     let online = broker.static_config.log_dirs.iter().map(|path| {
         let path = path.display().to_string();
         let is_online = open
@@ -345,6 +346,7 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         each(&table::EXPIRED_BYTES, |directory| {
             Some(MetricValue::Integer(directory.stats.expired_bytes))
         }),
+        MetricFamily::new(&table::ERASURE_DELAY, [(Vec::new(), erase_delay)]),
         each(&table::ERASURE_PENDING_AGE, |directory| {
             Some(MetricValue::Float(
                 directory.erasure_pending_age.as_secs_f64(),

@@ -119,6 +119,7 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_sealed_runs counter [directory]
         millrace_column_family_written_bytes counter [directory]
         millrace_expired_bytes counter [directory]
+        millrace_erasure_delay_seconds gauge []
         millrace_erasure_pending_age_seconds gauge [directory]
         millrace_erasure_exempt_replicas gauge [directory]
         millrace_erasure_exempt_salvage_files gauge [directory]
