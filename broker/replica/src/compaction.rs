@@ -19,11 +19,8 @@ use millrace_storage as storage;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::rows::SealedRun;
 use millrace_wire::Batch;
-use millrace_wire::batch::{BatchHeader, split};
+use millrace_wire::batch::{BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, split};
 use std::collections::HashMap;
-
-/// The maximum decompressed size of one batch.
-pub(super) const MAX_DECOMPRESSED_BATCH_BYTES: usize = 128 << 20;
 
 /// The external inputs to a compaction round: time, offsets, memory limits and randomness.
 #[derive(Clone, Debug)]

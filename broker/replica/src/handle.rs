@@ -19,14 +19,11 @@ use millrace_partition::{
 use millrace_raft::RaftError;
 use millrace_storage as storage;
 use millrace_storage::read::ReadRange;
-use millrace_wire::batch::RecordsError;
+use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, RecordsError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
-
-/// The maximum decompressed size of a batch during a timestamp lookup.
-const MAX_DECOMPRESSED_BATCH_BYTES: usize = 128 << 20;
 
 #[derive(Clone)]
 pub struct PartitionHandle {

@@ -4,7 +4,7 @@
 //! **Invariant:** pruning only removes records, oldest first, as compaction does. It can therefore
 //! stop at any point, and it leaves the raft log and the vote alone.
 
-use crate::compaction::{Error, MAX_DECOMPRESSED_BATCH_BYTES, push, read_batches};
+use crate::compaction::{Error, push, read_batches};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use millrace_partition::cleaner::intersect;
@@ -14,7 +14,7 @@ use millrace_storage::log_dir::LogDir;
 use millrace_storage::purge::ImportSource;
 use millrace_storage::rows::SealedRun;
 use millrace_wire::Batch;
-use millrace_wire::batch::{BatchHeader, split};
+use millrace_wire::batch::{BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, split};
 use std::collections::HashMap;
 
 /// Applies `import` from offset `from`, which it must cover and which must be the current

@@ -72,6 +72,16 @@ impl BatchSettings {
         })
     }
 
+    /// Returns the settings for the same batch after all of its records are removed.
+    pub fn emptied(self, max_timestamp_ms: i64) -> BatchSettings {
+        BatchSettings {
+            compression: Compression::None,
+            delete_horizon_ms: None,
+            max_timestamp_ms: Some(max_timestamp_ms),
+            ..self
+        }
+    }
+
     fn attributes(&self) -> Attributes {
         let flag = |is_set, bit| if is_set { bit } else { 0 };
         Attributes(

@@ -1,8 +1,8 @@
 //! Combines two replicas' copies of one batch, which they have compacted independently.
 
-use super::{Error, build, emptied, records_of, settings_of};
+use super::{Error, records_of};
 use bytes::Bytes;
-use millrace_wire::{Batch, BatchBuilder};
+use millrace_wire::batch::{Batch, RetainError};
 
 /// Returns `own` without the records that `other` lacks, or `None` if it lacks none.
 ///
@@ -14,21 +14,12 @@ pub fn intersect(own: &Batch, other: &Batch, limit_bytes: usize) -> Result<Optio
     let deltas = records_of(other, limit_bytes)?
         .map(|record| record.map(|record| record.offset_delta))
         .collect::<Result<Vec<i32>, Error>>()?;
-    let header = own.header();
-    let mut builder = BatchBuilder::new(settings_of(header)?);
-    let (mut keeps_any, mut removes_any) = (false, false);
-    for record in records_of(own, limit_bytes)? {
-        let record = record?;
-        if deltas.binary_search(&record.offset_delta).is_ok() {
-            builder.push_record(header.timestamp_ms(&record), record);
-            keeps_any = true;
-        } else {
-            removes_any = true;
-        }
-    }
-    match (removes_any, keeps_any) {
-        (false, _) => Ok(None),
-        (true, true) => build(header, builder).map(Some),
-        (true, false) => emptied(header).map(Some),
-    }
+    let base_offset = own.header().base_offset;
+    let kept = own.retain_records(limit_bytes, |record| {
+        deltas.binary_search(&record.offset_delta).is_ok()
+    });
+    kept.map_err(|error| match error {
+        RetainError::Records(error) => Error::Records { base_offset, error },
+        RetainError::Build(error) => Error::Build { base_offset, error },
+    })
 }

@@ -19,9 +19,7 @@ pub use transactions::{AbortedRange, AbortedRanges};
 
 use bytes::Bytes;
 use millrace_wire::batch::RecordsError;
-use millrace_wire::{
-    Batch, BatchBuilder, BatchHeader, BatchSettings, Compression, Record, builder, control,
-};
+use millrace_wire::{Batch, BatchBuilder, BatchHeader, BatchSettings, Record, builder, control};
 use std::collections::HashMap;
 use transactions::OpenTransactions;
 
@@ -249,7 +247,8 @@ impl<'a> Cleaner<'a> {
         if header.record_count == 0 {
             return Ok(CleanedBatch::Keep(batch.bytes().clone()));
         }
-        emptied(header).map(CleanedBatch::Emptied)
+        let settings = settings_of(header)?.emptied(header.max_timestamp_ms);
+        build(header, BatchBuilder::new(settings)).map(CleanedBatch::Emptied)
     }
 
     fn is_last_producer_batch(&self, header: &BatchHeader) -> bool {
@@ -299,17 +298,6 @@ fn records_of(
     let fail = move |error| Error::Records { base_offset, error };
     let records = batch.records(limit_bytes).map_err(fail)?;
     Ok(records.map(move |record| record.map_err(|error| fail(error.into()))))
-}
-
-/// Builds a batch with this header and no records.
-fn emptied(header: &BatchHeader) -> Result<Bytes, Error> {
-    let settings = BatchSettings {
-        compression: Compression::None,
-        delete_horizon_ms: None,
-        max_timestamp_ms: Some(header.max_timestamp_ms),
-        ..settings_of(header)?
-    };
-    build(header, BatchBuilder::new(settings))
 }
 
 /// Returns the record's offset after checking that it is inside the batch's range.

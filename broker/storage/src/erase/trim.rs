@@ -9,11 +9,7 @@ use crate::log_dir::LogDir;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use millrace_wire::batch::split;
-use millrace_wire::{Batch, BatchBuilder, BatchSettings, Compression};
-
-/// The maximum decompressed size of one batch.
-const MAX_DECOMPRESSED_BATCH_BYTES: usize = 128 << 20;
+use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, split};
 
 /// A batch cannot be split, verified, decompressed, decoded or rebuilt.
 type BatchError = Box<dyn std::error::Error>;
@@ -64,34 +60,11 @@ fn trim_entry(entry: &[u8], log_start: Offset) -> Result<Vec<u8>, BatchError> {
         if header.base_offset >= log_start.0 || header.attributes.is_control() {
             kept.extend_from_slice(batch.bytes());
         } else if header.next_offset() > log_start.0 {
-            kept.extend_from_slice(&trim_batch(&batch, log_start)?);
+            let trimmed = batch.retain_records(MAX_DECOMPRESSED_BATCH_BYTES, |record| {
+                header.base_offset + i64::from(record.offset_delta) >= log_start.0
+            })?;
+            kept.extend_from_slice(trimmed.as_ref().unwrap_or(batch.bytes()));
         }
     }
     Ok(kept)
-}
-
-fn trim_batch(batch: &Batch, log_start: Offset) -> Result<Bytes, BatchError> {
-    // The new checksum must not hide corruption.
-    batch.verify_crc()?;
-    let header = batch.header();
-    let mut builder = BatchBuilder::new(BatchSettings::from_header(header)?);
-    for record in batch.records(MAX_DECOMPRESSED_BATCH_BYTES)? {
-        let record = record?;
-        if header.base_offset + i64::from(record.offset_delta) >= log_start.0 {
-            builder.push_record(header.timestamp_ms(&record), record);
-        }
-    }
-    if builder.record_count() == header.record_count {
-        return Ok(batch.bytes().clone());
-    }
-    if builder.record_count() == 0 {
-        // Log compaction had removed the later records. The empty batch lets consumers advance.
-        builder = BatchBuilder::new(BatchSettings {
-            compression: Compression::None,
-            delete_horizon_ms: None,
-            max_timestamp_ms: Some(header.max_timestamp_ms),
-            ..BatchSettings::from_header(header)?
-        });
-    }
-    Ok(builder.build()?)
 }

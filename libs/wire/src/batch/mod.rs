@@ -9,6 +9,7 @@ mod header;
 mod patch;
 mod produced;
 mod recompress;
+mod retain;
 
 pub(crate) use header::checksum;
 pub use header::{
@@ -21,10 +22,14 @@ pub use produced::{
     RecordRules, RecordsSummary,
 };
 pub use recompress::RecompressError;
+pub use retain::RetainError;
 
 use crate::compression::{self, Compression};
 use crate::record::Records;
 use bytes::Bytes;
+
+/// The maximum decompressed size of a stored batch that the broker searches or rewrites.
+pub const MAX_DECOMPRESSED_BATCH_BYTES: usize = 128 << 20;
 
 /// The bytes are not a valid record batch. The broker responds with CORRUPT_MESSAGE unless the
 /// variant names another error code.

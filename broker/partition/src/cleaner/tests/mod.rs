@@ -7,6 +7,7 @@ mod purges;
 mod rules;
 
 use super::*;
+use millrace_wire::Compression;
 use millrace_wire::control::{ControlType, EndMarker};
 use std::collections::BTreeMap;
 
