@@ -4,6 +4,9 @@
 //! has caught up), one joint consensus change promotes it and removes the old replica. The leader
 //! then asks the controller to end the reassignment, upon which the old replica is deleted.
 //!
+//! In an idle group, a replica that has stopped working still looks ready. Before the leader relies
+//! on a replica, it therefore appends a *probe*: an entry that ready replicas must have persisted.
+//!
 //! **Invariants:**
 //!
 //! - A voter is removed only if a majority of the remaining voters is ready. The group must also
@@ -28,6 +31,9 @@ const MAX_HANDOVERS: u32 = 4;
 /// normal while its broker creates it, and raft clears its activity flag at every quorum check.
 const MAX_SILENT_CHECKS: u32 = 20;
 
+/// A probe vouches for the replicas that have persisted it for this many checks.
+const MAX_PROBE_AGE: u32 = 10;
+
 #[derive(Clone, Debug, PartialEq)]
 pub enum MembershipStep {
     /// No change is needed, or one is in progress.
@@ -48,8 +54,10 @@ pub struct MembershipPlanner {
     /// A replica has caught up if it has this entry, which is usually the commit index at the
     /// previous check.
     required_index: Option<u64>,
-    /// The target replicas for which a probe entry has been proposed.
-    probed_target: Vec<PeerId>,
+    /// The target replicas and the brokers with a problem, at the previous check.
+    circumstances: Option<(Vec<PeerId>, Vec<BrokerId>)>,
+    /// The number of checks since the last probe. The first entry of the term counts as one.
+    probe_age: u32,
     /// How often this leader has tried to hand over because it is to be removed.
     handovers: u32,
     /// For how many consecutive checks each silent replica has not responded.
@@ -94,17 +102,24 @@ impl MembershipPlanner {
             return MembershipStep::RefreshMetadata;
         }
         if !missing.is_empty() {
-            return propose(&[(AddLearnerNode, &missing)]);
+            return self.probe(status, AddLearnerNode, &missing);
         }
         let learners = &status.membership.learners;
         let ready = select(learners, |peer| group.is_ready(peer));
         let incoming = select(&ready, |peer| group.target.contains(&peer));
-        if !surplus.is_empty() && group.can_switch_to_target(&incoming) {
-            return self.switch_to_target(&group, &incoming, &surplus);
-        }
+        let can_switch = !surplus.is_empty() && group.can_switch_to_target(&incoming);
         // Each further voter adds a copy of acknowledged records, so a replica that returns after a
         // shutdown does not wait for the rest of the reassignment.
         let promoted = select(&ready, |peer| surplus.is_empty() || !group.is_added(peer));
+        let removes_voter = can_switch && surplus.iter().any(|peer| !learners.contains(peer));
+        let new_voters = if can_switch { &incoming } else { &promoted };
+        if (removes_voter || !new_voters.is_empty()) && self.probe_age >= MAX_PROBE_AGE {
+            // The leader is a voter already, so this change has no other effect.
+            return self.probe(status, AddNode, &[status.peer]);
+        }
+        if can_switch {
+            return self.switch_to_target(&group, &incoming, &surplus);
+        }
         if !promoted.is_empty() {
             return propose(&[(AddNode, &promoted)]);
         }
@@ -115,7 +130,6 @@ impl MembershipPlanner {
             return propose(&[(RemoveNode, &abandoned)]);
         }
         if !partition.is_reassigning() {
-            self.probed_target.clear();
             return MembershipStep::Idle;
         }
         // A leader that an unclean election has replaced does not know which replicas have records.
@@ -137,10 +151,15 @@ impl MembershipPlanner {
         broker_problem: impl Fn(BrokerId) -> Option<WaitReason>,
     ) -> GroupView<'a> {
         let required_index = self.required_index.unwrap_or(status.commit).max(1);
-        if required_index > status.last_index {
-            // The worker has dropped the probe, so it must be proposed again.
-            self.probed_target.clear();
+        let target = Vec::from_iter(partition.target_members().map(|(peer, _)| peer));
+        let mut troubled = partition.replicas.clone();
+        troubled.retain(|broker| broker_problem(*broker).is_some());
+        let before = self.circumstances.replace((target.clone(), troubled));
+        let was_probe_dropped = required_index > status.last_index;
+        if was_probe_dropped || (before.is_some() && before != self.circumstances) {
+            self.probe_age = MAX_PROBE_AGE;
         }
+        self.probe_age = self.probe_age.saturating_add(1);
         let required_index = required_index.min(status.last_index);
         self.required_index = Some(required_index.max(status.commit));
         let silent_before = std::mem::take(&mut self.silent_checks);
@@ -166,9 +185,20 @@ impl MembershipPlanner {
         GroupView {
             status,
             partition,
-            target: partition.target_members().map(|(peer, _)| peer).collect(),
+            target,
             unready: unready.collect(),
         }
+    }
+
+    /// Returns a change that also serves as a probe.
+    fn probe(
+        &mut self,
+        status: &RaftStatus,
+        kind: ConfChangeType,
+        peers: &[PeerId],
+    ) -> MembershipStep {
+        (self.required_index, self.probe_age) = (Some(status.last_index + 1), 0);
+        propose(&[(kind, peers)])
     }
 
     /// Returns the change that promotes `incoming` and removes `surplus`, or a step before it.
@@ -180,14 +210,6 @@ impl MembershipPlanner {
     ) -> MembershipStep {
         let status = group.status;
         let is_voter = |peer: &PeerId| status.membership.voters.contains(peer);
-        // In an idle group, a replica that has stopped working still looks ready. Unless adding a
-        // learner has put the replicas to the test, have them persist an entry that has no effect.
-        let is_untested = incoming.is_empty() && self.probed_target != group.target;
-        if is_untested && surplus.iter().any(is_voter) {
-            self.probed_target.clone_from(&group.target);
-            self.required_index = Some(status.last_index + 1);
-            return propose(&[(AddNode, &[status.peer])]);
-        }
         // A leader that removes itself often leaves its group without one for an election timeout.
         let mut successors = group.target.iter().copied().filter(is_voter);
         if surplus.contains(&status.peer)

@@ -142,13 +142,23 @@ fn lowering_the_replication_factor_does_not_leave_the_partition_under_replicated
 
 #[test]
 fn remaining_voters_of_an_idle_group_must_persist_a_probe() {
-    let mut group = group(3, &[1, 3], &[1, 2, 3], &[]);
+    let mut group = group(3, &[1, 2, 3], &[1, 2, 3], &[]);
+    assert_eq!(group.step(), Idle);
+    group.partition = group.partition.with_reassignment(&[1, 3]);
     assert_eq!(group.step(), swap(&[1], &[]));
     assert_eq!(group.step(), swap(&[1], &[]), "the first was dropped");
     (group.status.last_index, group.status.commit) = (51, 51);
     assert_eq!(group.step(), wait(3, CatchingUp));
     group.progress(3).matched = 51;
     assert_eq!(group.step(), swap(&[], &[2]));
+}
+
+#[test]
+fn learner_whose_broker_restarted_is_probed_before_its_promotion() {
+    let mut group = group(1, &[2], &[1], &[2]).with(2, Down);
+    assert_eq!(group.step(), wait(2, Down));
+    group.problems.clear();
+    assert_eq!(group.step(), swap(&[1], &[]));
 }
 
 #[test]
