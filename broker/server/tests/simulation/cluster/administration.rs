@@ -2,8 +2,8 @@
 //! three replicas, cancellations, drains, graceful stops, kills and restarts. It checks two
 //! invariants against the true state of the cluster:
 //!
-//! - **No step removes a live majority.** Only a kill may do that, or a graceful stop of a
-//!   partition's only voter or of one of several voters of which another is already missing.
+//! - **No step removes a live majority.** Only a kill may do that, or a graceful stop in a
+//!   partition that has one voter, or that already lacks a voter or a leader.
 //! - **Every change finishes or names its blocker,** and can be cancelled until it has finished.
 
 use super::{StartupStage, World};
@@ -106,7 +106,7 @@ impl Administrator<'_> {
             let is_healthy = voters
                 .iter()
                 .all(|voter| self.host(*group, *voter).is_some());
-            let can_demote = is_healthy && voters.len() > 1;
+            let can_demote = is_healthy && voters.len() > 1 && self.world.leader(*group).is_some();
             *group != GROUP && (can_demote || self.has_majority_without(*group, Some(broker)))
         });
         self.world.brokers[broker].shutdown_at = Some(usize::MAX);
@@ -192,9 +192,9 @@ impl Administrator<'_> {
                 self.available.insert(group);
             } else if self.available.contains(&group) {
                 let membership = &self.memberships[&group];
-                return violation(format!(
-                    "group {group} lost its live majority: {membership:?}"
-                ));
+let brokers = 0..self.world.brokers.len();
+let replicas = Vec::from_iter(brokers.map(|broker| self.world.status(broker, group)));
+return violation(format!("group {group} lost its live majority: {membership:?}, with {replicas:?}"));
             }
         }
         Ok(())
