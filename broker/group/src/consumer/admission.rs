@@ -23,14 +23,21 @@ impl ConsumerGroup {
             None => self.admit_dynamic(request)?,
             Some(instance) => self.admit_static(request, instance)?,
         };
-        let max = ctx.settings.consumer.max_size;
-        if matches!(admission, Admission::New) && self.members.len() >= max {
+        if matches!(admission, Admission::New) {
+            Self::check_capacity(self.members.len(), ctx.settings.consumer.max_size)?;
+        }
+        Ok(admission)
+    }
+
+    /// Checks that a group of `size` members can admit another member.
+    pub(crate) fn check_capacity(size: usize, max: usize) -> Result<(), GroupRejection> {
+        if size >= max {
             return Err(GroupRejection::new(
                 ErrorCode::GroupMaxSizeReached,
                 format!("The group is full: group.consumer.max.size allows {max} members."),
             ));
         }
-        Ok(admission)
+        Ok(())
     }
 
     fn admit_dynamic(&self, request: &HeartbeatParams) -> Result<Admission, GroupRejection> {

@@ -25,7 +25,7 @@ impl GroupStateMachine {
             pattern::check(pattern)?;
         }
         if request.epoch == JOIN_EPOCH {
-            self.ensure_consumer_group(now, effects, group)?;
+            self.ensure_consumer_group(now, effects, group, request)?;
         }
         let id = self.consumer_group_id(group)?;
         let result = match self.group_with_context(now, effects, &id) {
@@ -123,6 +123,7 @@ impl GroupStateMachine {
         now: Now,
         effects: &mut Effects,
         group: &str,
+        request: &HeartbeatParams,
     ) -> Result<(), GroupRejection> {
         match self.groups.get(group) {
             Some(Group::Consumer(_)) => return Ok(()),
@@ -130,7 +131,7 @@ impl GroupStateMachine {
                 if classic.state() == ClassicGroupState::Empty && classic.has_no_pending_members() {
                     effects.records.push(classic::tombstone(group));
                 } else {
-                    self.check_upgrade(classic)?;
+                    self.check_upgrade(classic, request)?;
                     return self.upgrade(now, effects, group);
                 }
             }
@@ -142,7 +143,11 @@ impl GroupStateMachine {
         Ok(())
     }
 
-    fn check_upgrade(&self, classic: &ClassicGroup) -> Result<(), GroupRejection> {
+    fn check_upgrade(
+        &self,
+        classic: &ClassicGroup,
+        request: &HeartbeatParams,
+    ) -> Result<(), GroupRejection> {
         let settings = &self.settings.consumer;
         if !settings.migration.may_upgrade() {
             return Err(upgrade_rejected(
@@ -157,6 +162,15 @@ impl GroupStateMachine {
         if classic.members().len() > settings.max_size {
             let reason = "it has more members than group.consumer.max.size allows";
             return Err(upgrade_rejected(&classic.id, reason));
+        }
+        // A rejection after the upgrade would downgrade the group again, which starts a rebalance
+        // and can change the generation.
+        let is_member = classic.members().any(|member| {
+            member.id == request.member_id
+                || (member.instance_id.is_some() && member.instance_id == request.instance_id)
+        });
+        if !is_member {
+            ConsumerGroup::check_capacity(classic.members().len(), settings.max_size)?;
         }
         Ok(())
     }

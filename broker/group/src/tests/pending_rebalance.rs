@@ -1,6 +1,7 @@
 //! A rebalance that is due survives a change of protocol and a reload of the coordinator.
 
-use super::harness::Harness;
+use super::harness::{Harness, settings};
+use std::sync::Arc;
 
 /// Two static classic members, with three partitions each.
 const STABLE: &str = "
@@ -87,4 +88,18 @@ fn upgrade_by_a_static_member_starts_an_epoch_only_if_a_rebalance_is_due() {
             "{history}: {trace}"
         );
     }
+}
+
+#[test]
+fn full_classic_group_is_upgraded_only_by_one_of_its_members() {
+    let mut settings = settings();
+    settings.consumer.max_size = 2;
+    let mut harness = Harness::new();
+    harness.state_machine.set_settings(&Arc::new(settings));
+    harness.run(STABLE);
+    let trace = harness.run("beat g c 0 topics=t\nbeat g c 0 topics=t\nheartbeat g a 1");
+    assert!(trace.contains("GroupMaxSizeReached"), "{trace}");
+    assert!(trace.ends_with("ok\n"), "{trace}");
+    let trace = harness.run("beat g d 0 topics=t instance=i");
+    assert!(trace.contains("d is in epoch 1"), "{trace}");
 }
