@@ -6,7 +6,6 @@ use super::replication;
 use super::settings_cache::SettingsCache;
 use super::slots::CoordinatorSlots;
 use super::state_budget::StateBudget;
-use futures_util::future::join_all;
 use millrace_cluster::reconcile::Replicas;
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
 use millrace_config::BrokerConfig;
@@ -209,10 +208,10 @@ impl GroupCoordinators {
                     self.set_settings();
                     let version = self.replicas.hosted().version;
                     if std::mem::replace(&mut topics_version, version) != version {
-                        self.handle_deleted_topics(&mut topics).await;
+                        self.handle_deleted_topics(&mut topics);
                     }
                 }
-                _ = expiry.tick() => self.for_each(|state_machine, now, effects| state_machine.expire(now, effects)).await,
+                _ = expiry.tick() => self.for_each(|state_machine, now, effects| state_machine.expire(now, effects)),
             }
         }
         self.slots.unload_all();
@@ -245,7 +244,7 @@ impl GroupCoordinators {
 
     /// Deletes the committed offsets of deleted topics, so that a topic recreated under the same
     /// name starts without offsets.
-    async fn handle_deleted_topics(&self, previous: &mut HashMap<Arc<str>, Uuid>) {
+    fn handle_deleted_topics(&self, previous: &mut HashMap<Arc<str>, Uuid>) {
         let hosting = self.replicas.hosted();
         let exists = |name: &Arc<str>, id: &Uuid| {
             let topic = hosting.topic(name);
@@ -267,23 +266,16 @@ impl GroupCoordinators {
         if !deleted.is_empty() {
             self.for_each(|state_machine, _, effects| {
                 state_machine.delete_topic_offsets(effects, &deleted)
-            })
-            .await;
+            });
         }
     }
 
-    /// Runs a step on all coordinators concurrently, so that a coordinator that cannot commit does
-    /// not delay the others or their timers.
-    async fn for_each(
-        &self,
-        step: impl Fn(&mut GroupStateMachine, millrace_group::Now, &mut Effects),
-    ) {
-        let ready = self.ready();
-        let steps = ready.iter().map(async |coordinator| {
-            if let Err(error) = coordinator.step(&step).await {
-                tracing::warn!(%error, "failed to delete obsolete committed offsets");
-            }
-        });
-        join_all(steps).await;
+    /// Runs a step on all coordinators without waiting for its records to commit, so that a
+    /// coordinator that cannot commit delays neither timers nor new settings. The coordinator logs
+    /// a failed append.
+    fn for_each(&self, step: impl Fn(&mut GroupStateMachine, millrace_group::Now, &mut Effects)) {
+        for coordinator in self.ready() {
+            let ((), _) = coordinator.submit(&step);
+        }
     }
 }
