@@ -23,6 +23,7 @@ JOIN = "millrace metadata join server.properties"
 ADOPT = "millrace strays adopt server.properties --topic orders"
 DELETE = "millrace strays delete server.properties --topic orders --yes"
 ELECT = "--election-type unclean --all-topic-partitions"
+FIND_HANGING = "find-hanging --broker-id 1 --max-transaction-timeout 0"
 
 
 def follow(node, command, replacements=None, stdin="", succeeds=True):
@@ -282,6 +283,46 @@ def test_recreated_topic_is_adopted_under_another_name(cluster):
     assert "--as" in follow(cluster.nodes[1], ADOPT, succeeds=False)
     follow(cluster.nodes[1], f"{ADOPT} --as orders-recovered")
     assert_contains(cluster, range(8), topic="orders-recovered")
+
+
+def test_transaction_that_ended_before_the_adoption_is_found_and_aborted(cluster):
+    producer = new_producer(cluster, {"transactional.id": "writer"})
+    producer.init_transactions(TIMEOUT_S)
+    back_up(cluster)
+    create_orders(cluster, [1])
+    producer.begin_transaction()
+    write(producer, [99])
+    restore(cluster)
+    producer.abort_transaction(TIMEOUT_S)
+    admin, tool = Admin(cluster), "kafka-transactions.sh"
+    admin.wait_until("the abort completes", lambda: "CompleteAbort" in admin.run(tool, "list"))
+    follow(cluster.nodes[1], ADOPT)
+    assert_contains(cluster, range(4))
+    assert FIND_HANGING in GUIDE
+    assert "orders" in admin.run(tool, *FIND_HANGING.split())
+    admin.run(tool, "abort", "--topic", "orders", "--partition", 0, "--start-offset", 4)
+    producer.begin_transaction()
+    write(producer, [4])
+    producer.commit_transaction(TIMEOUT_S)
+    assert_contains(cluster, range(5))
+
+
+def test_recreated_offsets_topic_is_replaced_by_its_strays(cluster):
+    def committed_offset():
+        with new_consumer(cluster) as consumer:
+            return consumer.committed([TopicPartition("orders", 0)], TIMEOUT_S)[0].offset
+
+    create_orders(cluster, [1])
+    back_up(cluster)
+    assert committed_offset() < 0
+    with new_consumer(cluster) as consumer:
+        consumer.commit(offsets=[TopicPartition("orders", 0, 3)], asynchronous=False)
+    restore(cluster)
+    assert committed_offset() < 0
+    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "__consumer_offsets")
+    holder = max(cluster.nodes.values(), key=lambda node: sum(end for *_, end in strays(node)))
+    follow(holder, ADOPT, {"orders": "__consumer_offsets"})
+    assert committed_offset() == 3
 
 
 def test_added_partition_is_adopted(cluster):
