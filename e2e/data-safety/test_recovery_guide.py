@@ -23,7 +23,6 @@ JOIN = "millrace metadata join server.properties"
 ADOPT = "millrace strays adopt server.properties --topic orders"
 DELETE = "millrace strays delete server.properties --topic orders --yes"
 ELECT = "--election-type unclean --all-topic-partitions"
-FIND_HANGING = "find-hanging --broker-id 1 --max-transaction-timeout 0"
 
 
 def follow(node, command, replacements=None, stdin="", succeeds=True):
@@ -228,7 +227,8 @@ def test_only_replica_that_moved_after_the_backup_is_adopted(cluster, route):
     with new_consumer(cluster) as consumer:
         expect(consumer, range(4))
         restore(cluster)
-        assert strays(holder) == [("orders", 0, 4)]
+        # The consumer may have created __consumer_offsets, which then has strays too.
+        assert ("orders", 0, 4) in strays(holder)
         follow(holder, ADOPT)
         write(producer, range(4, 8))
         expect(consumer, range(4, 8))
@@ -285,7 +285,8 @@ def test_recreated_topic_is_adopted_under_another_name(cluster):
     assert_contains(cluster, range(8), topic="orders-recovered")
 
 
-def test_transaction_that_ended_before_the_adoption_is_found_and_aborted(cluster):
+@pytest.mark.parametrize("commits", [True, False], ids=["commit", "abort"])
+def test_transaction_that_ended_before_the_adoption_keeps_its_outcome(cluster, commits):
     producer = new_producer(cluster, {"transactional.id": "writer"})
     producer.init_transactions(TIMEOUT_S)
     back_up(cluster)
@@ -293,21 +294,36 @@ def test_transaction_that_ended_before_the_adoption_is_found_and_aborted(cluster
     producer.begin_transaction()
     write(producer, [99])
     restore(cluster)
-    producer.abort_transaction(TIMEOUT_S)
-    admin, tool = Admin(cluster), "kafka-transactions.sh"
-    admin.wait_until("the abort completes", lambda: "CompleteAbort" in admin.run(tool, "list"))
+    (producer.commit_transaction if commits else producer.abort_transaction)(TIMEOUT_S)
+    assert "Prepare" in Admin(cluster).run("kafka-transactions.sh", "list")
     follow(cluster.nodes[1], ADOPT)
-    assert_contains(cluster, range(4))
-    assert FIND_HANGING in GUIDE
-    assert "orders" in admin.run(tool, *FIND_HANGING.split())
-    admin.run(tool, "abort", "--topic", "orders", "--partition", 0, "--start-offset", 4)
     producer.begin_transaction()
     write(producer, [4])
     producer.commit_transaction(TIMEOUT_S)
-    assert_contains(cluster, range(5))
+    assert_contains(cluster, [0, 1, 2, 3, 99, 4] if commits else range(5))
 
 
-def test_recreated_offsets_topic_is_replaced_by_its_strays(cluster):
+def wait_for_refused_creation(cluster):
+    message, nodes = "not creating a topic automatically", cluster.nodes.values()
+    wait_until("the creation is refused", lambda: any(message in node.log() for node in nodes))
+
+
+@pytest.mark.parametrize(("command", "first"), [(ADOPT, 0), (DELETE, 4)], ids=["adopt", "delete"])
+def test_producer_does_not_recreate_a_topic_that_has_strays(start_cluster, command, first):
+    settings = {"auto.create.topics.enable": "true"}
+    cluster = start_cluster(nodes=3, settings=settings, node_settings=two_directories)
+    back_up(cluster)
+    create_orders(cluster, [2])
+    restore(cluster)
+    producer = new_producer(cluster)
+    producer.produce("orders", b"4", partition=0)
+    wait_for_refused_creation(cluster)
+    follow(cluster.nodes[2], command)
+    assert producer.flush(TIMEOUT_S) == 0
+    assert_contains(cluster, range(first, 5))
+
+
+def test_consumer_does_not_recreate_an_offsets_topic_that_has_strays(cluster):
     def committed_offset():
         with new_consumer(cluster) as consumer:
             return consumer.committed([TopicPartition("orders", 0)], TIMEOUT_S)[0].offset
@@ -318,8 +334,8 @@ def test_recreated_offsets_topic_is_replaced_by_its_strays(cluster):
     with new_consumer(cluster) as consumer:
         consumer.commit(offsets=[TopicPartition("orders", 0, 3)], asynchronous=False)
     restore(cluster)
-    assert committed_offset() < 0
-    Admin(cluster).run("kafka-topics.sh", "--delete", "--topic", "__consumer_offsets")
+    with new_consumer(cluster):
+        wait_for_refused_creation(cluster)
     holder = max(cluster.nodes.values(), key=lambda node: sum(end for *_, end in strays(node)))
     follow(holder, ADOPT, {"orders": "__consumer_offsets"})
     assert committed_offset() == 3

@@ -179,6 +179,9 @@ pub(super) async fn coordinator_topic(
     if let Some(topic) = hosted_topic() {
         return Ok(topic);
     }
+    if broker.transactions.is_reserved_by_strays(name).await {
+        return Err(ErrorCode::CoordinatorNotAvailable);
+    }
     let config = broker.config();
     // A new cluster waits for its expected brokers to register. A smaller cluster lowers the
     // replication factor.

@@ -246,6 +246,13 @@ async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
             let _ = coordinator_topic(broker, name).await;
             return;
         }
+        if broker
+            .transactions
+            .is_reserved_by_strays(name.as_str())
+            .await
+        {
+            return;
+        }
         let created = match ctx.charge_mutations(partitions, 0) {
             Ok(()) => broker.auto_create_topic(name).await,
             Err(error) => Err(error),

@@ -139,7 +139,7 @@ impl TransactionCoordinators {
         false
     }
 
-    /// Removes the partitions that no longer exist.
+    /// Removes the partitions that no longer exist, not even as strays.
     async fn remove_deleted(&self, partitions: &mut Partitions) {
         let count = |topic: &str| {
             self.metadata
@@ -155,6 +155,16 @@ impl TransactionCoordinators {
         {
             return;
         }
+        // The survey precedes the barrier, so a stray that is being adopted is seen by one of them.
+        let strays = self.survey_strays().await;
+        let is_kept =
+            |topic: &str, index: &i32| exists(topic, index) || strays.may_have(topic, *index);
+        if partitions
+            .iter()
+            .all(|(topic, all)| all.iter().all(|it| is_kept(topic, it)))
+        {
+            return;
+        }
         // A partition may also be too new for this broker's metadata, so catch up first.
         let barrier = self.metadata.submit(MetadataCommand::ChangeConfigs {
             resource: ConfigResource::AllBrokers,
@@ -162,7 +172,7 @@ impl TransactionCoordinators {
         });
         if let Ok(Ok(_)) = tokio::time::timeout(RPC_TIMEOUT, barrier).await {
             for (topic, indexes) in partitions {
-                indexes.retain(|index| exists(topic, index));
+                indexes.retain(|index| is_kept(topic, index));
             }
         }
     }

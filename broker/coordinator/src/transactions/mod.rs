@@ -2,10 +2,12 @@
 //! it leads.
 //!
 //! `markers.rs` finishes prepared transactions, `verify.rs` is the partition leader's side of a
-//! transactional write, and `rpc.rs` carries both between brokers.
+//! transactional write, and `rpc.rs` carries both between brokers. `strays.rs` finds the partitions
+//! that a rewind of the metadata has forgotten.
 
 mod markers;
 mod rpc;
+mod strays;
 mod verify;
 
 pub use verify::TransactionalWrite;
@@ -55,6 +57,7 @@ pub struct TransactionCoordinators {
     partition_budget: StateBudget,
     /// The IDs whose markers are being written. Each channel closes when that is done.
     completing: Mutex<HashMap<Name, watch::Receiver<()>>>,
+    strays: strays::StrayCache,
     stop: CancellationToken,
 }
 
@@ -85,6 +88,7 @@ impl TransactionCoordinators {
             id_budget: StateBudget::new(holder, memory.share(holder) / 4 * 3),
             partition_budget: StateBudget::new(holder, memory.share(holder)),
             completing: Mutex::default(),
+            strays: strays::StrayCache::default(),
             stop,
         });
         this.serve_other_brokers();

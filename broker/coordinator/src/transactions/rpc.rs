@@ -19,6 +19,7 @@ pub(super) const RPC_TIMEOUT: Duration = Duration::from_secs(2);
 pub(super) enum Request {
     Verify(VerifyRequest),
     WriteMarkers(MarkerRequest),
+    ListStrays,
 }
 
 fn encode(message: &impl Serialize) -> Bytes {
@@ -39,6 +40,7 @@ impl TransactionCoordinators {
                         return Bytes::new();
                     };
                     match request {
+                        Request::ListStrays => encode(&this.local_strays().await),
                         Request::Verify(request) => encode(&this.handle_verify(&request).await),
                         Request::WriteMarkers(request) => {
                             encode(&this.handle_markers(&request).await)
