@@ -10,7 +10,7 @@ from contextlib import closing
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.admin import Admin
-from harness.clients import TIMEOUT_S, consume, create_topic
+from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from_start
 from harness.systems import REPOSITORY, Millrace
 from harness.wait import wait_until
 
@@ -407,3 +407,39 @@ def test_broker_that_lost_its_first_directory_deletes_only_deleted_topics(cluste
     assert_contains(cluster, range(4))
     assert "replica deleted" in node.log()
     assert strays(node) == []
+
+
+def test_restore_after_an_accepted_loss_reuses_no_producer_id(start_cluster):
+    cluster = start_cluster(nodes=1, node_settings=two_directories)
+    node = cluster.nodes[1]
+    create_topic(cluster, "orders")
+    create_topic(cluster, "damaged")
+    produce(cluster, "orders", [(b"key", b"before")])
+    node.stop()
+    segment = max((node.directory / "data" / "log").glob("*.log"))
+    segment.write_bytes(segment.read_bytes().replace(b"damaged", b"DAMAGED"))
+    segment.with_name("accept-data-loss").touch()
+    node.start()
+    assert "discarding the corrupt end of the log" in node.log()
+    back_up(cluster)
+    restore(cluster)
+    produce(cluster, "orders", [(b"key", b"after")])
+    assert read_from_start(cluster, "orders", 1, 2) == [(b"key", b"before"), (b"key", b"after")]
+
+
+def test_sole_static_voter_joins_the_recovered_cluster(start_cluster):
+    cluster = start_cluster(nodes=1)
+    voter, survivor = cluster.nodes[1], cluster.add_node()
+    create_topic(cluster, "orders", replica_assignment=[[2]])
+    produce(cluster, "orders", [(b"key", b"value")])
+    voter.kill()
+    survivor.kill()
+    follow(survivor, "millrace recover server.properties --lost 0,2", {"0,2": "1 --yes"})
+    survivor.start()
+    shutil.rmtree(voter.directory / "data")
+    del voter.settings["controller.quorum.voters"]
+    voter.settings["controller.quorum.bootstrap.servers"] = f"127.0.0.1:{survivor.controller_port}"
+    voter.format(cluster.id, "--no-initial-controllers")
+    voter.start()
+    move(cluster, [1])
+    assert read_from_start(cluster, "orders", 1, 1) == [(b"key", b"value")]
