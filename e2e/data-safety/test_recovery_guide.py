@@ -16,7 +16,8 @@ from harness.wait import wait_until
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka has no such recovery tools")
 
-GUIDE = (REPOSITORY / "docs" / "recover.md").read_text()
+GUIDE = "".join((REPOSITORY / "docs" / name).read_text() for name in ("recover.md", "cluster.md"))
+ACCEPT = "millrace accept-data-loss server.properties --nodes 3"
 FORMAT = "kafka-storage.sh format --ignore-formatted -t <cluster id> -c server.properties"
 RESTORE = "millrace metadata restore server.properties cluster.backup"
 JOIN = "millrace metadata join server.properties"
@@ -409,20 +410,46 @@ def test_broker_that_lost_its_first_directory_deletes_only_deleted_topics(cluste
     assert strays(node) == []
 
 
-def test_restore_after_an_accepted_loss_reuses_no_producer_id(start_cluster):
+def damage_and_mark(node):
+    """Stops a node, and corrupts its first log where it contains the word `damaged`."""
+    node.stop()
+    segment = max((node.directory / "data" / "log").glob("*.log"))
+    segment.write_bytes(segment.read_bytes().replace(b"damaged", b"DAMAGED"))
+    segment.with_name("accept-data-loss").touch()
+
+
+@pytest.mark.parametrize("voters", [1, 3])
+def test_accepted_loss_among_several_nodes_keeps_the_only_copy(start_cluster, voters):
+    cluster = start_cluster(nodes=voters)
+    node, other = cluster.nodes[1], cluster.add_node()
+    create_orders(cluster, [1])
+    create_topic(cluster, "damaged", replica_assignment=[[1, 2]])
+    produce(cluster, "damaged", [(b"key", b"value")])
+    damage_and_mark(node)
+    assert "other nodes" in follow(node, ACCEPT, {"3": "1"}, succeeds=False)
+    assert "accept-data-loss" in follow(node, JOIN, succeeds=False)
+    follow(node, ACCEPT, {"3": str(voters + 1)})
+    if voters == 1:
+        other.kill()
+        follow(other, "millrace recover server.properties --lost 0,2", {"0,2": "1 --yes"})
+        other.start()
+        del node.settings["controller.quorum.voters"]
+        node.settings["controller.quorum.bootstrap.servers"] = f"127.0.0.1:{other.controller_port}"
+    node.start()
+    assert ("orders", 0, 4) in strays(node)
+    follow(node, ADOPT)
+    assert_contains(cluster, range(4))
+
+
+def test_accepted_loss_on_a_single_node_reuses_no_producer_id(start_cluster):
     cluster = start_cluster(nodes=1, node_settings=two_directories)
     node = cluster.nodes[1]
     create_topic(cluster, "orders")
     create_topic(cluster, "damaged")
     produce(cluster, "orders", [(b"key", b"before")])
-    node.stop()
-    segment = max((node.directory / "data" / "log").glob("*.log"))
-    segment.write_bytes(segment.read_bytes().replace(b"damaged", b"DAMAGED"))
-    segment.with_name("accept-data-loss").touch()
+    damage_and_mark(node)
+    follow(node, ACCEPT, {"3": "1"})
     node.start()
-    assert "discarding the corrupt end of the log" in node.log()
-    back_up(cluster)
-    restore(cluster)
     produce(cluster, "orders", [(b"key", b"after")])
     assert read_from_start(cluster, "orders", 1, 2) == [(b"key", b"before"), (b"key", b"after")]
 

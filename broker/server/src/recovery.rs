@@ -6,14 +6,18 @@
 
 use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
+use millrace_storage::log::ACCEPT_LOSS_FILE;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, ErrorKind, Read as _, Write as _};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use uuid::Uuid;
 
 pub const FILE: &str = "recovery.json";
+
+/// Exists in a log directory until `millrace accept-data-loss` has finished with it.
+pub const LOSS_PENDING_FILE: &str = "data-loss-pending";
 
 const FORMAT: u32 = 1;
 
@@ -98,6 +102,8 @@ pub enum RecoveryFileError {
          same settings before starting the broker"
     )]
     Unfinished { path: String },
+    #[error("{path} is marked to accept a data loss: run `millrace accept-data-loss` first")]
+    PendingLoss { path: String },
     #[error(
         "{path} belongs to broker {broker} of cluster {cluster_id}: it was copied from another \
          broker"
@@ -107,6 +113,22 @@ pub enum RecoveryFileError {
         broker: BrokerId,
         cluster_id: String,
     },
+}
+
+/// Returns true if `millrace accept-data-loss` has yet to run, or to finish, on a log directory.
+pub fn has_pending_loss(directory: &Path) -> bool {
+    directory.join("log").join(ACCEPT_LOSS_FILE).exists()
+        || directory.join(LOSS_PENDING_FILE).exists()
+}
+
+/// Must precede opening the directories, which would truncate a marked log.
+pub fn ensure_no_pending_loss(directories: &[PathBuf]) -> Result<(), RecoveryFileError> {
+    match directories.iter().find(|path| has_pending_loss(path)) {
+        Some(path) => Err(RecoveryFileError::PendingLoss {
+            path: path.display().to_string(),
+        }),
+        None => Ok(()),
+    }
 }
 
 impl Recovery {

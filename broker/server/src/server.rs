@@ -329,6 +329,7 @@ fn load_recovery(
     config: &BrokerConfig,
     identity: &BrokerIdentity,
 ) -> Result<Option<Recovery>, ServerError> {
+    crate::recovery::ensure_no_pending_loss(&config.log_dirs)?;
     let directory = &config.log_dirs[0];
     let Some(recovery) = Recovery::read(directory)? else {
         return Ok(None);

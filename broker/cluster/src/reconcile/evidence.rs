@@ -27,7 +27,8 @@ pub fn is_assigned(
     };
     partition.peer_of(broker).is_some_and(|peer| {
         // An unclean election or an adoption gives the chosen replica a new peer ID.
-        let was_chosen = label.peer < peer && partition.election_won_by(peer).is_some();
+        let last_peer = label.peer & !ReplicaLabel::RETIRED_PEER;
+        let was_chosen = last_peer < peer && partition.election_won_by(peer).is_some();
         was_chosen || (label.peer == peer && label.topic_id == topic_id)
     })
 }

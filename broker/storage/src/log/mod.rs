@@ -45,6 +45,7 @@ pub use end_marker::EndMarker;
 pub use error::Error;
 pub use format::decode_record;
 pub use reader::LogReader;
+pub use recovery::ACCEPT_LOSS_FILE;
 pub use writer::{PendingSync, ReleasedSegment, SharedLog};
 
 use millrace_common::ports::GroupId;

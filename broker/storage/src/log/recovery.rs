@@ -21,7 +21,7 @@ use tracing::warn;
 const CHUNK_BYTES: u64 = 1 << 20;
 
 /// An administrator creates this file to have the next open discard the corrupt end of the log.
-pub(super) const ACCEPT_LOSS_FILE: &str = "accept-data-loss";
+pub const ACCEPT_LOSS_FILE: &str = "accept-data-loss";
 
 pub(super) type Replay<'a, E> = &'a mut dyn FnMut(RecordLocation, Record) -> Result<(), E>;
 

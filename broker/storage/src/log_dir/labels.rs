@@ -31,6 +31,10 @@ pub struct ReplicaLabel {
 }
 
 impl ReplicaLabel {
+    /// A bit that is set in `peer` if the replica has lost entries or votes. It then matches no
+    /// assigned peer, and can run again only under a new peer ID.
+    pub const RETIRED_PEER: PeerId = 1 << 63;
+
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = BytesMut::new();
         out.put_u8(rows::VERSION);

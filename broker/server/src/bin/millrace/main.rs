@@ -33,6 +33,8 @@ struct Arguments {
 
 #[derive(Subcommand)]
 enum Command {
+    /// Discard the corrupt end of a stopped broker's logs that are marked with log/accept-data-loss
+    AcceptDataLoss(recover::accept_loss::AcceptLossOptions),
     /// Print the contents of a broker's data files without modifying them, like kafka-dump-log
     DumpLog(dump_log::DumpLogOptions),
     /// Back up the cluster metadata, or bootstrap a cluster from a backup
@@ -51,9 +53,11 @@ fn main() -> ExitCode {
     // The broker logs at info level. The other commands print their own output and only log
     // warnings.
     let level = match &command {
-        Command::DumpLog(_) | Command::Metadata(_) | Command::Recover(_) | Command::Strays(_) => {
-            LevelFilter::WARN
-        }
+        Command::AcceptDataLoss(_)
+        | Command::DumpLog(_)
+        | Command::Metadata(_)
+        | Command::Recover(_)
+        | Command::Strays(_) => LevelFilter::WARN,
         Command::Server(_) => LevelFilter::INFO,
     };
     let filter = EnvFilter::builder()
@@ -75,6 +79,10 @@ fn main() -> ExitCode {
         false => log.with(lines.json().flatten_event(true)).init(),
     }
     let result = match command {
+        Command::AcceptDataLoss(options) => {
+            serve::load(&options.broker.settings, &options.broker.overrides)
+                .and_then(|config| recover::accept_loss::run(&options, &config))
+        }
         Command::DumpLog(options) => dump_log::run(&options),
         Command::Metadata(options) => backup::run(&options, serve::load),
         Command::Recover(options) => serve::load(&options.settings, &options.overrides)

@@ -123,14 +123,14 @@ fn rewrite(
     }))
 }
 
-fn single_voter(peer: PeerId) -> ConfState {
+pub(super) fn single_voter(peer: PeerId) -> ConfState {
     ConfState {
         voters: vec![peer],
         ..ConfState::default()
     }
 }
 
-fn rewound_metadata(
+pub(super) fn rewound_metadata(
     log_dirs: &OfflineLogDirs,
     fenced: &BTreeSet<PeerId>,
     last_index: u64,

@@ -9,6 +9,7 @@
 //! The recovery is recorded in `recovery.json`. At its next start, the broker logs what was
 //! recovered and marks the lost replicas in the metadata.
 
+pub mod accept_loss;
 mod execute;
 mod plan;
 mod print;

@@ -9,6 +9,7 @@ use millrace_metadata::{self as metadata, MetadataStateMachine, UncleanElection}
 use millrace_replica::survivor_membership;
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_rocksdb::directory::ReadOnlyLogDir;
+use millrace_server::recovery::ensure_no_pending_loss;
 use millrace_storage::disk::OsDisk;
 use millrace_storage::log_dir::{GroupStartState, LogDir, LogDirOptions};
 use millrace_storage::moving;
@@ -37,11 +38,18 @@ pub struct OfflineLogDirs {
 impl OfflineLogDirs {
     /// Opens the directories in `log.dirs`, and fails if any of them cannot be opened.
     pub fn open(config: &BrokerConfig) -> Result<OfflineLogDirs, String> {
+        ensure_no_pending_loss(&config.log_dirs).map_err(|error| error.to_string())?;
         OfflineLogDirs::open_matching(config, ReadOnlyLogDir::is_log_dir)
     }
 
     /// Like [`Self::open`], but also initializes directories that were formatted and never used.
     pub fn open_or_init(config: &BrokerConfig) -> Result<OfflineLogDirs, String> {
+        ensure_no_pending_loss(&config.log_dirs).map_err(|error| error.to_string())?;
+        OfflineLogDirs::open_accepting_loss(config)
+    }
+
+    /// Like [`Self::open_or_init`], but truncates the corrupt logs that are marked for it.
+    pub(super) fn open_accepting_loss(config: &BrokerConfig) -> Result<OfflineLogDirs, String> {
         OfflineLogDirs::open_matching(config, |_| true)
     }
 

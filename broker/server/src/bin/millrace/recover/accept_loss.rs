@@ -1,0 +1,122 @@
+//! `millrace accept-data-loss`: discards the corrupt end of the shared logs that an administrator
+//! has marked, and keeps their replicas from continuing as though they had lost nothing.
+//!
+//! Opening a log truncates it and removes the mark, so [`LOSS_PENDING_FILE`] is written first and
+//! removed last. Every step in between can be repeated.
+
+use super::execute::{rewound_metadata, single_voter};
+use super::survey::OfflineLogDirs;
+use crate::backup::BrokerArgs;
+use millrace_config::BrokerConfig;
+use millrace_metadata::GROUP;
+use millrace_server::recovery::{LOSS_PENDING_FILE, has_pending_loss};
+use millrace_storage::log_dir::{GroupRewrite, LogDir, ReplicaLabel};
+use millrace_wire::meta_properties::random_replica_id;
+use std::collections::BTreeSet;
+use std::fmt::Display;
+use std::fs::{self, File};
+use std::num::NonZeroU32;
+use std::path::Path;
+
+#[derive(clap::Args)]
+pub struct AcceptLossOptions {
+    #[command(flatten)]
+    pub broker: BrokerArgs,
+    /// The number of nodes in the cluster, including stopped ones. The damaged metadata may not
+    /// list them all
+    #[arg(long)]
+    nodes: NonZeroU32,
+}
+
+pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), String> {
+    let mut marked = config.log_dirs.clone();
+    marked.retain(|path| has_pending_loss(path));
+    if marked.is_empty() {
+        return Err("no log directory contains the file log/accept-data-loss".to_owned());
+    }
+    for path in &marked {
+        File::create(path.join(LOSS_PENDING_FILE))
+            .and_then(|_| File::open(path)?.sync_all())
+            .map_err(|error| failed(path, error))?;
+    }
+    let log_dirs = OfflineLogDirs::open_accepting_loss(config)?;
+    if options.nodes.get() == 1 {
+        rewind_single_node(&log_dirs)?;
+    } else {
+        for (path, log_dir) in &log_dirs.dirs {
+            if marked.contains(path) {
+                mark_strays(path, log_dir)?;
+            }
+        }
+        if marked.first() == config.log_dirs.first() {
+            replace_metadata_replica(&log_dirs)?;
+        }
+    }
+    for path in &marked {
+        fs::remove_file(path.join(LOSS_PENDING_FILE))
+            .and_then(|()| File::open(path)?.sync_all())
+            .map_err(|error| failed(path, error))?;
+    }
+    println!("Done. Start this broker, and run `millrace strays list`.");
+    Ok(())
+}
+
+/// Skips the IDs and the leader epochs that the discarded entries may have used.
+fn rewind_single_node(log_dirs: &OfflineLogDirs) -> Result<(), String> {
+    let (path, first) = log_dirs.first()?;
+    let report = log_dirs.report()?;
+    let replica = report
+        .metadata
+        .as_ref()
+        .ok_or("the metadata is unreadable; see \"Restore the metadata\" in docs/recover.md")?;
+    let membership = replica.memberships.last();
+    let is_alone = membership.is_some_and(|members| members.all().eq([replica.peer]));
+    if !is_alone || report.brokers.keys().any(|id| *id != report.broker) {
+        return Err("the cluster has other nodes; run again with the correct --nodes".to_owned());
+    }
+    let (state_machine, rewind) = rewound_metadata(log_dirs, &BTreeSet::new(), replica.last_index)?;
+    let rewrite = GroupRewrite {
+        group: GROUP,
+        term: rewind.term.max(replica.term),
+        applied: rewind.index,
+        conf_state: single_voter(replica.peer),
+        state_machine,
+        discard_entries: true,
+    };
+    first
+        .rewrite(&[rewrite])
+        .map_err(|error| failed(path, error))
+}
+
+/// Marks every partition replica. Even a sole voter may have gained peers in the discarded entries.
+fn mark_strays(path: &Path, log_dir: &LogDir) -> Result<(), String> {
+    let corrupt = log_dir.corrupt_groups().into_keys();
+    let groups = log_dir.group_ids().into_iter().chain(corrupt);
+    let labels = groups.filter(|group| *group != GROUP).map(|group| {
+        let mut label = log_dir.label(group).as_deref().cloned().unwrap_or_default();
+        label.peer |= ReplicaLabel::RETIRED_PEER;
+        label.assigned_at = None;
+        (group, label)
+    });
+    log_dir
+        .set_labels(labels.collect())
+        .map_err(|error| failed(path, error))
+}
+
+fn replace_metadata_replica(log_dirs: &OfflineLogDirs) -> Result<(), String> {
+    let (path, first) = log_dirs.first()?;
+    first.reset(GROUP).map_err(|error| failed(path, error))?;
+    let mut meta = log_dirs.meta.clone();
+    meta.metadata_replica = Some(random_replica_id());
+    meta.write(path).map_err(|error| error.to_string())?;
+    println!(
+        "This broker will fetch the metadata from the other nodes. If they lack a majority of the \
+         voters, first run `millrace recover --lost {}` on them.",
+        meta.node_id
+    );
+    Ok(())
+}
+
+fn failed(path: &Path, error: impl Display) -> String {
+    format!("{}: {error}", path.display())
+}
