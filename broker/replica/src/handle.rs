@@ -404,8 +404,7 @@ impl PartitionHandle {
         Ok(None)
     }
 
-    /// Returns the largest timestamp in the log, or `None` if there is none. Deleted records that
-    /// share a file with live records may be included.
+    /// Returns the largest timestamp in the log, or `None` if there is none. May read from disk.
     pub fn max_timestamp(&self) -> Result<Option<i64>, ReadError> {
         let positions = self.positions();
         let (from, upto) = (positions.log_start, positions.high_watermark);

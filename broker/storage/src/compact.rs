@@ -7,11 +7,25 @@
 use super::column_families::RowChange;
 use super::error::Error;
 use super::keys;
-use super::log_dir::{LOCK_POISONED, LogDir};
+use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir};
 use super::rows::{GroupRow, SealedRun};
+use super::seal::PackedRows;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
+use std::sync::Arc;
+
+/// An entry's base offset, batches and largest timestamp.
+pub(super) type RunEntry = (Offset, Bytes, i64);
+
+/// A change to one group's runs. See [`LogDir::replace_runs`].
+pub(super) struct RunReplacement {
+    pub group: Arc<GroupStorage>,
+    pub old: Vec<SealedRun>,
+    pub entries: Vec<RunEntry>,
+    pub cleaned_to: Offset,
+    pub purged_to: Option<Offset>,
+}
 
 impl LogDir {
     /// Returns a group's sealed runs, oldest first, and the offset up to which they are compacted.
@@ -53,16 +67,52 @@ impl LogDir {
         cleaned_to: Offset,
         purged_to: Option<Offset>,
     ) -> Result<bool, Error> {
-        let (Some(first), Some(last)) = (old.first(), old.last()) else {
+        if old.is_empty() {
             return Ok(false);
+        }
+        let replacement = RunReplacement {
+            group: self.group(id)?,
+            old: old.to_vec(),
+            entries,
+            cleaned_to,
+            purged_to,
         };
-        let group = self.group(id)?;
-        let (generation, runs) = {
-            let sealed = group.sealed.lock().expect(LOCK_POISONED);
-            (sealed.row.generation + 1, sealed.runs.clone())
-        };
+        Ok(self.replace_runs_of_groups(vec![replacement])?.is_empty())
+    }
+
+    /// Like [`LogDir::replace_runs`] for several distinct groups, which share one row update and
+    /// the files of their small runs. Returns the groups that changed concurrently.
+    pub(super) fn replace_runs_of_groups(
+        &self,
+        mut replacements: Vec<RunReplacement>,
+    ) -> Result<Vec<GroupId>, Error> {
         let _placement = self.placement_lock.read().expect(LOCK_POISONED);
         drop(self.lock_rows()?);
+        let mut packed_rows = PackedRows::new();
+        let mut added = Vec::new();
+        for replacement in &mut replacements {
+            added.push(self.write_generation(replacement, &mut packed_rows)?);
+        }
+        self.ingest_packed(packed_rows, &mut |_| ())?;
+        self.switch_generations(&replacements, added)
+    }
+
+    /// Turns a replacement's entries into runs. Ingests the large ones, and adds the records of the
+    /// small ones to `packed_rows`.
+    fn write_generation(
+        &self,
+        replacement: &mut RunReplacement,
+        packed_rows: &mut PackedRows,
+    ) -> Result<Vec<SealedRun>, Error> {
+        let entries = std::mem::take(&mut replacement.entries);
+        let (Some(first), Some(last)) = (replacement.old.first(), replacement.old.last()) else {
+            return Ok(Vec::new());
+        };
+        let id = replacement.group.log.id();
+        let (generation, runs) = {
+            let sealed = replacement.group.sealed.lock().expect(LOCK_POISONED);
+            (sealed.row.generation + 1, sealed.runs.clone())
+        };
         let excluded = self.drop_orphans(id, &runs)?;
         let mut added = Vec::new();
         let mut chunks = split_into_runs(entries, self.options.max_run_bytes)
@@ -91,13 +141,16 @@ impl LogDir {
                 max_timestamp_ms,
                 packed_family: packed,
             };
-            let rows = chunk
+            let mut rows = chunk
                 .into_iter()
                 .map(|(base, data, _)| (keys::record(id, generation, base), data));
-            let written = self
-                .column_families
-                .ingest(keys::column_family(id, &run), &mut rows.into_iter())?;
-            self.counters.ingested(written);
+            let family = keys::column_family(id, &run);
+            if packed.is_some() {
+                packed_rows.entry(family).or_default().extend(rows);
+            } else {
+                let written = self.column_families.ingest(family, &mut rows)?;
+                self.counters.ingested(written);
+            }
             added.push(run);
             base = next;
         }
@@ -111,45 +164,70 @@ impl LogDir {
                 packed_family: None,
             });
         }
+        Ok(added)
+    }
+
+    /// Switches each group to its `added` runs in one row update, and drops the old runs. Returns
+    /// the groups that changed concurrently, whose new runs are dropped instead.
+    fn switch_generations(
+        &self,
+        replacements: &[RunReplacement],
+        added: Vec<Vec<SealedRun>>,
+    ) -> Result<Vec<GroupId>, Error> {
+        // Only the holder of this lock may lock the sealed state of several groups.
         let mut rows = self.lock_rows()?;
-        let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
-        if sealed.deleted || sealed.frozen || !old.iter().all(|run| sealed.runs.contains(run)) {
-            let (deleted, runs) = (sealed.deleted, sealed.runs.clone());
-            drop(sealed);
-            match deleted {
-                false => _ = self.drop_orphans(id, &runs)?,
-                true if self.has_group_or_copy(id) => {}
-                true => _ = self.drop_orphans(id, &[])?,
+        let mut changes: Vec<RowChange> = Vec::new();
+        let (mut ready, mut stale) = (Vec::new(), Vec::new());
+        for (replacement, added) in replacements.iter().zip(added) {
+            let (id, old) = (replacement.group.log.id(), &replacement.old);
+            let sealed = replacement.group.sealed.lock().expect(LOCK_POISONED);
+            if sealed.deleted || sealed.frozen || !old.iter().all(|run| sealed.runs.contains(run)) {
+                stale.push((id, sealed.deleted, sealed.runs.clone()));
+                continue;
             }
-            return Ok(false);
+            let row = GroupRow {
+                generation: added
+                    .first()
+                    .map_or(sealed.row.generation, |run| run.generation),
+                cleaned_to: replacement.cleaned_to,
+                ..sealed.row.clone()
+            };
+            changes.push((keys::group(id), Some(row.encode())));
+            changes.extend(old.iter().map(|run| (keys::run(id, run), None)));
+            changes.extend(
+                added
+                    .iter()
+                    .map(|run| (keys::run(id, run), Some(run.encode()))),
+            );
+            ready.push((id, replacement, sealed, row, added));
         }
-        let row = GroupRow {
-            generation,
-            cleaned_to,
-            ..sealed.row.clone()
-        };
-        let mut changes: Vec<RowChange> = vec![(keys::group(id), Some(row.encode()))];
-        changes.extend(old.iter().map(|run| (keys::run(id, run), None)));
-        changes.extend(
-            added
-                .iter()
-                .map(|run| (keys::run(id, run), Some(run.encode()))),
-        );
-        self.commit_rows(&mut rows, &changes)?;
-        sealed.row = row;
-        if let Some(purged_to) = purged_to {
-            sealed.purges.record(generation, purged_to);
+        if !changes.is_empty() {
+            self.commit_rows(&mut rows, &changes)?;
         }
-        sealed.runs.retain(|run| !old.contains(run));
-        sealed.runs.extend(added);
-        sealed.runs.sort_by_key(|run| run.base_offset);
-        drop(sealed);
-        for run in old {
-            let (from, to) = keys::record_range(id, run);
+        let mut replaced = Vec::new();
+        for (id, replacement, mut sealed, row, added) in ready {
+            if let Some(purged_to) = replacement.purged_to {
+                sealed.purges.record(row.generation, purged_to);
+            }
+            sealed.row = row;
+            sealed.runs.retain(|run| !replacement.old.contains(run));
+            sealed.runs.extend(added);
+            sealed.runs.sort_by_key(|run| run.base_offset);
+            replaced.extend(replacement.old.iter().map(|run| (id, *run)));
+        }
+        for (id, run) in replaced {
+            let (from, to) = keys::record_range(id, &run);
             self.column_families
-                .drop_range(keys::column_family(id, run), &from, &to)?;
+                .drop_range(keys::column_family(id, &run), &from, &to)?;
         }
-        Ok(true)
+        for (id, deleted, runs) in &stale {
+            match *deleted {
+                false => _ = self.drop_orphans(*id, runs)?,
+                true if self.has_group_or_copy(*id) => {}
+                true => _ = self.drop_orphans(*id, &[])?,
+            }
+        }
+        Ok(stale.into_iter().map(|(id, ..)| id).collect())
     }
 }
 

@@ -12,7 +12,7 @@ use super::rows::SealedRun;
 use bytes::{Bytes, BytesMut};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use millrace_wire::batch::BatchHeader;
+use millrace_wire::batch::{BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, split};
 use std::sync::TryLockError;
 
 /// Bounds the retries when an entry is sealed, or its run is replaced, between lookup and read.
@@ -159,7 +159,8 @@ impl LogDir {
         Ok(found)
     }
 
-    /// Returns the largest timestamp of the runs and entries that overlap `from..upto`.
+    /// Returns the largest timestamp of the runs and entries that overlap `from..upto`, without
+    /// the records below `from`. May read the run or entry that contains `from`.
     pub fn max_timestamp(
         &self,
         group: GroupId,
@@ -169,14 +170,37 @@ impl LogDir {
         let group = self.group(group)?;
         // Check the log first: an entry that is sealed concurrently appears in a run before it
         // leaves the log.
-        let in_log = group.log.max_timestamp(from, upto);
+        let first_entry = group.log.pieces(from, upto, 1);
+        let mut read_to = first_entry.map_or(from, |first| first.next_offset.max(from));
+        let mut largest = group.log.max_timestamp(read_to, upto);
         let sealed = group.sealed.lock().expect(LOCK_POISONED);
-        let runs = sealed
-            .runs
-            .iter()
-            .filter(|run| run.next_offset > from && run.base_offset < upto);
-        let in_runs = runs.map(|run| run.max_timestamp_ms).max();
-        Ok(in_runs.max(in_log).filter(|timestamp| *timestamp >= 0))
+        let overlaps = |run: &&SealedRun| run.next_offset > from && run.base_offset < upto;
+        for run in sealed.runs.iter().rev().filter(overlaps) {
+            if run.base_offset >= from {
+                largest = largest.max(Some(run.max_timestamp_ms));
+            } else if Some(run.max_timestamp_ms) > largest {
+                read_to = read_to.max(run.next_offset);
+            }
+        }
+        drop(sealed);
+        let id = group.log.id();
+        let mut range = ReadRange {
+            from,
+            upto: read_to.min(upto),
+            max_bytes: READAHEAD_BYTES as u64,
+        };
+        loop {
+            let data = self.read(id, range)?;
+            let Some(last) = batches(&data).last() else {
+                return Ok(largest.filter(|timestamp| *timestamp >= 0));
+            };
+            let found = max_timestamp_from(data, from).map_err(|error| Error::Group {
+                group: id,
+                reason: format!("cannot decode offset {}: {error}", range.from),
+            })?;
+            largest = largest.max(found);
+            range.from = Offset(last.next_offset());
+        }
     }
 
     /// Estimates the bytes between two offsets by counting whole runs and entries, and may stop
@@ -267,6 +291,29 @@ impl LogDir {
             })?;
         Ok(more)
     }
+}
+
+/// Returns the largest timestamp of the records in `data` at or after `from`.
+fn max_timestamp_from(
+    data: Bytes,
+    from: Offset,
+) -> Result<Option<i64>, Box<dyn std::error::Error>> {
+    let mut largest: Option<i64> = None;
+    for batch in split(data) {
+        let batch = batch?;
+        let header = batch.header();
+        if header.base_offset >= from.0 && header.record_count > 0 {
+            largest = largest.max(Some(header.max_timestamp_ms));
+            continue;
+        }
+        for record in batch.records(MAX_DECOMPRESSED_BATCH_BYTES)? {
+            let record = record?;
+            if header.base_offset + i64::from(record.offset_delta) >= from.0 {
+                largest = largest.max(Some(header.timestamp_ms(&record)));
+            }
+        }
+    }
+    Ok(largest)
 }
 
 fn read_after_runs(

@@ -30,7 +30,7 @@ use std::sync::Arc;
 
 /// Runs totaling about this size share one row update, and the small ones share one file. This
 /// bounds the memory that one call uses.
-const MAX_SEAL_BATCH_BYTES: u64 = 32 << 20;
+pub(super) const MAX_SEAL_BATCH_BYTES: u64 = 32 << 20;
 
 /// A large run is read in chunks of this size, so that the data is still in the CPU cache when it
 /// is written.
@@ -290,14 +290,24 @@ impl LogDir {
         report: &mut SealReport,
         throttle: &mut dyn FnMut(u64),
     ) -> Result<(), Error> {
-        for (family, mut rows) in batch.rows {
+        self.ingest_packed(batch.rows, throttle)?;
+        self.write_rows(batch.updates, report)
+    }
+
+    /// Ingests one file per column family.
+    pub(super) fn ingest_packed(
+        &self,
+        packed: PackedRows,
+        throttle: &mut dyn FnMut(u64),
+    ) -> Result<(), Error> {
+        for (family, mut rows) in packed {
             rows.sort_by(|a, b| a.0.cmp(&b.0));
             let bytes = self
                 .column_families
                 .ingest(family, &mut throttled(rows, throttle))?;
             self.counters.ingested(bytes);
         }
-        self.write_rows(batch.updates, report)
+        Ok(())
     }
 
     /// Writes the rows of all these groups in one durable update, then updates the in-memory state.
@@ -358,6 +368,9 @@ impl LogDir {
 
 type Row = (Vec<u8>, Bytes);
 
+/// The records of small runs that will share files.
+pub(super) type PackedRows = BTreeMap<ColumnFamily, Vec<Row>>;
+
 fn throttled(
     rows: impl IntoIterator<Item = Row>,
     throttle: &mut dyn FnMut(u64),
@@ -369,7 +382,7 @@ fn throttled(
 /// Runs whose rows are not yet written, and the records of the small runs, which will share a file.
 #[derive(Default)]
 struct SealBatch<'a> {
-    rows: BTreeMap<ColumnFamily, Vec<(Vec<u8>, Bytes)>>,
+    rows: PackedRows,
     updates: Vec<RowUpdate<'a>>,
     bytes: u64,
 }

@@ -7,6 +7,7 @@
 use super::ErasureHost;
 use crate::error::Error;
 use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::seal::{Checkpoint, MAX_SEAL_BATCH_BYTES};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
@@ -15,7 +16,7 @@ use std::sync::atomic::Ordering;
 /// A pass abandons a segment or a group after this many consecutive steps without progress.
 const MAX_STALLED_STEPS: u32 = 16;
 
-/// The number of groups that one step checks. A step changes the runs of at most one.
+/// The number of groups that one step sweeps and trims, unless their runs are large.
 const MAX_GROUPS_PER_STEP: usize = 64;
 
 #[derive(Debug, thiserror::Error)]
@@ -122,34 +123,47 @@ impl ErasurePass {
         &mut self,
         log_dir: &LogDir,
         running: &BTreeMap<GroupId, Offset>,
-        mut from: GroupId,
+        from: GroupId,
     ) -> Result<PassProgress, Error> {
+        let (mut checkpoints, mut bytes, mut next) = (Vec::new(), 0, Some(from));
         for _ in 0..MAX_GROUPS_PER_STEP {
-            let next =
-                log_dir.sweep_through_next_group(from, &mut |error| self.fail(error.into()))?;
-            let Some(id) = next else {
-                self.enter(PassStage::Purge);
+            let Some(at) = next.filter(|_| bytes < MAX_SEAL_BATCH_BYTES) else {
                 break;
             };
+            let swept =
+                log_dir.sweep_through_next_group(at, &mut |error| self.fail(error.into()))?;
+            next = swept.map(|id| GroupId(id.0 + 1));
             // A replica that is not running is exempt.
-            if running.contains_key(&id) {
-                match log_dir.trim_runs(id) {
-                    Ok(true) | Err(Error::UnknownGroup(_)) => {}
-                    Ok(false) => {
-                        if self.may_retry(ErasureError::GroupBusy(id)) {
-                            return Ok(PassProgress::Waiting);
-                        }
-                    }
-                    Err(error) => self.fail(error.into()),
-                }
-            }
-            from = GroupId(id.0 + 1);
-            self.enter(PassStage::Runs(from));
-            if log_dir.erasure.runs_removed.load(Ordering::SeqCst) {
-                break;
+            let id = swept.filter(|id| running.contains_key(id));
+            if let Some(checkpoint) = id.and_then(|id| log_dir.stored_checkpoint(id)) {
+                bytes += log_dir.bytes_to_trim(&checkpoint);
+                checkpoints.push(checkpoint);
             }
         }
+        if let Some(busy) = self.trim(log_dir, &checkpoints).into_iter().min() {
+            if busy != from {
+                self.enter(PassStage::Runs(busy));
+            }
+            if self.may_retry(ErasureError::GroupBusy(busy)) {
+                return Ok(PassProgress::Waiting);
+            }
+            next = Some(GroupId(busy.0 + 1));
+        }
+        self.enter(next.map_or(PassStage::Purge, PassStage::Runs));
         Ok(PassProgress::Advanced)
+    }
+
+    /// Returns the busy groups. After a failure it tries each half, to isolate a bad group.
+    fn trim(&mut self, log_dir: &LogDir, checkpoints: &[Checkpoint]) -> Vec<GroupId> {
+        match log_dir.trim_runs(checkpoints) {
+            Ok(busy) => return busy,
+            Err(error) => self.fail(error.into()),
+        }
+        if checkpoints.len() < 2 {
+            return Vec::new();
+        }
+        let (left, right) = checkpoints.split_at(checkpoints.len() / 2);
+        [self.trim(log_dir, left), self.trim(log_dir, right)].concat()
     }
 
     fn purge(&mut self, host: &dyn ErasureHost, is_urgent: bool) -> Result<PassProgress, Error> {

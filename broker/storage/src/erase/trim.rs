@@ -4,8 +4,11 @@
 //! As in log compaction, both keep their offset ranges. Transaction markers hold no user data and
 //! are kept, because the index of aborted transactions refers to them.
 
+use crate::compact::{RunEntry, RunReplacement};
 use crate::error::Error;
-use crate::log_dir::LogDir;
+use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::rows::SealedRun;
+use crate::seal::Checkpoint;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
@@ -15,19 +18,55 @@ use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, split};
 type BatchError = Box<dyn std::error::Error>;
 
 impl LogDir {
-    /// Trims a group's runs to the log start offset in its row, which no crash can move back.
-    /// Returns false if the group is busy.
-    pub(super) fn trim_runs(&self, id: GroupId) -> Result<bool, Error> {
-        let checkpoint = self.stored_checkpoint(id).ok_or(Error::UnknownGroup(id))?;
+    /// Returns the size of the runs that trimming a group may drop or rewrite.
+    pub(super) fn bytes_to_trim(&self, checkpoint: &Checkpoint) -> u64 {
         let log_start = checkpoint.log_start();
-        self.expire(&checkpoint)?;
-        let (runs, cleaned_to) = self.sealed_runs(id)?;
-        let Some(run) = runs.first().filter(|run| run.base_offset < log_start) else {
-            return Ok(true);
-        };
-        if run.next_offset <= log_start {
-            return Ok(false);
+        self.sealed_runs(checkpoint.group).map_or(0, |(runs, _)| {
+            let affected = runs.iter().filter(|run| run.base_offset < log_start);
+            affected.map(|run| run.bytes).sum()
+        })
+    }
+
+    /// Trims runs to the log start offsets of stored checkpoints, which no crash can move back. The
+    /// groups share their syncs. Returns those that are busy.
+    pub(super) fn trim_runs(&self, checkpoints: &[Checkpoint]) -> Result<Vec<GroupId>, Error> {
+        self.expire_groups(checkpoints, u64::MAX)?;
+        let (mut busy, mut replacements) = (Vec::new(), Vec::new());
+        for checkpoint in checkpoints {
+            let (id, log_start) = (checkpoint.group, checkpoint.log_start());
+            let Ok(group) = self.group(id) else {
+                continue;
+            };
+            let (first, cleaned_to) = {
+                let sealed = group.sealed.lock().expect(LOCK_POISONED);
+                (sealed.runs.first().copied(), sealed.row.cleaned_to)
+            };
+            let Some(run) = first.filter(|run| run.base_offset < log_start) else {
+                continue;
+            };
+            if run.next_offset <= log_start {
+                busy.push(id);
+            } else if let Some(entries) = self.trim_run(id, &run, log_start)? {
+                replacements.push(RunReplacement {
+                    group,
+                    old: vec![run],
+                    entries,
+                    cleaned_to,
+                    purged_to: None,
+                });
+            }
         }
+        busy.extend(self.replace_runs_of_groups(replacements)?);
+        Ok(busy)
+    }
+
+    /// Returns what remains of a run, or `None` if it has no records below `log_start`.
+    fn trim_run(
+        &self,
+        id: GroupId,
+        run: &SealedRun,
+        log_start: Offset,
+    ) -> Result<Option<Vec<RunEntry>>, Error> {
         let (mut entries, mut is_changed, mut failure) = (Vec::new(), false, None);
         self.scan_run(id, run, &mut |base, data| {
             match trim_entry(data, log_start) {
@@ -45,8 +84,7 @@ impl LogDir {
         })?;
         match failure {
             Some(reason) => Err(Error::Group { group: id, reason }),
-            None if is_changed => self.replace_runs(id, &[*run], entries, cleaned_to, None),
-            None => Ok(true),
+            None => Ok(is_changed.then_some(entries)),
         }
     }
 }

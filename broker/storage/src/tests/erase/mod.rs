@@ -7,7 +7,7 @@ use crate::column_families::{ColumnFamilies as _, ColumnFamily};
 use crate::keys;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
-use model::{DELAY_SECONDS, ErasureModel};
+use model::{DELAY_SECONDS, ErasureModel, FIRST_TIMESTAMP_MS};
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 
@@ -170,4 +170,52 @@ fn age_grows_while_erasure_fails_or_does_not_run() {
     );
     let status = model.host.harness.log_dir.erasure_status();
     assert!(!status.pending_age(3_600_000).is_zero());
+}
+
+#[test]
+fn small_partitions_share_ingests_and_flushes() {
+    let mut model = ErasureModel::new();
+    let ids: Vec<u64> = (4..104).collect();
+    model.host.harness.create(&ids);
+    for _ in 0..2 {
+        for id in &ids {
+            model.append(*id, 2, 0);
+        }
+        model.host.harness.seal(&ids).expect("seal");
+    }
+    // The first run expires, and the second is rewritten.
+    for id in &ids {
+        model.advance_log_start(*id, 5);
+    }
+    let before = model.host.harness.column_families.ops();
+    model.run_seconds(DELAY_SECONDS / 2);
+    // Dropping a packed run needs no sync. The other operations are puts, flushes and ingests.
+    let drops = 2 * ids.len() as u64;
+    let others = model.host.harness.column_families.ops() - before - drops;
+    assert!(others < ids.len() as u64, "{others} operations");
+    assert_eq!(model.unerased_seconds(), None);
+    model.check_kept();
+}
+
+#[test]
+fn max_timestamp_ignores_records_below_the_log_start() {
+    for start in 0..=12 {
+        let mut model = ErasureModel::new();
+        for _ in 0..3 {
+            model.append(1, 2, 0);
+        }
+        model.advance_log_start(1, start);
+        let log_dir = model.host.harness.log_dir.clone();
+        let largest = || {
+            log_dir
+                .max_timestamp(group(1), Offset(start), Offset(12))
+                .expect("read")
+        };
+        let expected = (start < 12).then_some(FIRST_TIMESTAMP_MS - start);
+        assert_eq!(largest(), expected, "in the log");
+        model.host.harness.seal(&[1]).expect("seal");
+        assert_eq!(largest(), expected, "sealed");
+        model.run_seconds(DELAY_SECONDS);
+        assert_eq!(largest(), expected, "trimmed");
+    }
 }

@@ -24,6 +24,9 @@ const DELAY: Duration = Duration::from_secs(DELAY_SECONDS);
 /// Each record's value starts with this text and a unique number of six digits.
 const VALUE_PREFIX: &str = "value#";
 
+/// The timestamp at offset 0. It decreases by one with each offset.
+pub const FIRST_TIMESTAMP_MS: i64 = 1_000_000;
+
 pub struct FakeHost {
     pub harness: Harness,
     pub stopped: BTreeSet<GroupId>,
@@ -150,7 +153,7 @@ impl ErasureModel {
                 self.next_value += 1;
                 self.kept.insert((id, offset), self.next_value);
                 let value = format!("{VALUE_PREFIX}{:06}", self.next_value) + &".".repeat(padding);
-                builder.push(0, None, Some(value.as_bytes()));
+                builder.push(FIRST_TIMESTAMP_MS - offset, None, Some(value.as_bytes()));
             }
             data.extend_from_slice(&builder.build().expect("the batch is valid"));
         }
@@ -159,7 +162,7 @@ impl ErasureModel {
             kind: EntryKind::Batches,
             base_offset: base,
             offset_count: 2 * records as u32,
-            max_timestamp_ms: 0,
+            max_timestamp_ms: FIRST_TIMESTAMP_MS - base.0,
         };
         Entry {
             context: header.encode(),
