@@ -66,6 +66,19 @@ def test_removal_that_leaves_no_live_majority_waits_and_can_be_cancelled(start_c
     assert_available(cluster, records)
 
 
+def test_move_names_its_blocker_after_the_leader_has_lost_its_majority(start_cluster):
+    cluster, admin, records = start_with_topic(start_cluster, 3, [2, 3])
+    follower = cluster.nodes[2 if admin.partitions("orders")[0].leader == 3 else 3]
+    follower.kill()
+    request_reassignment(cluster, [1])
+
+    blocker = "partition orders-0 waits for a leader"
+    admin.wait_until("the status names the blocker", lambda: blocker in admin.balancer("status"))
+    follower.start()
+    wait_for_replicas(admin, [1])
+    assert_available(cluster, records)
+
+
 def test_graceful_stop_during_a_drain_keeps_the_partition_available(start_cluster):
     cluster, admin, records = start_with_topic(start_cluster, 3, [1, 2])
     stall_moves(admin)

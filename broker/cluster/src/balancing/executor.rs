@@ -333,14 +333,23 @@ impl Executor {
                     .entry(id)
                     .or_insert(BrokerStatus::Up { available_bytes });
             }
+            let has_stepped_down = |group: GroupId| {
+                let leader = leadership.live_leader(group);
+                let report = leader.and_then(|leader| reports.get(&leader.broker));
+                report.is_some_and(|report| report.leaderless.contains(&group))
+            };
             let plan = planner::plan(&PlannerInput {
                 image: &image,
                 brokers: &brokers,
                 partition: &|group| PartitionStatus {
                     load: load.partitions.get(&group).copied().unwrap_or_default(),
                     wait: load.waits.get(&group).copied(),
-                    mobility: mobility(&leadership, &image, group)
-                        .min(limits.get(&group).copied().unwrap_or_default()),
+                    mobility: if has_stepped_down(group) {
+                        Mobility::Offline
+                    } else {
+                        mobility(&leadership, &image, group)
+                            .min(limits.get(&group).copied().unwrap_or_default())
+                    },
                 },
                 is_balancing,
                 tolerance_percent: config.balancer_tolerance_percent,

@@ -2,6 +2,7 @@
 
 use crate::connections::dispatcher::{LOAD_REPORT, decode, encode};
 use crate::context::{Context, lock};
+use crate::leadership::Leadership;
 use crate::reconcile::EffectiveConfig;
 use futures_util::future::join_all;
 use millrace_balancer::{PartitionLoad, ReassignmentWait};
@@ -11,7 +12,7 @@ use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::Engine;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -28,31 +29,45 @@ pub(crate) struct LoadReport {
     /// The waiting reassignments of the partitions that the broker leads.
     #[serde(default)]
     waits: Vec<(GroupId, ReassignmentWait)>,
+    /// The partitions that have had no leader since the broker stepped down.
+    #[serde(default)]
+    pub leaderless: BTreeSet<GroupId>,
 }
 
 pub(super) struct LoadReporter {
     context: Arc<Context>,
+    leadership: Arc<Leadership>,
     /// With the time of the previous report. It is locked during a report, so that a hung disk
     /// occupies only one thread.
     state: Arc<Mutex<(EffectiveConfig, Instant)>>,
 }
 
 impl LoadReporter {
-    pub fn new(context: Arc<Context>, config: Arc<BrokerConfig>) -> LoadReporter {
+    pub fn new(
+        context: Arc<Context>,
+        leadership: Arc<Leadership>,
+        config: Arc<BrokerConfig>,
+    ) -> LoadReporter {
         let state = Arc::new(Mutex::new((EffectiveConfig::new(config), Instant::now())));
-        LoadReporter { context, state }
+        LoadReporter {
+            context,
+            leadership,
+            state,
+        }
     }
 
     pub async fn report(&self) -> Option<LoadReport> {
         let mut state = self.state.clone().try_lock_owned().ok()?;
         let (engine, image) = (self.context.engine()?, self.context.metadata.get()?.image());
         let waits = lock(&self.context.reassignment_waits).clone();
+        let leaderless = self.leadership.leaders.without_successor();
         let report = tokio::task::spawn_blocking(move || {
             let (config, reported_at) = &mut *state;
             config.update(&image);
             let elapsed = std::mem::replace(reported_at, Instant::now()).elapsed();
             LoadReport {
                 waits,
+                leaderless,
                 ..measure(&engine, config.current(), elapsed)
             }
         });
@@ -100,7 +115,7 @@ fn measure(engine: &Engine, config: &BrokerConfig, elapsed: Duration) -> LoadRep
     LoadReport {
         available_bytes: available.sum(),
         partitions: partitions.collect(),
-        waits: Vec::new(),
+        ..LoadReport::default()
     }
 }
 
@@ -166,7 +181,7 @@ mod tests {
                 LoadReport {
                     available_bytes: 9,
                     partitions: partitions.to_vec(),
-                    waits: Vec::new(),
+                    ..LoadReport::default()
                 },
             )])
         };

@@ -108,7 +108,11 @@ impl Balancer {
             return;
         };
         let (sender, requests) = mpsc::channel(MAX_QUEUED_REQUESTS);
-        let reporter = Arc::new(LoadReporter::new(self.context.clone(), config.clone()));
+        let reporter = Arc::new(LoadReporter::new(
+            self.context.clone(),
+            leadership.clone(),
+            config.clone(),
+        ));
         let _ = self.started.set((sender, reporter.clone()));
         let executor = Executor {
             context: self.context.clone(),

@@ -201,6 +201,16 @@ impl LeaderCache {
                 .is_none_or(|since| since.elapsed() < SUCCESSOR_TIMEOUT)
     }
 
+    /// Returns the partitions in which this broker has stepped down and a successor is overdue.
+    /// Stepping down is not announced, so the other brokers still take this broker for the leader.
+    pub(crate) fn without_successor(&self) -> BTreeSet<GroupId> {
+        self.stepped_down()
+            .iter()
+            .filter(|(_, since)| since.elapsed() >= SUCCESSOR_TIMEOUT)
+            .map(|(group, _)| *group)
+            .collect()
+    }
+
     fn led_by(&self, broker: BrokerId) -> Vec<(GroupId, LeaderAndIsr)> {
         let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
         let led = known.iter().filter(|(_, leader)| leader.broker == broker);
