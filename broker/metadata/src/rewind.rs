@@ -32,6 +32,9 @@ pub struct Rewind {
     /// The first producer ID. Lower IDs may have been used with epochs that are no longer known.
     #[prost(int64, tag = "3")]
     pub producer_id: i64,
+    /// Whether the fenced brokers are expected to return with their records, as after a restore.
+    #[prost(bool, tag = "4")]
+    pub expects_fenced_brokers: bool,
 }
 
 /// How a rewind treats the partitions.
@@ -46,6 +49,15 @@ pub enum RewindMode {
 impl MetadataImage {
     pub fn was_rewound(&self) -> bool {
         self.last_rewind.index > 0
+    }
+
+    /// Returns whether a broker is expected to bring records from before the rewind, and has not
+    /// registered since.
+    pub fn awaits_return_of(&self, broker: BrokerId) -> bool {
+        let registered = self.brokers.get(&broker);
+        self.last_rewind.expects_fenced_brokers
+            && registered
+                .is_some_and(|broker| self.fenced_replicas.contains(&broker.metadata_replica))
     }
 
     /// Prepares this image, whose log ends at `last_index`, to continue with `survivor` as its only
@@ -67,6 +79,7 @@ impl MetadataImage {
             index,
             term: skip(known_term, clock_ms / 1_000, FALLBACK_SKIP),
             producer_id: self.next_producer_id,
+            expects_fenced_brokers: false,
         };
 
         let replicas = self.brokers.values().map(|broker| broker.metadata_replica);

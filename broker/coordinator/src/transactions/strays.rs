@@ -16,8 +16,8 @@ use tokio::time::Instant;
 /// How long the result of a survey is reused.
 const MAX_AGE: Duration = Duration::from_secs(1);
 
-/// How long after startup a broker that has not reported is assumed to have any stray. The wait
-/// must end, because that broker may be lost.
+/// How long after startup a broker that is starting, or is expected back after a restore, is assumed
+/// to have any stray. The wait must end, because that broker may be lost.
 const REPORT_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The partitions of which one broker has strays, by topic name.
@@ -33,12 +33,15 @@ pub(super) struct StraySurvey {
 
 impl StraySurvey {
     pub(super) fn may_have(&self, topic: &str, index: i32) -> bool {
-        let mut indexes = self.reports.values().filter_map(|it| it.get(topic));
-        self.awaited.is_some() || indexes.any(|it| it.contains(&index))
+        let mut indexes = self.reports.values().filter_map(|report| report.get(topic));
+        self.awaited.is_some() || indexes.any(|indexes| indexes.contains(&index))
     }
 
     fn possible_holder(&self, topic: &str) -> Option<BrokerId> {
-        let holder = self.reports.iter().find(|(_, it)| it.contains_key(topic));
+        let holder = self
+            .reports
+            .iter()
+            .find(|(_, report)| report.contains_key(topic));
         holder.map(|(broker, _)| *broker).or(self.awaited)
     }
 }
@@ -95,7 +98,7 @@ impl TransactionCoordinators {
             image
                 .brokers
                 .get(id)
-                .is_none_or(|it| !it.is_dedicated_controller)
+                .is_none_or(|node| !node.is_dedicated_controller)
         });
         let mut requests = Vec::new();
         for broker in &brokers {
@@ -107,7 +110,9 @@ impl TransactionCoordinators {
             let previous = latest.0.reports.get(&broker).cloned();
             if let Some(report) = report.map(Arc::new).or(previous) {
                 survey.reports.insert(broker, report);
-            } else if self.strays.started_at.elapsed() < REPORT_TIMEOUT {
+            } else if self.strays.started_at.elapsed() < REPORT_TIMEOUT
+                && (self.replicas.cluster().is_up(broker) || image.awaits_return_of(broker))
+            {
                 survey.awaited = Some(broker);
             }
         }
@@ -117,10 +122,10 @@ impl TransactionCoordinators {
     }
 
     async fn strays_of(&self, broker: BrokerId) -> Option<StrayReport> {
-        match broker == self.replicas.cluster().me() {
-            true => self.local_strays().await,
-            false => self.call(broker, Request::ListStrays).await,
+        if broker == self.replicas.cluster().me() {
+            return self.local_strays().await;
         }
+        self.call(broker, Request::ListStrays).await
     }
 
     pub(super) async fn local_strays(&self) -> Option<StrayReport> {
@@ -128,7 +133,7 @@ impl TransactionCoordinators {
         let strays = tokio::task::spawn_blocking(move || replicas.strays()).await;
         let mut report = StrayReport::new();
         for stray in strays.ok()? {
-            let index = stray.partition.and_then(|it| i32::try_from(it).ok());
+            let index = stray.partition.and_then(|index| i32::try_from(index).ok());
             if let Some((topic, index)) = stray.topic.zip(index) {
                 report.entry(topic).or_default().insert(index);
             }

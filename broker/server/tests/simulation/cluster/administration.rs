@@ -192,9 +192,12 @@ impl Administrator<'_> {
                 self.available.insert(group);
             } else if self.available.contains(&group) {
                 let membership = &self.memberships[&group];
-let brokers = 0..self.world.brokers.len();
-let replicas = Vec::from_iter(brokers.map(|broker| self.world.status(broker, group)));
-return violation(format!("group {group} lost its live majority: {membership:?}, with {replicas:?}"));
+                let brokers = 0..self.world.brokers.len();
+                let replicas =
+                    Vec::from_iter(brokers.map(|broker| self.world.status(broker, group)));
+                return violation(format!(
+                    "group {group} lost its live majority: {membership:?}, with {replicas:?}"
+                ));
             }
         }
         Ok(())

@@ -40,7 +40,10 @@ pub fn restore(
         ));
     }
     let now_ms = clock::now_ms().unsigned_abs();
-    state_machine.amend(|image| image.rewind(mode, meta.replica(), header.index, now_ms));
+    state_machine.amend(|image| {
+        image.rewind(mode, meta.replica(), header.index, now_ms);
+        image.last_rewind.expects_fenced_brokers = mode == RewindMode::KeepRecords;
+    });
     let image = state_machine.image();
     let snapshot = state_machine
         .snapshot()

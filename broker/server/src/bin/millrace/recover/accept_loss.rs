@@ -5,6 +5,7 @@
 //! removed last. Every step in between can be repeated.
 
 use super::execute::{rewound_metadata, single_voter};
+use super::report::BrokerReport;
 use super::survey::OfflineLogDirs;
 use crate::backup::BrokerArgs;
 use millrace_config::BrokerConfig;
@@ -42,6 +43,12 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
     let log_dirs = OfflineLogDirs::open_accepting_loss(config)?;
     if options.nodes.get() == 1 {
         rewind_single_node(&log_dirs)?;
+    } else if log_dirs.report().is_ok_and(|report| is_alone(&report)) {
+        return Err(
+            "the metadata lists no other node, so this may be its only copy; run again with \
+             --nodes 1, or see \"Replace a broker's first log directory\" in docs/recover.md"
+                .to_owned(),
+        );
     } else {
         for (path, log_dir) in &log_dirs.dirs {
             if marked.contains(path) {
@@ -61,6 +68,15 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
     Ok(())
 }
 
+/// Returns whether this node's metadata is readable and knows no other node.
+fn is_alone(report: &BrokerReport) -> bool {
+    let is_only_member = report.metadata.as_ref().is_some_and(|replica| {
+        let membership = replica.memberships.last();
+        membership.is_some_and(|members| members.all().eq([replica.peer]))
+    });
+    is_only_member && report.brokers.keys().all(|id| *id == report.broker)
+}
+
 /// Skips the IDs and the leader epochs that the discarded entries may have used.
 fn rewind_single_node(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     let (path, first) = log_dirs.first()?;
@@ -69,9 +85,7 @@ fn rewind_single_node(log_dirs: &OfflineLogDirs) -> Result<(), String> {
         .metadata
         .as_ref()
         .ok_or("the metadata is unreadable; see \"Restore the metadata\" in docs/recover.md")?;
-    let membership = replica.memberships.last();
-    let is_alone = membership.is_some_and(|members| members.all().eq([replica.peer]));
-    if !is_alone || report.brokers.keys().any(|id| *id != report.broker) {
+    if !is_alone(&report) {
         return Err("the cluster has other nodes; run again with the correct --nodes".to_owned());
     }
     let (state_machine, rewind) = rewound_metadata(log_dirs, &BTreeSet::new(), replica.last_index)?;
