@@ -448,10 +448,22 @@ def test_accepted_loss_on_a_single_node_reuses_no_producer_id(start_cluster):
     create_topic(cluster, "damaged")
     produce(cluster, "orders", [(b"key", b"before")])
     damage_and_mark(node)
+    assert "only copy" in follow(node, ACCEPT, succeeds=False)
     follow(node, ACCEPT, {"3": "1"})
     node.start()
     produce(cluster, "orders", [(b"key", b"after")])
     assert read_from_start(cluster, "orders", 1, 2) == [(b"key", b"before"), (b"key", b"after")]
+
+
+def test_survivor_creates_topics_without_waiting_for_the_lost_brokers(start_cluster):
+    settings = {"auto.create.topics.enable": "true", "default.replication.factor": 1}
+    cluster = start_cluster(nodes=3, settings=settings)
+    survivor, *lost = cluster.nodes.values()
+    survivor.kill()
+    lose_directory(cluster, *lost)
+    follow(survivor, "millrace recover server.properties --lost 0,2", {"0,2": "2,3 --yes"})
+    survivor.start()
+    produce(cluster, "automatic", [(b"key", b"value")])
 
 
 def test_sole_static_voter_joins_the_recovered_cluster(start_cluster):
