@@ -441,6 +441,32 @@ def test_accepted_loss_among_several_nodes_keeps_the_only_copy(start_cluster, vo
     assert_contains(cluster, range(4))
 
 
+def test_accepted_loss_keeps_the_records_that_the_other_replica_missed(start_cluster):
+    cluster = start_cluster(nodes=3)
+    node, behind = cluster.nodes[1], cluster.nodes[2]
+    producer = create_orders(cluster, [1, 2])
+    behind.stop()
+    write(producer, range(4, 8))
+    produce(cluster, "orders", [(b"damaged", b"8")])
+    damage_and_mark(node)
+    follow(node, ACCEPT)
+    start(behind, node)
+    follow(node, ADOPT)
+    wait_in_sync(cluster, [1, 2])
+    assert_contains(cluster, range(8))
+
+
+def test_metadata_is_restored_after_every_node_accepted_a_loss(cluster):
+    create_orders(cluster, [1, 2, 3])
+    create_topic(cluster, "damaged")
+    for node in cluster.nodes.values():
+        damage_and_mark(node)
+        follow(node, ACCEPT)
+    follow(cluster.nodes[1], RESTORE, {"cluster.backup": "data/discarded-metadata.backup"})
+    start(*cluster.nodes.values())
+    assert_contains(cluster, range(4))
+
+
 def test_accepted_loss_on_a_single_node_reuses_no_producer_id(start_cluster):
     cluster = start_cluster(nodes=1, node_settings=two_directories)
     node = cluster.nodes[1]

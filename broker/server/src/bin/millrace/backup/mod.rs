@@ -9,7 +9,7 @@ mod restore;
 mod take;
 
 use crate::recover::OfflineLogDirs;
-use file::{Backup, write_atomically};
+pub use file::{Backup, BackupHeader, write_atomically};
 use millrace_config::BrokerConfig;
 use millrace_metadata::RewindMode;
 use std::io::Write as _;

@@ -26,13 +26,19 @@ pub fn restore(
         ));
     }
     let (path, first) = log_dirs.first()?;
-    ensure_no_metadata(log_dirs)?;
+    // `millrace accept-data-loss` leaves an empty replica next to records that must be kept.
+    let has_empty_replica = log_dirs.find(GROUP).is_some_and(|(index, start)| {
+        index == 0 && start.log.last_index() == 0 && start.log.conf_state().voters.is_empty()
+    });
+    if !has_empty_replica {
+        ensure_no_metadata(log_dirs)?;
+    }
     let mut state_machine = backup.state_machine()?;
     let local = log_dirs.dirs.iter().flat_map(|(_, log_dir)| {
         let corrupt = log_dir.corrupt_groups().into_keys();
         log_dir.group_ids().into_iter().chain(corrupt)
     });
-    let local: BTreeSet<GroupId> = local.collect();
+    let local: BTreeSet<GroupId> = local.filter(|group| *group != GROUP).collect();
     if mode == RewindMode::RecreateEmpty && !local.is_empty() {
         return Err(format!(
             "the directories still hold {} partitions; omit --without-records to keep using them",
@@ -56,6 +62,10 @@ pub fn restore(
         image.last_rewind.term.max(header.term),
         image.last_rewind.index,
     );
+    if has_empty_replica {
+        let deleted = first.delete(GROUP);
+        deleted.map_err(|error| format!("{}: {error}", path.display()))?;
+    }
     let created = first.create_at(GROUP, last_entry, single_voter, snapshot);
     created.map_err(|error| format!("{}: {error}", path.display()))?;
     Ok(format!(

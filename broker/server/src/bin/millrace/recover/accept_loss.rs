@@ -7,7 +7,9 @@
 use super::execute::{rewound_metadata, single_voter};
 use super::report::BrokerReport;
 use super::survey::OfflineLogDirs;
-use crate::backup::BrokerArgs;
+use crate::backup::{Backup, BackupHeader, BrokerArgs, write_atomically};
+use millrace_common::clock;
+use millrace_common::ports::StateMachine as _;
 use millrace_config::BrokerConfig;
 use millrace_metadata::GROUP;
 use millrace_server::recovery::{LOSS_PENDING_FILE, has_pending_loss};
@@ -18,6 +20,9 @@ use std::fmt::Display;
 use std::fs::{self, File};
 use std::num::NonZeroU32;
 use std::path::Path;
+
+/// The backup of an emptied metadata replica, in the first log directory.
+const BACKUP_FILE: &str = "discarded-metadata.backup";
 
 #[derive(clap::Args)]
 pub struct AcceptLossOptions {
@@ -56,6 +61,7 @@ pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), Str
             }
         }
         if marked.first() == config.log_dirs.first() {
+            back_up_metadata(&log_dirs)?;
             replace_metadata_replica(&log_dirs)?;
         }
     }
@@ -115,6 +121,35 @@ fn mark_strays(path: &Path, log_dir: &LogDir) -> Result<(), String> {
     log_dir
         .set_labels(labels.collect())
         .map_err(|error| failed(path, error))
+}
+
+/// Saves the metadata if it is readable, because the other nodes may have lost theirs too.
+fn back_up_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
+    let (Some((_, start)), Ok(Some(mut state_machine))) =
+        (log_dirs.find(GROUP), log_dirs.metadata())
+    else {
+        return Ok(());
+    };
+    let (term, index) = (start.log.hard_state().term, start.log.last_index());
+    if index == 0 {
+        // An earlier run has emptied the replica, and its backup must be kept.
+        return Ok(());
+    }
+    let (meta, now_s) = (&log_dirs.meta, clock::now_ms().unsigned_abs() / 1_000);
+    let backup = Backup {
+        header: BackupHeader::new(meta.cluster_id.clone(), meta.node_id, (term, index), now_s),
+        snapshot: state_machine
+            .snapshot()
+            .map_err(|fault| fault.to_string())?,
+    };
+    let (directory, _) = log_dirs.first()?;
+    let path = directory.join(BACKUP_FILE);
+    write_atomically(&path, &backup.encode()?)?;
+    println!(
+        "Saved the metadata as of entry {index} to {}.",
+        path.display()
+    );
+    Ok(())
 }
 
 fn replace_metadata_replica(log_dirs: &OfflineLogDirs) -> Result<(), String> {
