@@ -406,13 +406,23 @@ impl PartitionHandle {
 
     /// Returns the largest timestamp in the log, or `None` if there is none. May read from disk.
     pub fn max_timestamp(&self) -> Result<Option<i64>, ReadError> {
-        let positions = self.positions();
-        let (from, upto) = (positions.log_start, positions.high_watermark);
-        let group = self.shared.group;
-        let newest = self
-            .shared
-            .with_log_dir(|log_dir| log_dir.max_timestamp(group, from, upto));
-        Ok(newest?)
+        loop {
+            let positions = self.positions();
+            let (from, upto) = (positions.log_start, positions.high_watermark);
+            let group = self.shared.group;
+            let newest = self
+                .shared
+                .with_log_dir(|log_dir| log_dir.max_timestamp(group, from, upto));
+            match newest {
+                Ok(newest) => return Ok(newest),
+                // Retention may have advanced the log start in the meantime.
+                Err(_) if self.positions().log_start > from => {}
+                Err(error) => {
+                    self.shared.check_corruption(&error);
+                    return Err(error.into());
+                }
+            }
+        }
     }
 
     /// Estimates the bytes in `from..upto` without reading them. Counting stops at `limit_bytes`.

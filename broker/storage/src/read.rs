@@ -160,7 +160,7 @@ impl LogDir {
     }
 
     /// Returns the largest timestamp of the runs and entries that overlap `from..upto`, without
-    /// the records below `from`. May read the run or entry that contains `from`.
+    /// the records below `from`. Usually reads at most one run or entry.
     pub fn max_timestamp(
         &self,
         group: GroupId,
@@ -171,28 +171,42 @@ impl LogDir {
         // Check the log first: an entry that is sealed concurrently appears in a run before it
         // leaves the log.
         let first_entry = group.log.pieces(from, upto, 1);
-        let mut read_to = first_entry.map_or(from, |first| first.next_offset.max(from));
+        let read_to = first_entry.map_or(from, |first| first.next_offset.max(from));
         let mut largest = group.log.max_timestamp(read_to, upto);
-        let sealed = group.sealed.lock().expect(LOCK_POISONED);
-        let overlaps = |run: &&SealedRun| run.next_offset > from && run.base_offset < upto;
-        for run in sealed.runs.iter().rev().filter(overlaps) {
-            if run.base_offset >= from {
-                largest = largest.max(Some(run.max_timestamp_ms));
-            } else if Some(run.max_timestamp_ms) > largest {
-                read_to = read_to.max(run.next_offset);
-            }
-        }
-        drop(sealed);
+        let mut runs = group.sealed.lock().expect(LOCK_POISONED).runs.clone();
+        runs.retain(|run| run.next_offset > from && run.base_offset < upto);
+        runs.sort_by_key(|run| std::cmp::Reverse(run.max_timestamp_ms));
         let id = group.log.id();
+        largest = largest.max(self.read_max_timestamp(id, from, read_to.min(upto))?);
+        // A run's timestamp is only an upper bound. It may be that of a deleted record, or of a
+        // batch that compaction has emptied here or on the replica that sent the run.
+        for run in runs {
+            if run.max_timestamp_ms <= largest.unwrap_or(-1) {
+                break;
+            }
+            let (start, end) = (run.base_offset.max(from), run.next_offset.min(upto));
+            largest = largest.max(self.read_max_timestamp(id, start, end)?);
+        }
+        Ok(largest.filter(|timestamp| *timestamp >= 0))
+    }
+
+    /// Reads the records in `from..upto`, and returns their largest timestamp.
+    fn read_max_timestamp(
+        &self,
+        id: GroupId,
+        from: Offset,
+        upto: Offset,
+    ) -> Result<Option<i64>, Error> {
+        let mut largest: Option<i64> = None;
         let mut range = ReadRange {
             from,
-            upto: read_to.min(upto),
+            upto,
             max_bytes: READAHEAD_BYTES as u64,
         };
         loop {
             let data = self.read(id, range)?;
             let Some(last) = batches(&data).last() else {
-                return Ok(largest.filter(|timestamp| *timestamp >= 0));
+                return Ok(largest);
             };
             let found = max_timestamp_from(data, from).map_err(|error| Error::Group {
                 group: id,
@@ -302,7 +316,10 @@ fn max_timestamp_from(
     for batch in split(data) {
         let batch = batch?;
         let header = batch.header();
-        if header.base_offset >= from.0 && header.record_count > 0 {
+        if header.record_count == 0 {
+            continue;
+        }
+        if header.base_offset >= from.0 {
             largest = largest.max(Some(header.max_timestamp_ms));
             continue;
         }

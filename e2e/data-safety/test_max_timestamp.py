@@ -1,0 +1,28 @@
+"""ListOffsets with MAX_TIMESTAMP finds a record that still exists."""
+
+import time
+
+import pytest
+from confluent_kafka import Producer, TopicPartition
+from confluent_kafka.admin import AdminClient, OffsetSpec
+from harness import erasure
+from harness.clients import TIMEOUT_S, create_topic
+
+pytestmark = pytest.mark.millrace_only("Apache Kafka has no millrace.erase.delay.ms")
+
+
+def test_batch_emptied_by_compaction_is_ignored(start_cluster):
+    cluster = start_cluster(nodes=1, settings=erasure.erasure_settings(3))
+    config = {"cleanup.policy": "compact", "max.compaction.lag.ms": "100"}
+    create_topic(cluster, "users", config=config)
+    now_ms = int(time.time() * 1000)
+    # Compaction keeps the header of each idempotent producer's last batch.
+    for value, timestamp_ms in ((erasure.REMOVED, now_ms), (b"kept", now_ms - 1)):
+        producer = Producer(cluster.client_config() | {"enable.idempotence": True})
+        producer.produce("users", value, b"key", timestamp=timestamp_ms)
+        assert producer.flush(TIMEOUT_S) == 0
+    erasure.wait_until_erased(cluster.nodes.values(), TIMEOUT_S)
+    admin = AdminClient(cluster.client_config())
+    partition = TopicPartition("users", 0)
+    found = admin.list_offsets({partition: OffsetSpec.max_timestamp()})[partition].result(TIMEOUT_S)
+    assert (found.offset, found.timestamp) == (1, now_ms - 1)
