@@ -79,6 +79,24 @@ def test_move_names_its_blocker_after_the_leader_has_lost_its_majority(start_clu
     assert_available(cluster, records)
 
 
+def test_move_names_its_blocker_after_the_leader_has_restarted_without_a_majority(start_cluster):
+    cluster = start_cluster(nodes=3, controllers=1, settings=SETTINGS)
+    create_topic(cluster, "orders", replica_assignment=[[2, 3]])
+    admin, records = Admin(cluster), fill(cluster, "orders", mib=1)
+    leader = cluster.nodes[admin.partitions("orders")[0].leader]
+    follower = cluster.nodes[2 if leader.id == 3 else 3]
+    follower.kill()
+    leader.kill()
+    leader.start()
+    request_reassignment(cluster, [1])
+
+    blocker = "partition orders-0 waits for a leader"
+    admin.wait_until("the status names the blocker", lambda: blocker in admin.balancer("status"))
+    follower.start()
+    wait_for_replicas(admin, [1])
+    assert_available(cluster, records)
+
+
 def test_graceful_stop_during_a_drain_keeps_the_partition_available(start_cluster):
     cluster, admin, records = start_with_topic(start_cluster, 3, [1, 2])
     stall_moves(admin)

@@ -333,10 +333,15 @@ impl Executor {
                     .entry(id)
                     .or_insert(BrokerStatus::Up { available_bytes });
             }
-            let has_stepped_down = |group: GroupId| {
+            // The leader cache still names a broker that has stepped down or restarted, until a
+            // successor announces itself. Every report counts, as the leader may have changed.
+            let has_lost_leader = |group: GroupId| {
                 let leader = leadership.live_leader(group);
                 let report = leader.and_then(|leader| reports.get(&leader.broker));
-                report.is_some_and(|report| report.leaderless.contains(&group))
+                let led = report.and_then(|report| report.led.as_ref());
+                let mut all_led = reports.values().filter_map(|report| report.led.as_ref());
+                led.is_some_and(|led| !led.contains(&group))
+                    && !all_led.any(|led| led.contains(&group))
             };
             let plan = planner::plan(&PlannerInput {
                 image: &image,
@@ -344,7 +349,7 @@ impl Executor {
                 partition: &|group| PartitionStatus {
                     load: load.partitions.get(&group).copied().unwrap_or_default(),
                     wait: load.waits.get(&group).copied(),
-                    mobility: if has_stepped_down(group) {
+                    mobility: if has_lost_leader(group) {
                         Mobility::Offline
                     } else {
                         mobility(&leadership, &image, group)

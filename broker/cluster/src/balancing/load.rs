@@ -29,9 +29,9 @@ pub(crate) struct LoadReport {
     /// The waiting reassignments of the partitions that the broker leads.
     #[serde(default)]
     waits: Vec<(GroupId, ReassignmentWait)>,
-    /// The partitions that have had no leader since the broker stepped down.
+    /// All partitions that the broker leads. Older releases do not report them.
     #[serde(default)]
-    pub leaderless: BTreeSet<GroupId>,
+    pub led: Option<BTreeSet<GroupId>>,
 }
 
 pub(super) struct LoadReporter {
@@ -60,14 +60,14 @@ impl LoadReporter {
         let mut state = self.state.clone().try_lock_owned().ok()?;
         let (engine, image) = (self.context.engine()?, self.context.metadata.get()?.image());
         let waits = lock(&self.context.reassignment_waits).clone();
-        let leaderless = self.leadership.leaders.without_successor();
+        let led = self.leadership.leaders.current_leaderships(self.context.me);
         let report = tokio::task::spawn_blocking(move || {
             let (config, reported_at) = &mut *state;
             config.update(&image);
             let elapsed = std::mem::replace(reported_at, Instant::now()).elapsed();
             LoadReport {
                 waits,
-                leaderless,
+                led: Some(led),
                 ..measure(&engine, config.current(), elapsed)
             }
         });

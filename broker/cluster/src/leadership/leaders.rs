@@ -201,13 +201,11 @@ impl LeaderCache {
                 .is_none_or(|since| since.elapsed() < SUCCESSOR_TIMEOUT)
     }
 
-    /// Returns the partitions in which this broker has stepped down and a successor is overdue.
-    /// Stepping down is not announced, so the other brokers still take this broker for the leader.
-    pub(crate) fn without_successor(&self) -> BTreeSet<GroupId> {
-        self.stepped_down()
-            .iter()
-            .filter(|(_, since)| since.elapsed() >= SUCCESSOR_TIMEOUT)
-            .map(|(group, _)| *group)
+    /// Returns the partitions that `me` leads, or has led so recently that a successor is expected.
+    pub(crate) fn current_leaderships(&self, me: BrokerId) -> BTreeSet<GroupId> {
+        let announced = self.led_by(me).into_iter().map(|(group, _)| group);
+        announced
+            .filter(|group| self.expects_successor(*group, me))
             .collect()
     }
 
