@@ -190,7 +190,7 @@ pub struct LogDirStatus {
     pub trash_bytes: u64,
     /// The time since the oldest removal of records that may still be in a file, or zero.
     pub erasure_pending_age: Duration,
-    /// The number of replicas that are not running, and so are exempt from erasure.
+    /// The number of replicas that are exempt from erasure: stopped, or receiving a snapshot.
     pub erasure_exempt_replicas: usize,
     /// `None` if the files cannot be listed.
     pub salvage_files: Option<u64>,

@@ -55,6 +55,8 @@ pub struct ErasureStatus {
     checked_ms: Option<i64>,
     /// The number of salvage files, which are exempt. `None` if the files cannot be listed.
     pub salvage_files: Option<u64>,
+    /// The number of running replicas that learn of no removal until their snapshot transfer ends.
+    pub importing_replicas: usize,
 }
 
 impl ErasureStatus {
@@ -256,7 +258,9 @@ impl Eraser {
     }
 
     fn publish(&self, log_dir: &LogDir) {
+        let is_importing = |id: &&GroupId| log_dir.has_unfinished_import(**id).unwrap_or(false);
         let status = ErasureStatus {
+            importing_replicas: self.seen.keys().filter(is_importing).count(),
             oldest_removal_ms: self.oldest_removal_ms(),
             checked_ms: Some(self.checked_ms),
             salvage_files: log_dir.salvage_file_count(),

@@ -219,3 +219,23 @@ fn max_timestamp_ignores_records_below_the_log_start() {
         assert_eq!(largest(), expected, "trimmed");
     }
 }
+
+#[test]
+fn replica_in_a_snapshot_transfer_is_reported() {
+    let mut model = ErasureModel::new();
+    model.append(1, 2, 10);
+    let log_dir = &model.host.harness.log_dir;
+    let exported = log_dir.export(group(1), Offset(0), Offset(1), u64::MAX);
+    let batch = exported.expect("export").expect("the records exist");
+    log_dir.import_run(group(2), batch, None).expect("import");
+    model.run_seconds(1);
+    assert_eq!(
+        model
+            .host
+            .harness
+            .log_dir
+            .erasure_status()
+            .importing_replicas,
+        1
+    );
+}
