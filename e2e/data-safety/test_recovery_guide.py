@@ -365,7 +365,9 @@ def test_replica_rebuilt_after_the_backup_does_not_replace_the_majority(cluster)
     wait_in_sync(cluster, [1, 2, 3])
     restore(cluster)
     write(producer, range(4, 8))
-    assert "--force" in follow(rebuilt, ADOPT, succeeds=False)
+    rejection = follow(rebuilt, ADOPT, succeeds=False)
+    assert "--force" in rejection
+    assert "keep the stray" in rejection
     follow(rebuilt, DELETE)
     wait_in_sync(cluster, [1, 2, 3])
     assert_contains(cluster, range(8))

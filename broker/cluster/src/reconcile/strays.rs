@@ -44,7 +44,8 @@ pub enum StrayError {
     InvalidName(String),
     #[error(
         "{0}, and the adoption would delete the partition's other replicas with any records that \
-         the stray lacks: delete the stray instead, or accept that loss with --force"
+         the stray lacks: keep the stray until you have checked the partition's records, or accept \
+         that loss with --force"
     )]
     WouldLoseRecords(String),
     #[error(transparent)]

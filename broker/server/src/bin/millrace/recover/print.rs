@@ -67,8 +67,8 @@ pub fn plan(
     if !plan.unrecoverable.is_empty() {
         writeln!(
             out,
-            "\nGONE: {} partitions have no surviving replica: {}. They stay offline; delete their \
-             topics, or wait for their brokers to return.",
+            "\nGONE: {} partitions have no surviving replica: {}. They stay offline. Before you \
+             delete their topics, look for older copies with `millrace strays list` on each broker.",
             plan.unrecoverable.len(),
             names(&plan.unrecoverable, is_verbose)
         )?;
