@@ -97,6 +97,14 @@ def test_move_names_its_blocker_after_the_leader_has_restarted_without_a_majorit
     assert_available(cluster, records)
 
 
+def test_tool_moves_a_replica_off_a_broker_that_has_just_stopped(start_cluster):
+    cluster, admin, records = start_with_topic(start_cluster, 3, [1, 2, 3])
+    cluster.nodes[3].kill()
+    reassign(cluster, "--execute", [1, 2])
+    wait_for_replicas(admin, [1, 2])
+    assert_available(cluster, records)
+
+
 def test_graceful_stop_during_a_drain_keeps_the_partition_available(start_cluster):
     cluster, admin, records = start_with_topic(start_cluster, 3, [1, 2])
     stall_moves(admin)

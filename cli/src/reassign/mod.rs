@@ -19,6 +19,10 @@ use tokio::time::{Instant, sleep};
 /// Delay before retrying a log directory move on a broker that does not have the replica yet.
 const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
+/// How long to wait for a broker's log directories when printing the current assignment. A broker
+/// that has just stopped is still listed, and must not keep its replicas from being moved away.
+const DIRECTORY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
+
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
     let action = options::validate(&args)?;
@@ -79,10 +83,11 @@ async fn with_directories(
     let known = broker_racks(client).await?;
     let brokers: BTreeSet<i32> = replicas.values().flatten().copied().collect();
     let mut paths: BTreeMap<(i32, TopicPartition), String> = BTreeMap::new();
-    for &broker in brokers.iter().filter(|id| known.contains_key(id)) {
-        for directory in client.describe_log_dirs(broker).await? {
-            let in_place = directory.replicas.into_iter().filter(|r| !r.is_future);
-            paths.extend(in_place.map(|r| ((broker, r.partition), directory.path.clone())));
+    for broker in brokers {
+        let lookup = replica_directories(client, &known, broker);
+        if let Ok(directories) = tokio::time::timeout(DIRECTORY_LOOKUP_TIMEOUT, lookup).await {
+            let (current, _) = directories?;
+            paths.extend(current.into_iter().map(|(tp, path)| ((broker, tp), path)));
         }
     }
     let assignment = replicas.iter().map(|(tp, ids)| {
