@@ -225,7 +225,8 @@ fn replica_in_a_snapshot_transfer_is_reported() {
     let mut model = ErasureModel::new();
     model.append(1, 2, 10);
     let log_dir = &model.host.harness.log_dir;
-    let exported = log_dir.export(group(1), Offset(0), Offset(1), u64::MAX);
+    let end = log_dir.group(group(1)).expect("a group").log.log_end();
+    let exported = log_dir.export(group(1), Offset(0), end, u64::MAX);
     let batch = exported.expect("export").expect("the records exist");
     log_dir.import_run(group(2), batch, None).expect("import");
     model.run_seconds(1);
