@@ -97,8 +97,9 @@ pub fn join(log_dirs: &OfflineLogDirs) -> Result<String, String> {
 fn ensure_no_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     match log_dirs.find(GROUP) {
         Some((index, _)) => Err(format!(
-            "{} already has metadata, which is never overwritten; format an empty directory to \
-             start over",
+            "{} already has metadata, which is never overwritten; if `millrace metadata join` or \
+             `millrace accept-data-loss` has prepared it to join, just start the broker; to start \
+             over, move it aside, because it may hold records, and format an empty directory",
             log_dirs.dirs[index].0.display()
         )),
         None => Ok(()),

@@ -95,7 +95,8 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
     writeln!(
         out,
         "\nThis cannot be undone. Never start the lost brokers again with their old data; the \
-         cluster will reject them."
+         cluster will reject them. The exception is a broker whose metadata `millrace \
+         accept-data-loss` has emptied."
     )
     .map_err(write_error)?;
     let recovery = build_recovery(&log_dirs, plan, lost, previous)?;
@@ -105,7 +106,9 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
         out,
         "\nDone. Start this broker, then start replacements for the lost brokers with empty, \
          formatted directories. A replacement with the same node.id catches up automatically. For \
-         a new node.id, move the replicas to it with kafka-reassign-partitions.sh."
+         a new node.id, move the replicas to it with kafka-reassign-partitions.sh. If `millrace \
+         accept-data-loss` has emptied a broker's metadata, keep its directories instead: they may \
+         hold the only copy of some records."
     )
     .map_err(write_error)
 }
