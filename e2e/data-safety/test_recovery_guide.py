@@ -458,6 +458,24 @@ def test_accepted_loss_keeps_the_records_that_the_other_replica_missed(start_clu
     assert_contains(cluster, range(8))
 
 
+def test_stray_replaces_a_recovered_replica_that_was_behind(start_cluster):
+    cluster = start_cluster(nodes=3)
+    first, second, behind = cluster.nodes.values()
+    producer = create_orders(cluster, [1, 2, 3])
+    behind.stop()
+    write(producer, range(4, 8))
+    produce(cluster, "orders", [(b"damaged", b"8")])
+    for node in (first, second):
+        damage_and_mark(node)
+        follow(node, ACCEPT)
+    follow(behind, "millrace recover server.properties --lost 0,2", {"0,2": "1,2 --yes"})
+    start(behind, first, second)
+    assert "is available" in follow(first, ADOPT, succeeds=False)
+    assert ("orders", 0, 8) in strays(first)
+    follow(first, ADOPT, {"orders": "orders --force"})
+    assert_contains(cluster, range(8))
+
+
 def test_metadata_is_restored_after_every_node_accepted_a_loss(cluster):
     create_orders(cluster, [1, 2, 3])
     create_topic(cluster, "damaged")
