@@ -26,3 +26,22 @@ def test_batch_emptied_by_compaction_is_ignored(start_cluster):
     partition = TopicPartition("users", 0)
     found = admin.list_offsets({partition: OffsetSpec.max_timestamp()})[partition].result(TIMEOUT_S)
     assert (found.offset, found.timestamp) == (1, now_ms - 1)
+
+
+def test_lookup_during_delete_records_finds_a_record(start_cluster):
+    cluster = start_cluster(nodes=1)
+    create_topic(cluster, "events")
+    now_ms, count = int(time.time() * 1000), 50_000
+    # One large batch makes the lookup slow. Each deletion removes the largest timestamp.
+    batching = {"linger.ms": 5000, "batch.num.messages": count}
+    producer = Producer(cluster.client_config() | batching)
+    for offset in range(count):
+        producer.produce("events", b"", timestamp=now_ms - offset)
+    assert producer.flush(TIMEOUT_S) == 0
+    reader, deleter = (AdminClient(cluster.client_config()) for _ in range(2))
+    partition = TopicPartition("events", 0)
+    for start in range(1, 50):
+        (deletion,) = deleter.delete_records([TopicPartition("events", 0, start)]).values()
+        lookup = reader.list_offsets({partition: OffsetSpec.max_timestamp()})[partition]
+        assert lookup.result(TIMEOUT_S).offset in (start - 1, start)
+        deletion.result(TIMEOUT_S)

@@ -180,14 +180,18 @@ async fn look_up_timestamp(
     let permit = LOOKUP_PERMITS.acquire().await;
     let work = tokio::task::spawn_blocking(move || -> Result<_, ReadError> {
         let _permit = permit;
-        let target = match timestamp {
-            Some(timestamp) => Some(timestamp),
-            None => replica.handle.max_timestamp()?,
-        };
-        match target {
-            Some(timestamp) => replica.handle.offset_for_timestamp(timestamp),
-            None => Ok(None),
+        if let Some(timestamp) = timestamp {
+            return replica.handle.offset_for_timestamp(timestamp);
         }
+        let mut largest = replica.handle.max_timestamp()?;
+        while let Some(target) = largest {
+            if let Some(found) = replica.handle.offset_for_timestamp(target)? {
+                return Ok(Some(found));
+            }
+            // The record may have been removed between the two reads.
+            largest = replica.handle.max_timestamp()?.filter(|new| *new != target);
+        }
+        Ok(None)
     });
     let found = work
         .await
