@@ -45,3 +45,18 @@ def test_lookup_during_delete_records_finds_a_record(start_cluster):
         lookup = reader.list_offsets({partition: OffsetSpec.max_timestamp()})[partition]
         assert lookup.result(TIMEOUT_S).offset in (start - 1, start)
         deletion.result(TIMEOUT_S)
+
+
+def test_lookup_during_writes_finds_a_record(start_cluster):
+    cluster = start_cluster(nodes=1)
+    create_topic(cluster, "events")
+    producer = Producer(cluster.client_config() | {"linger.ms": 0})
+    producer.produce("events", b"")
+    assert producer.flush(TIMEOUT_S) == 0
+    admin = AdminClient(cluster.client_config())
+    partition = TopicPartition("events", 0)
+    now_ms = int(time.time() * 1000)
+    for step in range(2000):
+        producer.produce("events", b"", timestamp=now_ms + step)
+        lookup = admin.list_offsets({partition: OffsetSpec.max_timestamp()})[partition]
+        assert lookup.result(TIMEOUT_S).offset >= 0, f"lookup {step}"

@@ -176,7 +176,7 @@ async fn look_up_timestamp(
     timestamp: Option<i64>,
     mark: FetchIsolation,
 ) -> Result<OffsetLookup, ApiError> {
-    let limit = replica.positions.at(mark);
+    let handle = replica.handle.clone();
     let permit = LOOKUP_PERMITS.acquire().await;
     let work = tokio::task::spawn_blocking(move || -> Result<_, ReadError> {
         let _permit = permit;
@@ -196,6 +196,8 @@ async fn look_up_timestamp(
     let found = work
         .await
         .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))??;
+    // Read the limit last, because the lookup sees records committed since the request arrived.
+    let limit = handle.positions().at(mark);
     Ok(match found {
         Some(found) if found.offset < limit => OffsetLookup {
             offset: found.offset.0,
