@@ -153,3 +153,20 @@ def test_controller_is_not_removed_if_the_quorum_would_lose_its_majority(start_c
     voter = ("--controller-id", removed.id, f"--controller-directory-id={directory}")
     assert "would have no majority" in admin.error_of(QUORUM, "remove-controller", *voter)
     assert admin.voters() == {1, 2, 3}
+
+
+def test_drain_names_the_stopped_voter_that_it_waits_for(start_cluster):
+    cluster = start_cluster(nodes=3, settings=SETTINGS)
+    admin = Admin(cluster)
+    controller = admin.active_controller()
+    drained, killed = (node for node in cluster.nodes.values() if node is not controller)
+    admin.wait_until("all nodes vote", lambda: admin.voters() == {1, 2, 3})
+    killed.kill()
+    admin.wait_until("the voter is down", lambda: not admin.status().nodes[killed.id].is_up)
+    admin.balancer("drain", "--brokers", drained.id, "--no-wait")
+
+    blocked_status = admin.balancer("status")
+    killed.start()
+    admin.wait_until("the vote is handed over", lambda: drained.id not in admin.voters())
+    assert "Blocked" not in admin.balancer("status")
+    assert f"no majority without node {drained.id}; start node(s) {killed.id}" in blocked_status
