@@ -154,7 +154,7 @@ e2e-elasticity: build-tests ## Test balancing, draining and dedicated controller
 	$(TEST_BUILD) e2e/pytest.sh elasticity $(PYTEST)
 
 .PHONY: e2e-data-safety
-e2e-data-safety: build-tests ## Test the recovery guide, retention, erasure and coordinator settings
+e2e-data-safety: build-tests ## Test the recovery guide, retention, erasure and coordinators (8 minutes)
 	$(TEST_BUILD) e2e/pytest.sh data-safety $(PYTEST)
 
 .PHONY: e2e-sql

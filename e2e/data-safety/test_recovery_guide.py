@@ -362,6 +362,9 @@ def test_replica_rebuilt_after_the_backup_does_not_replace_the_majority(cluster)
     rebuilt = cluster.nodes[3]
     lose_directory(cluster, rebuilt, name="second")
     start(rebuilt)
+    # After a quick restart, the ISR lists the lost replica until the leader's next check.
+    promotion = '"message":"membership changed","group":"1"'
+    wait_until("the replica is rebuilt", lambda: promotion in rebuilt.log())
     wait_in_sync(cluster, [1, 2, 3])
     restore(cluster)
     write(producer, range(4, 8))

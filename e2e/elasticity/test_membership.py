@@ -66,10 +66,9 @@ def test_removal_that_leaves_no_live_majority_waits_and_can_be_cancelled(start_c
     assert_available(cluster, records)
 
 
-def test_move_names_its_blocker_after_the_leader_has_lost_its_majority(start_cluster):
-    cluster, admin, records = start_with_topic(start_cluster, 3, [2, 3])
-    follower = cluster.nodes[2 if admin.partitions("orders")[0].leader == 3 else 3]
-    follower.kill()
+def assert_move_waits_for_a_leader(cluster, follower, records):
+    """Moves the partition, which has no majority until `follower` is started, to broker 1."""
+    admin = Admin(cluster)
     request_reassignment(cluster, [1])
 
     blocker = "partition orders-0 waits for a leader"
@@ -77,6 +76,13 @@ def test_move_names_its_blocker_after_the_leader_has_lost_its_majority(start_clu
     follower.start()
     wait_for_replicas(admin, [1])
     assert_available(cluster, records)
+
+
+def test_move_names_its_blocker_after_the_leader_has_lost_its_majority(start_cluster):
+    cluster, admin, records = start_with_topic(start_cluster, 3, [2, 3])
+    follower = cluster.nodes[2 if admin.partitions("orders")[0].leader == 3 else 3]
+    follower.kill()
+    assert_move_waits_for_a_leader(cluster, follower, records)
 
 
 def test_move_names_its_blocker_after_the_leader_has_restarted_without_a_majority(start_cluster):
@@ -88,13 +94,7 @@ def test_move_names_its_blocker_after_the_leader_has_restarted_without_a_majorit
     follower.kill()
     leader.kill()
     leader.start()
-    request_reassignment(cluster, [1])
-
-    blocker = "partition orders-0 waits for a leader"
-    admin.wait_until("the status names the blocker", lambda: blocker in admin.balancer("status"))
-    follower.start()
-    wait_for_replicas(admin, [1])
-    assert_available(cluster, records)
+    assert_move_waits_for_a_leader(cluster, follower, records)
 
 
 def test_tool_moves_a_replica_off_a_broker_that_has_just_stopped(start_cluster):

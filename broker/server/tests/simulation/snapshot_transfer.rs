@@ -25,7 +25,10 @@ impl World {
         let Some(header) = SnapshotHeader::decode(&snapshot.data) else {
             return violation("a snapshot has no header");
         };
-        if !sender_is_alive {
+        // A real transfer ends with its process. This message may have outlived a restart, after
+        // which the sender knows the aborted transactions only as far as it has replayed its log.
+        let applied = self.status(from, group).map_or(0, |status| status.applied);
+        if !sender_is_alive || applied < snapshot.get_metadata().index {
             return Ok(false);
         }
         self.trace_event(format!(
