@@ -4,7 +4,7 @@
 use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, text};
 use millrace_cluster::balancing::{BalancerReport, Move};
-use millrace_metadata::{Broker, MetadataImage};
+use millrace_metadata::{Broker, BrokerId, BrokerState, MetadataImage};
 use millrace_wire::messages::describe_balancer_response::{BalancerMove, BalancerNode};
 use millrace_wire::messages::{DescribeBalancerRequest, DescribeBalancerResponse};
 
@@ -72,7 +72,24 @@ fn node(image: &MetadataImage, report: &BalancerReport, broker: &Broker) -> Bala
         .blocked
         .get(&id)
         .map(|blocker| text(&*blocker.reason));
+    if node.replicas == 0 && node.is_voter && image.broker_state(id) == BrokerState::Draining {
+        node.blocker = vote_blocker(report, id).map(text);
+    }
     node
+}
+
+/// Names the voters that are down, if they keep an emptied node from leaving the metadata quorum.
+fn vote_blocker(report: &BalancerReport, id: BrokerId) -> Option<String> {
+    let remaining = report.voters.iter().filter(|voter| **voter != id);
+    let down = remaining.clone().filter(|voter| !report.up.contains(voter));
+    let down = Vec::from_iter(down.map(ToString::to_string));
+    let lacks_majority = !down.is_empty() && down.len() * 2 >= remaining.count();
+    lacks_majority.then(|| {
+        format!(
+            "the metadata quorum would have no majority without node {id}; start node(s) {}",
+            down.join(", ")
+        )
+    })
 }
 
 fn planned_move(image: &MetadataImage, planned: &Move) -> Option<BalancerMove> {

@@ -80,37 +80,16 @@ pub fn plan(balancer: &BalancerDescription) -> String {
 }
 
 pub fn blocker(node: &BalancerNode) -> Option<String> {
-    Some(format!(
-        "Replicas cannot leave broker {}: {}",
-        node.id,
-        node.blocker.as_ref()?
-    ))
-}
-
-/// Names the voters that are down, if they keep an emptied node from leaving the metadata quorum.
-fn vote_blocker(node: &BalancerNode, nodes: &[BalancerNode]) -> Option<String> {
-    if node.state != BrokerState::Draining || node.replicas > 0 || !node.is_voter {
-        return None;
-    }
-    let remaining = nodes
-        .iter()
-        .filter(|other| other.is_voter && other.id != node.id);
-    let down = remaining.clone().filter(|voter| !voter.is_up);
-    let down = Vec::from_iter(down.map(|voter| voter.id));
-    let lacks_majority = !down.is_empty() && down.len() * 2 >= remaining.count();
-    lacks_majority.then(|| {
-        format!(
-            "Blocked: the metadata quorum would have no majority without node {}; start node(s) {}",
-            node.id,
-            join(&down, ", ")
-        )
+    let reason = node.blocker.as_ref()?;
+    Some(if node.replicas > 0 {
+        format!("Replicas cannot leave broker {}: {reason}", node.id)
+    } else {
+        format!("Blocked: {reason}")
     })
 }
 
 fn blockers(balancer: &BalancerDescription) -> String {
-    let nodes = &balancer.nodes;
-    let votes = nodes.iter().filter_map(|node| vote_blocker(node, nodes));
-    let lines = nodes.iter().filter_map(blocker).chain(votes);
+    let lines = balancer.nodes.iter().filter_map(blocker);
     let reassignments = balancer.blocked_reassignments.iter();
     let lines = lines.chain(reassignments.map(|reason| format!("Blocked: {reason}")));
     lines.map(|line| format!("\n{line}\n")).collect()

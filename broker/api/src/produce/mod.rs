@@ -73,7 +73,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
     ctx.charge_bytes(QuotaKind::Produce, ctx.request_bytes);
     let acks = request.acks;
     let hosting = ctx.broker.replicas.hosted();
-    let now_ms = clock::now_ms();
+    let mut now_ms = clock::now_ms();
     // As in Kafka, a timeout of zero or less expires immediately.
     let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     let mut record_errors_left = MAX_RECORD_ERRORS;
@@ -114,6 +114,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
                     Instant::now() + MAX_BACKPRESSURE_DELAY.min(timeout / 2)
                 });
                 tokio::time::sleep_until(Instant::from_std(resume_at).min(deadline)).await;
+                now_ms = clock::now_ms();
             }
             let params = AppendParams {
                 acks,
