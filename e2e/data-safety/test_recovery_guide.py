@@ -415,6 +415,41 @@ def test_broker_that_lost_its_first_directory_deletes_only_deleted_topics(cluste
     assert strays(node) == []
 
 
+def delete_the_same_group(cluster):
+    # The repetition takes the metadata log past the index in the first cluster's label.
+    for _ in range(5):
+        create_orders(cluster, [1])
+        delete_orders(cluster)
+
+
+def win_an_election_in_the_same_group(cluster):
+    create_orders(cluster, [1, 3])
+    cluster.nodes[1].kill()
+    admin = Admin(cluster)
+    admin.wait_until(
+        "broker 3 is elected",
+        lambda: "orders-0" in admin.run("kafka-leader-election.sh", *ELECT.split()),
+    )
+    start(cluster.nodes[1])
+    wait_in_sync(cluster, [1, 3])
+
+
+@pytest.mark.parametrize("action", [delete_the_same_group, win_an_election_in_the_same_group])
+def test_second_bootstrap_keeps_the_replicas_of_the_first_as_strays(cluster, action):
+    first, second, holder = cluster.nodes.values()
+    create_orders(cluster, [3])
+    lose_directory(cluster, first, second, holder)
+    (holder.directory / "second").rename(holder.directory / "unmounted")
+    follow(holder, FORMAT, {"-t <cluster id>": f"--cluster-id={cluster.id}"})
+    start(first, second, holder)
+    action(cluster)
+    holder.stop()
+    shutil.rmtree(holder.directory / "second")
+    (holder.directory / "unmounted").rename(holder.directory / "second")
+    start(holder)
+    assert strays(holder) == [("orders", 0, 4)]
+
+
 def damage_and_mark(node):
     """Stops a node, and corrupts its first log where it contains the word `damaged`."""
     node.stop()

@@ -14,7 +14,7 @@ impl Engine {
     /// Deletes a partition and releases its disk space.
     pub fn delete(&self, group: GroupId) -> Result<(), Error> {
         let _blocked = self.mover.block(group);
-        let rewind_index = self.label(group).map_or(0, |label| label.rewind_index);
+        let origin = self.label(group).unwrap_or_default().origin();
         let handle = self.handles.write().expect(LOCK).remove(&group);
         let dormant = self.dormant.write().expect(LOCK).remove(&group);
         let host = match handle {
@@ -50,7 +50,7 @@ impl Engine {
                     })?;
             }
         }
-        self.discard_move_leftovers(group, rewind_index)
+        self.discard_move_leftovers(group, origin)
     }
 
     /// Deletes running partitions, several per durable write. Returns those that were deleted. The
@@ -92,10 +92,10 @@ impl Engine {
             .write()
             .expect(LOCK)
             .retain(|group, _| !groups.contains(group));
-        let rewind_indexes = BTreeMap::from_iter(
+        let origins = BTreeMap::from_iter(
             groups
                 .iter()
-                .map(|group| (group, host.log_dir.rewind_index(*group))),
+                .map(|group| (group, host.log_dir.origin(*group))),
         );
         let mut deleted = groups.clone();
         if let Err(error) = host.delete(groups) {
@@ -107,7 +107,7 @@ impl Engine {
             dormant.extend(left.map(|group| (*group, host.clone())));
         }
         for group in &deleted {
-            if let Err(error) = self.discard_move_leftovers(*group, rewind_indexes[group]) {
+            if let Err(error) = self.discard_move_leftovers(*group, origins[group]) {
                 tracing::error!(
                     %group,
                     %error,
@@ -119,11 +119,11 @@ impl Engine {
     }
 
     /// Removes data that a failed move left in another directory. A complete copy with another
-    /// `rewind_index` than the deleted replica is kept, and is judged by itself at the next start.
-    fn discard_move_leftovers(&self, group: GroupId, rewind_index: u64) -> Result<(), Error> {
+    /// `origin` than the deleted replica is kept, and is judged by itself at the next start.
+    fn discard_move_leftovers(&self, group: GroupId, origin: (u64, u64)) -> Result<(), Error> {
         for OnlineLogDir { host, .. } in &self.log_dirs {
-            let is_duplicate = host.log_dir.group(group).is_ok()
-                && host.log_dir.rewind_index(group) == rewind_index;
+            let is_duplicate =
+                host.log_dir.group(group).is_ok() && host.log_dir.origin(group) == origin;
             if host.log_dir.copy_progress(group).is_some() || is_duplicate {
                 let discarded = host.log_dir.discard(group);
                 discarded.map_err(|error| host.storage_error(error))?;

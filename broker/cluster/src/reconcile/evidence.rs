@@ -4,13 +4,15 @@
 //! Before a replica runs, it is labeled with its peer ID and the current metadata log index. An
 //! image that continues the same log contains that assignment. If it no longer assigns the peer,
 //! a committed record must have deleted, moved or replaced the replica, however long ago. After a
-//! rewind, this holds only for labels that were written since.
+//! rewind, this holds only for labels that were written since. It never holds for the labels of
+//! another [history](crate::quorum::history), which uses the same indexes and IDs.
 
 use super::action::{LocalReplicas, ReplicaAction, replica_action};
 use millrace_common::ports::GroupId;
 use millrace_metadata::{BrokerId, MetadataImage, Topic};
 use millrace_replica::Engine;
 use millrace_storage::log_dir::ReplicaLabel;
+use uuid::Uuid;
 
 /// The maximum number of group ID ranges in a label. Each growth of a topic may add one.
 const MAX_GROUP_RANGES: usize = 64;
@@ -28,16 +30,37 @@ pub fn is_assigned(
     partition.peer_of(broker).is_some_and(|peer| {
         // An unclean election or an adoption gives the chosen replica a new peer ID.
         let last_peer = label.peer & !ReplicaLabel::RETIRED_PEER;
-        let was_chosen = last_peer < peer && partition.election_won_by(peer).is_some();
+        let was_chosen = may_join_topic(label, group, topic_id)
+            && last_peer < peer
+            && partition.election_won_by(peer).is_some();
         was_chosen || (label.peer == peer && label.topic_id == topic_id)
     })
 }
 
+/// Returns true if an election or an adoption can have put the labeled replica into the topic. In
+/// another history, an unrelated topic may have the same group ID.
+fn may_join_topic(label: &ReplicaLabel, group: GroupId, topic_id: Uuid) -> bool {
+    label.topic_id == topic_id || separate_topic_id(label, group).is_none_or(|id| id == topic_id)
+}
+
+/// Returns the topic ID for a stray that is adopted as a topic of its own, or `None` if the label
+/// names no topic. It is derived from the label, so that the replica can recognize that topic.
+pub(super) fn separate_topic_id(label: &ReplicaLabel, group: GroupId) -> Option<Uuid> {
+    let (high, low) = label.topic_id.as_u64_pair();
+    (!label.topic_id.is_nil()).then(|| Uuid::from_u64_pair(high, low.rotate_left(1) ^ group.0))
+}
+
 /// Returns true if `image` continues the metadata log from which `label` was written.
-pub(super) fn is_in_history(image: &MetadataImage, group: GroupId, label: &ReplicaLabel) -> bool {
+pub(super) fn is_in_history(
+    image: &MetadataImage,
+    history_id: u64,
+    group: GroupId,
+    label: &ReplicaLabel,
+) -> bool {
     let indexes = image.last_rewind.index..=image.version;
     let located = image.locate_group(group);
-    label.assigned_at.is_some_and(|at| indexes.contains(&at))
+    label.history_id == history_id
+        && label.assigned_at.is_some_and(|at| indexes.contains(&at))
         && group.0 < image.next_group
         && located.is_none_or(|(topic_id, ..)| topic_id == label.topic_id)
 }
@@ -45,12 +68,14 @@ pub(super) fn is_in_history(image: &MetadataImage, group: GroupId, label: &Repli
 /// Returns true if the local replica of `group` is a stray.
 pub(crate) fn is_stray(
     image: &MetadataImage,
+    history_id: u64,
     broker: BrokerId,
     group: GroupId,
     engine: &Engine,
 ) -> bool {
     if let Some(label) = engine.label(group) {
-        return !is_in_history(image, group, &label) && !is_assigned(image, broker, group, &label);
+        return !is_in_history(image, history_id, group, &label)
+            && !is_assigned(image, broker, group, &label);
     }
     // The replica has not run since labels were enabled. Without a rewind, the image has seen every
     // change to the groups that it allocated.
@@ -97,7 +122,7 @@ mod tests {
             assigned_at,
             ..ReplicaLabel::default()
         };
-        is_in_history(image, GroupId(group), &label)
+        is_in_history(image, 0, GroupId(group), &label)
     }
 
     #[test]

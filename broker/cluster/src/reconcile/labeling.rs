@@ -19,6 +19,7 @@ pub fn is_enabled(image: &MetadataImage) -> bool {
 /// Returns new labels for the replicas in `changed` that may run and have no current label.
 pub fn assigned_labels(
     image: &MetadataImage,
+    history_id: u64,
     broker: BrokerId,
     engine: &Engine,
     changed: &[UpdatedTopic],
@@ -31,9 +32,9 @@ pub fn assigned_labels(
             let (group, Some(peer)) = (partition.group, partition.peer_of(broker)) else {
                 continue;
             };
-            let is_current = engine
-                .label(group)
-                .is_some_and(|label| label.peer == peer && is_in_history(image, group, &label));
+            let is_current = engine.label(group).is_some_and(|label| {
+                label.peer == peer && is_in_history(image, history_id, group, &label)
+            });
             if !is_current && may_run(partition) {
                 let label = ReplicaLabel {
                     topic_id: topic.id,
@@ -41,6 +42,7 @@ pub fn assigned_labels(
                     partition: index as u32,
                     peer,
                     assigned_at: Some(image.version),
+                    history_id,
                     rewind_index: image.last_rewind.index,
                     group_ranges: ranges.get_or_insert_with(|| group_ranges(topic)).clone(),
                 };

@@ -151,12 +151,13 @@ impl Reconciler {
         mut local: BTreeSet<GroupId>,
     ) -> BTreeSet<GroupId> {
         let before = self.hosted.strays.clone();
+        let history_id = self.cluster.context().history_id();
         let is_stray = |this: &Reconciler, group: GroupId| {
             if this.jobs.is_deferred(group) {
                 return before.contains(&group);
             }
             this.engine.directory_of(group).is_some()
-                && evidence::is_stray(image, this.broker, group, &this.engine)
+                && evidence::is_stray(image, history_id, this.broker, group, &this.engine)
         };
         if let Some(group) = self.stray_to_delete.take()
             && is_stray(self, group)
@@ -186,8 +187,15 @@ impl Reconciler {
             return true;
         }
         let may_run = |partition: &metadata::Partition| self.action(partition).may_run(true);
-        let mut labels =
-            labeling::assigned_labels(image, self.broker, &self.engine, changed, may_run);
+        let history_id = self.cluster.context().history_id();
+        let mut labels = labeling::assigned_labels(
+            image,
+            history_id,
+            self.broker,
+            &self.engine,
+            changed,
+            may_run,
+        );
         let strays = self.hosted.strays.iter();
         labels.extend(strays.filter_map(|group| labeling::stray_label(&self.engine, *group)));
         self.unlabeled = labeling::write(&mut self.jobs, labels);

@@ -2,6 +2,7 @@
 //! [`super::evidence`] for what makes a replica a stray.
 
 use super::Replicas;
+use super::evidence::separate_topic_id;
 use crate::UncleanElectionError;
 use millrace_common::ports::GroupId;
 use millrace_config::topic_name;
@@ -48,6 +49,11 @@ pub enum StrayError {
          that loss with --force"
     )]
     WouldLoseRecords(String),
+    #[error(
+        "the stray's group ID now belongs to another topic, '{0}'; kafka-dump-log.sh can read the \
+         stray's records"
+    )]
+    GroupInUse(String),
     #[error(transparent)]
     Election(#[from] UncleanElectionError),
     #[error(transparent)]
@@ -157,6 +163,9 @@ fn plan(
         term: 0,
     };
     if let Some((topic, _)) = image.topics.locate(group) {
+        if !label.topic_id.is_nil() && label.topic_id != topic.id {
+            return Err(StrayError::GroupInUse(topic.name.clone()));
+        }
         if name.is_some_and(|name| name != topic.name) {
             return Err(StrayError::CannotRename(topic.name.clone()));
         }
@@ -174,7 +183,8 @@ fn plan(
             None => groups.any(|id| image.partition_of(*id).is_some()),
         };
         if is_topic_taken || adoption.groups.is_empty() {
-            adoption.topic_id = millrace_wire::uuid::random();
+            adoption.topic_id =
+                separate_topic_id(label, group).unwrap_or_else(millrace_wire::uuid::random);
             adoption.groups = vec![group];
         }
         adoption.topic = name;

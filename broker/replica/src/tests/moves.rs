@@ -182,6 +182,7 @@ fn label_moves_with_its_replica_and_is_deleted_with_it() {
     let dirs = [folders[0].path(), folders[1].path()];
     let (engine, handle) = open_with_two_partitions(&dirs);
     let label = millrace_storage::log_dir::ReplicaLabel {
+        history_id: 5,
         rewind_index: 3,
         topic_id: millrace_wire::uuid::random(),
         topic: "orders".to_owned(),

@@ -76,12 +76,23 @@ pub(crate) struct ErasureSignals {
     /// Set when run rows are deleted. Only the eraser's thread does that to a group that continues
     /// to exist, so the eraser can disregard its own deletions without missing any other.
     runs_removed: AtomicBool,
+    /// The time of the oldest removal that a replica may have brought from another directory.
+    inherited_ms: Mutex<Option<i64>>,
     status: Mutex<ErasureStatus>,
 }
 
 impl ErasureSignals {
     pub fn note_removal(&self) {
         self.removed.store(true, Ordering::SeqCst);
+    }
+
+    /// Takes on the deadline of the directory from which a replica has moved here. Otherwise, each
+    /// move would restart the delay for the removed records that were copied with the replica.
+    pub fn inherit(&self, source: &ErasureSignals) {
+        let unpublished = *source.inherited_ms.lock().expect(LOCK_POISONED);
+        let published = source.status.lock().expect(LOCK_POISONED).oldest_removal_ms;
+        let mut inherited = self.inherited_ms.lock().expect(LOCK_POISONED);
+        *inherited = earlier(*inherited, earlier(unpublished, published));
     }
 
     /// Notes the groups and runs that `changes` delete.
@@ -94,6 +105,10 @@ impl ErasureSignals {
             }
         }
     }
+}
+
+fn earlier(a_ms: Option<i64>, b_ms: Option<i64>) -> Option<i64> {
+    a_ms.into_iter().chain(b_ms).min()
 }
 
 impl LogDir {
@@ -186,7 +201,7 @@ impl Eraser {
             }
             PassProgress::Failed(error) => {
                 tracing::warn!(%error, "cannot erase all removed records; will retry");
-                self.pending_ms = Some(since_ms);
+                self.pending_ms = earlier(self.pending_ms, Some(since_ms));
                 self.failed_ms = Some(now_ms);
             }
         }
@@ -250,11 +265,13 @@ impl Eraser {
             // The removal may have happened right after the previous check.
             self.pending_ms = Some(self.checked_ms);
         }
+        let mut inherited = log_dir.erasure.inherited_ms.lock().expect(LOCK_POISONED);
+        self.pending_ms = earlier(self.pending_ms, inherited.take());
         self.checked_ms = now_ms;
     }
 
     fn oldest_removal_ms(&self) -> Option<i64> {
-        self.pass.as_ref().map(|(_, at)| *at).or(self.pending_ms)
+        earlier(self.pass.as_ref().map(|(_, at)| *at), self.pending_ms)
     }
 
     fn publish(&self, log_dir: &LogDir) {

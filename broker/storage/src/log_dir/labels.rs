@@ -23,8 +23,9 @@ pub struct ReplicaLabel {
     pub peer: PeerId,
     /// A metadata log index at which `peer` was assigned to this broker. `None` marks a stray.
     pub assigned_at: Option<u64>,
-    /// The metadata log index of the last rewind before that assignment, or 0. Copies that differ in
-    /// it belong to different histories, so neither is evidence against the other.
+    /// The ID of the bootstrap or restore that started that metadata log, or 0 if none is recorded.
+    pub history_id: u64,
+    /// The metadata log index of the last rewind before that assignment, or 0.
     pub rewind_index: u64,
     /// The raft groups of the topic's partitions, as the first ID and the length of each range.
     pub group_ranges: Vec<(u64, u32)>,
@@ -34,6 +35,12 @@ impl ReplicaLabel {
     /// A bit that is set in `peer` if the replica has lost entries or votes. It then matches no
     /// assigned peer, and can run again only under a new peer ID.
     pub const RETIRED_PEER: PeerId = 1 << 63;
+
+    /// Returns the history ID and the rewind index. Copies with different origins were assigned by
+    /// different metadata logs, so neither is evidence against the other.
+    pub fn origin(&self) -> (u64, u64) {
+        (self.history_id, self.rewind_index)
+    }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
         let mut out = BytesMut::new();
@@ -48,6 +55,7 @@ impl ReplicaLabel {
             out.put_u64(*first);
             out.put_u32(*length);
         }
+        out.put_u64(self.history_id);
         rows::append_checksum(out)
     }
 
@@ -61,11 +69,14 @@ impl ReplicaLabel {
             peer: rows::get_u64(row)?,
             assigned_at: Some(rows::get_u64(row)?).filter(|index| *index != u64::MAX),
             rewind_index: rows::get_u64(row)?,
-            group_ranges: Vec::new(),
+            ..ReplicaLabel::default()
         };
-        while !row.is_empty() {
+        while row.len() > size_of::<u64>() {
             let range = (rows::get_u64(row)?, rows::get_u32(row)?);
             label.group_ranges.push(range);
+        }
+        if !row.is_empty() {
+            label.history_id = rows::get_u64(row)?;
         }
         Ok(label)
     }
@@ -77,9 +88,9 @@ impl LogDir {
         self.labels.read().expect(LOCK_POISONED).get(&id).cloned()
     }
 
-    /// Returns [`ReplicaLabel::rewind_index`], which is 0 for a group without a label.
-    pub fn rewind_index(&self, id: GroupId) -> u64 {
-        self.label(id).map_or(0, |label| label.rewind_index)
+    /// Returns [`ReplicaLabel::origin`], which is zero for a group without a label.
+    pub fn origin(&self, id: GroupId) -> (u64, u64) {
+        self.label(id).unwrap_or_default().origin()
     }
 
     /// Stores labels in one durable update. The groups must not be moving between directories.

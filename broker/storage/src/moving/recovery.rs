@@ -32,6 +32,8 @@ struct GroupPresence {
     arriving: BTreeMap<usize, Marker>,
 }
 
+const DUPLICATE_REASON: &str = "several log directories hold the replica: keep only one of them";
+
 /// How to handle duplicates of a group that no move explains. They occur when a directory returns
 /// after its replicas were recreated elsewhere.
 #[derive(Clone, Copy, Debug)]
@@ -78,12 +80,10 @@ impl DuplicatePolicy {
         let mut found: Vec<_> = dir_indexes.iter().map(rank).collect::<Option<_>>()?;
         found.sort_unstable();
         let (newest, others) = found.split_last()?;
-        // The newest copy was not rebuilt from a stray, so it may lack the stray's records. A copy
-        // whose directory was absent during a rewind may be a stray without having been marked.
+        // The newest copy was not rebuilt from a stray, so it may lack the stray's records.
         let may_be_stray = |at: usize| {
             let label = log_dirs[at].label(group);
             label.is_some_and(|label| label.assigned_at.is_none())
-                || log_dirs[at].rewind_index(group) != log_dirs[newest.2].rewind_index(group)
         };
         let is_older = |other: &(PeerId, (u64, u64), usize)| {
             other.0 < newest.0 && other.1 <= newest.1 && !may_be_stray(other.2)
@@ -155,6 +155,12 @@ fn resolve_group(
             .map(|at| offline(*at, reason))
             .collect()
     };
+    // A copy whose directory was absent during a rewind or a bootstrap may be a stray without
+    // having been marked. Neither markers nor peer IDs can be compared across that event.
+    let origins = with_group_row.keys().map(|at| log_dirs[*at].origin(group));
+    if BTreeSet::from_iter(origins).len() > 1 {
+        return all_offline(DUPLICATE_REASON);
+    }
     let not_leaving: Vec<usize> = dir_indexes(with_group_row, Option::is_none);
     let owner = match not_leaving[..] {
         [owner] => Some(owner),
@@ -175,11 +181,7 @@ fn resolve_group(
         }
         _ => match policy.newest(log_dirs, group, &not_leaving) {
             Some(newest) => Some(newest),
-            None => {
-                return all_offline(
-                    "several log directories hold the replica: keep only one of them",
-                );
-            }
+            None => return all_offline(DUPLICATE_REASON),
         },
     };
     if owner.is_none() && !all_open {

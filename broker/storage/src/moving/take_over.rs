@@ -106,6 +106,7 @@ impl LogDir {
         self.groups.write().expect(LOCK_POISONED).insert(id, group);
         self.incoming.lock().expect(LOCK_POISONED).remove(&id);
         self.cache_entries(&batch);
+        self.erasure.inherit(&from.erasure);
         Ok(start)
     }
 

@@ -3,6 +3,7 @@
 use super::harness::{Harness, group};
 use crate::Error;
 use crate::column_families::{ColumnFamilies as _, ColumnFamily};
+use crate::erase::Eraser;
 use crate::keys;
 use crate::moving::{CopyStep, DuplicatePolicy, OfflineReplica, TakeOverError, resolve_moves};
 use crate::rows::MoveId;
@@ -10,6 +11,7 @@ use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 /// The group that moves. The other groups stay put, and share its log and column families.
 const MOVED: u64 = 1;
@@ -353,6 +355,24 @@ fn taken_over(acked: &mut Acknowledged) -> DirPair {
 }
 
 #[test]
+fn move_does_not_restart_the_erase_delay() {
+    let DirPair { a, b } = DirPair::new();
+    let delay = Duration::from_secs(60);
+    a.log_dir.erasure.note_removal();
+    Eraser::new(&a.log_dir, delay, 1_000);
+    b.log_dir
+        .begin_incoming(group(MOVED), MoveId(7))
+        .expect("begin the incoming copy");
+    copy_all(&a, &b).expect("copy");
+    b.log_dir
+        .take_over(&a.log_dir, &a.checkpoint(MOVED))
+        .expect("the takeover succeeds");
+    Eraser::new(&b.log_dir, delay, 16_000);
+    let age = b.log_dir.erasure_status().pending_age(16_000);
+    assert_eq!(age, Duration::from_secs(15));
+}
+
+#[test]
 fn duplicate_with_the_newest_member_is_kept() {
     let pair = DirPair::new();
     let copies = [(&pair.a, vec![4, 2]), (&pair.b, vec![1, 2])];
@@ -390,6 +410,20 @@ fn duplicate_from_before_a_rewind_is_not_dropped() {
     }
     assert_eq!(pair.resolve_moves().len(), 2, "both copies stay offline");
     assert!(pair.b.log_dir.group(group(7)).is_ok());
+}
+
+#[test]
+fn leaving_copy_is_not_dropped_for_a_replica_of_another_bootstrap() {
+    let pair = taken_over(&mut Acknowledged::default());
+    let label = crate::log_dir::ReplicaLabel {
+        history_id: 9,
+        ..Default::default()
+    };
+    let labeled = pair.b.log_dir.set_labels(vec![(group(MOVED), label)]);
+    labeled.expect("label the group");
+    let pair = pair.crash(1);
+    assert_eq!(pair.resolve_moves().len(), 2, "both copies stay offline");
+    assert!(pair.a.log_dir.group(group(MOVED)).is_ok());
 }
 
 #[test]

@@ -171,6 +171,7 @@ impl Leadership {
             return SurveyResponse::Starting;
         };
         let image = self.context.metadata.get().map(|metadata| metadata.image());
+        let history_id = self.context.history_id();
         let response = tokio::task::spawn_blocking(move || {
             // Read this first, so that a replica that starts meanwhile is not missed.
             let is_dormant = engine.is_dormant(group);
@@ -179,7 +180,9 @@ impl Leadership {
                 None => {
                     !is_dormant
                         || engine.is_corrupt(group)
-                        || image.is_some_and(|image| evidence::is_stray(&image, me, group, &engine))
+                        || image.is_some_and(|image| {
+                            evidence::is_stray(&image, history_id, me, group, &engine)
+                        })
                 }
             };
             match engine.log_summary(group).filter(|log| log.peer == peer) {

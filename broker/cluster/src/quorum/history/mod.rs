@@ -18,7 +18,7 @@ pub(crate) use local::LocalHistory;
 
 use super::Quorum;
 use crate::connections::dispatcher::{ANNOUNCE_HISTORY, encode};
-use crate::context::lock;
+use crate::context::{Context, lock};
 use local::ReplicaContents;
 use millrace_common::clock;
 use millrace_common::ports::PeerId;
@@ -84,6 +84,14 @@ fn is_registered(image: &MetadataImage, replica: PeerId) -> bool {
         .brokers
         .values()
         .any(|broker| broker.metadata_replica == replica)
+}
+
+impl Context {
+    /// Returns the ID of this broker's history, which it learns before it receives any metadata.
+    pub(crate) fn history_id(&self) -> u64 {
+        let history = lock(&self.history).history;
+        history.unwrap_or(History::UNRECORDED).id
+    }
 }
 
 impl Quorum {

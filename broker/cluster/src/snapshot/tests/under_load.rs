@@ -3,19 +3,21 @@
 use super::harness::{BROKERS, ChunkFault, GROUP, Harness};
 use crate::snapshot::protocol::TransferResponse;
 use millrace_replica::test_util::{append, batch, is_leader, wait_until};
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::Instant;
 
-#[test]
-fn follower_catches_up_although_every_new_entry_is_sealed_at_once() {
-    let mut harness = Harness::new(&BROKERS);
-    let (_, follower) = harness.make_follower_lag();
+/// Writes and seals a record whenever a transfer batch starts. Returns the number of these writes.
+fn produce_during_transfers(harness: &Harness, obeys_backpressure: bool) -> Arc<AtomicUsize> {
+    let writes = Arc::new(AtomicUsize::new(0));
+    let counter = writes.clone();
     let engines: Vec<_> = harness.engines.values().map(Arc::downgrade).collect();
-    // A producer that obeys backpressure, as the Produce handler does.
     let produce_and_seal = move || {
         for engine in engines.iter().filter_map(Weak::upgrade) {
             let handle = engine.partition(GROUP).expect("it runs");
-            if is_leader(&handle) && handle.backpressure().resume_at(Instant::now).is_none() {
+            let is_paused = handle.backpressure().resume_at(Instant::now).is_some();
+            if is_leader(&handle) && !(obeys_backpressure && is_paused) {
+                counter.fetch_add(1, Ordering::Relaxed);
                 let _ = append(&handle, batch("k", &["new"]));
                 engine.seal_all();
             }
@@ -30,6 +32,26 @@ fn follower_catches_up_although_every_new_entry_is_sealed_at_once() {
         }
         ChunkFault::None
     });
+    writes
+}
+
+/// The control case for the next test.
+#[test]
+fn follower_keeps_needing_snapshots_without_backpressure() {
+    let mut harness = Harness::new(&BROKERS);
+    let (_, follower) = harness.make_follower_lag();
+    let writes = produce_during_transfers(&harness, false);
+    harness.restart(follower);
+    wait_until("many transfers", || writes.load(Ordering::Relaxed) >= 30);
+    let end = |broker| harness.handle(broker).positions().high_watermark;
+    assert!(end(follower) < end(harness.leader()));
+}
+
+#[test]
+fn follower_catches_up_although_every_new_entry_is_sealed_at_once() {
+    let mut harness = Harness::new(&BROKERS);
+    let (_, follower) = harness.make_follower_lag();
+    produce_during_transfers(&harness, true);
     harness.restart(follower);
     let end = |broker| harness.handle(broker).positions().high_watermark;
     wait_until("the follower to catch up", || {
