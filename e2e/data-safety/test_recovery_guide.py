@@ -5,12 +5,13 @@ import os
 import shutil
 import subprocess
 import urllib.request
-from contextlib import closing
+from contextlib import closing, contextmanager
 
 import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from_start
+from harness.cluster import Cluster
 from harness.systems import REPOSITORY, Millrace
 from harness.wait import wait_until
 
@@ -424,6 +425,10 @@ def delete_the_same_group(cluster):
 
 def win_an_election_in_the_same_group(cluster):
     create_orders(cluster, [1, 3])
+    elect_broker_3(cluster)
+
+
+def elect_broker_3(cluster):
     cluster.nodes[1].kill()
     admin = Admin(cluster)
     admin.wait_until(
@@ -434,20 +439,58 @@ def win_an_election_in_the_same_group(cluster):
     wait_in_sync(cluster, [1, 3])
 
 
+@contextmanager
+def spare_disk(cluster, node):
+    """Replaces a stopped node's second directory, and finally restarts it with the original."""
+    second, original = node.directory / "second", node.directory / "unmounted"
+    second.rename(original)
+    follow(node, FORMAT, {"-t <cluster id>": f"--cluster-id={cluster.id}"})
+    yield
+    node.stop()
+    shutil.rmtree(second)
+    original.rename(second)
+    start(node)
+
+
 @pytest.mark.parametrize("action", [delete_the_same_group, win_an_election_in_the_same_group])
 def test_second_bootstrap_keeps_the_replicas_of_the_first_as_strays(cluster, action):
-    first, second, holder = cluster.nodes.values()
     create_orders(cluster, [3])
-    lose_directory(cluster, first, second, holder)
-    (holder.directory / "second").rename(holder.directory / "unmounted")
-    follow(holder, FORMAT, {"-t <cluster id>": f"--cluster-id={cluster.id}"})
-    start(first, second, holder)
-    action(cluster)
-    holder.stop()
-    shutil.rmtree(holder.directory / "second")
-    (holder.directory / "unmounted").rename(holder.directory / "second")
-    start(holder)
-    assert strays(holder) == [("orders", 0, 4)]
+    lose_directory(cluster, *cluster.nodes.values())
+    with spare_disk(cluster, cluster.nodes[3]):
+        start(*cluster.nodes.values())
+        action(cluster)
+    assert strays(cluster.nodes[3]) == [("orders", 0, 4)]
+
+
+class UnlabeledCluster(Cluster):
+    def start(self):
+        self.format_options = ["--feature", "millrace.version=4"]
+        super().start()
+
+
+def test_second_bootstrap_keeps_a_replica_without_a_label(start_cluster):
+    cluster = start_cluster(UnlabeledCluster, node_settings=two_directories)
+    node = cluster.nodes[1]
+    create_orders(cluster, [1])
+    lose_directory(cluster, node)
+    with spare_disk(cluster, node):
+        start(node)
+        delete_the_same_group(cluster)
+    assert len(follow(node, "millrace strays list server.properties").splitlines()) == 2
+
+
+def test_old_copy_does_not_claim_the_election_that_its_successor_won(cluster):
+    node = cluster.nodes[3]
+    producer = create_orders(cluster, [1, 3])
+    move(cluster, [1, 2, 3])
+    node.stop()
+    move(cluster, [1, 2])
+    with spare_disk(cluster, node):
+        start(node)
+        move(cluster, [1, 3])
+        write(producer, range(4, 8))
+        elect_broker_3(cluster)
+    assert strays(node) == [("orders", 0, 4)]
 
 
 def damage_and_mark(node):

@@ -8,7 +8,7 @@ use super::change::{ChangeKind, PartitionReassigned, PartitionsAdded, TopicRecor
 use super::features::{MILLRACE_VERSION, MillraceVersion};
 use super::rewind::IDS_PER_INDEX;
 use super::{BrokerId, MetadataImage, MetadataRejection, Partition, is_internal, unclean_election};
-use millrace_common::ports::GroupId;
+use millrace_common::ports::{GroupId, PeerId};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use uuid::Uuid;
@@ -18,6 +18,8 @@ use uuid::Uuid;
 pub struct Adoption {
     pub broker: BrokerId,
     pub group: GroupId,
+    /// The stray's peer ID, or 0 if it has no label.
+    pub peer: PeerId,
     pub topic_id: Uuid,
     /// The name of the topic, if it has to be created.
     pub topic: String,
@@ -80,8 +82,18 @@ pub(super) fn decide(
 
 fn elect(mut partition: Partition, adoption: &Adoption) -> Result<Partition, MetadataRejection> {
     partition.created = vec![adoption.broker];
-    unclean_election::decide(&partition, &partition, adoption.broker, adoption.term)?
-        .ok_or(MetadataRejection::PartitionChanged)
+    if adoption.peer > partition.last_peer {
+        // Another history allocated that ID, and may have given the next ones to the stray's peers.
+        partition.last_peer = adoption.peer + IDS_PER_INDEX;
+    }
+    unclean_election::decide(
+        &partition,
+        &partition,
+        adoption.broker,
+        adoption.peer,
+        adoption.term,
+    )?
+    .ok_or(MetadataRejection::PartitionChanged)
 }
 
 /// Returns the record that creates the stray's topic, or adds the partitions that the topic lacks.

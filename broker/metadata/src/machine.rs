@@ -395,7 +395,13 @@ fn change_for(
             term,
         } => {
             let current = partition_of(image, &id, partition)?;
-            let next = unclean_election::decide(current, &surveyed, survivor, term)?;
+            let has_labels =
+                image.level(MILLRACE_VERSION.name) >= features::MillraceVersion::DataSafety.level();
+            let peer = surveyed
+                .peer_of(survivor)
+                .filter(|_| has_labels)
+                .unwrap_or(0);
+            let next = unclean_election::decide(current, &surveyed, survivor, peer, term)?;
             let record = next.map(|next| assignment_record(id, partition, &next));
             Ok((
                 record.map(ChangeKind::UncleanLeaderElected),

@@ -20,6 +20,11 @@ pub struct UncleanElection {
     /// A term above all terms of the old group, and below those of the new group's leaders.
     #[prost(uint64, tag = "2")]
     pub term: u64,
+    /// The survivor's peer ID before the election, which distinguishes it from other copies that its
+    /// broker may have. It is 0 if unknown, as it is below `millrace.version` 5.
+    #[prost(uint64, tag = "3")]
+    #[serde(default)]
+    pub previous_peer: PeerId,
 }
 
 impl Partition {
@@ -36,11 +41,13 @@ pub(super) fn decide(
     current: &Partition,
     surveyed: &Partition,
     survivor: BrokerId,
+    previous_peer: PeerId,
     term: u64,
 ) -> Result<Option<Partition>, MetadataRejection> {
     let election = UncleanElection {
         peer: surveyed.last_peer + 1,
         term,
+        previous_peer,
     };
     if current.unclean_election == Some(election)
         && current.peer_of(survivor) == Some(election.peer)

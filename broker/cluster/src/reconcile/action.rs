@@ -268,7 +268,11 @@ mod tests {
     #[test]
     fn only_the_survivor_keeps_its_data_after_an_unclean_election() {
         let mut partition = partition(&[8]);
-        partition.unclean_election = Some(UncleanElection { peer: 4, term: 9 });
+        partition.unclean_election = Some(UncleanElection {
+            peer: 4,
+            term: 9,
+            previous_peer: 0,
+        });
         partition.peers = vec![5, 4, 6];
         check(&partition, Some(2), true, ReplicaAction::TakeOver);
         check(&partition, Some(4), true, ReplicaAction::Run);

@@ -8,6 +8,7 @@
 //! another [history](crate::quorum::history), which uses the same indexes and IDs.
 
 use super::action::{LocalReplicas, ReplicaAction, replica_action};
+use super::labeling;
 use millrace_common::ports::GroupId;
 use millrace_metadata::{BrokerId, MetadataImage, Topic};
 use millrace_replica::Engine;
@@ -32,7 +33,9 @@ pub fn is_assigned(
         let last_peer = label.peer & !ReplicaLabel::RETIRED_PEER;
         let was_chosen = may_join_topic(label, group, topic_id)
             && last_peer < peer
-            && partition.election_won_by(peer).is_some();
+            && partition
+                .election_won_by(peer)
+                .is_some_and(|election| [0, last_peer].contains(&election.previous_peer));
         was_chosen || (label.peer == peer && label.topic_id == topic_id)
     })
 }
@@ -74,12 +77,19 @@ pub(crate) fn is_stray(
     engine: &Engine,
 ) -> bool {
     if let Some(label) = engine.label(group) {
-        return !is_in_history(image, history_id, group, &label)
-            && !is_assigned(image, broker, group, &label);
+        // If another copy on this broker won an election, this one must not take over in its place.
+        let has_broker_won = image.partition_of(group).is_some_and(|partition| {
+            let peer = partition.peer_of(broker);
+            peer.is_some_and(|peer| partition.election_won_by(peer).is_some())
+        });
+        return !is_assigned(image, broker, group, &label)
+            && (has_broker_won || !is_in_history(image, history_id, group, &label));
     }
     // The replica has not run since labels were enabled. Without a rewind, the image has seen every
-    // change to the groups that it allocated.
-    let is_known = !image.was_rewound() && group.0 < image.next_group;
+    // change to the groups that it allocated. A cluster that records its history has normally had
+    // labels from the start, so there the replica probably belongs to an earlier bootstrap.
+    let expects_label = history_id != 0 && labeling::is_enabled(image);
+    let is_known = !expects_label && !image.was_rewound() && group.0 < image.next_group;
     if is_known || engine.running_peer(group).is_some() {
         return false;
     }

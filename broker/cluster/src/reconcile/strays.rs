@@ -156,6 +156,7 @@ fn plan(
     let mut adoption = Adoption {
         broker,
         group,
+        peer: label.peer & !ReplicaLabel::RETIRED_PEER,
         topic_id: label.topic_id,
         topic: label.topic.clone(),
         groups: groups.map(GroupId).collect(),

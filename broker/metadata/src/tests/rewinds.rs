@@ -39,6 +39,7 @@ fn adoption(topic_id: Uuid, topic: &str, group: u64, groups: &[u64]) -> Adoption
     Adoption {
         broker: 2,
         group: GroupId(group),
+        peer: 1,
         topic_id,
         topic: topic.to_owned(),
         groups: groups.iter().copied().map(GroupId).collect(),
@@ -106,4 +107,15 @@ fn adopted_topic_needs_a_free_name_and_has_no_retention() {
     let topic = image.topic("u").unwrap();
     assert_eq!(topic.configs["retention.ms"], "-1");
     assert_eq!(topic.partitions[1].created, [2], "it must not start empty");
+}
+
+#[test]
+fn adopted_stray_gets_a_higher_peer_id_than_another_history_gave_it() {
+    let (mut controller, id) = cluster();
+    let mut request = adoption(id, "t", 1, &[1]);
+    request.peer = 1 << 45;
+    request.surveyed = controller.restored().partition_of(GroupId(1)).cloned();
+    assert!(adopt(&mut controller, &request));
+    let image = controller.restored();
+    assert!(image.partition_of(GroupId(1)).unwrap().peer_of(2) > Some(request.peer));
 }

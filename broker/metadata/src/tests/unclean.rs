@@ -85,7 +85,11 @@ fn unclean_election_renumbers_every_replica_once() {
     assert_eq!((after.peers, after.created), (vec![6, 4, 5], vec![1]));
     assert_eq!(
         after.unclean_election,
-        Some(UncleanElection { peer: 4, term: 500 })
+        Some(UncleanElection {
+            peer: 4,
+            term: 500,
+            previous_peer: 0
+        })
     );
 }
 
