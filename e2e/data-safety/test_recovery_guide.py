@@ -479,7 +479,8 @@ def test_second_bootstrap_keeps_a_replica_without_a_label(start_cluster):
     assert len(follow(node, "millrace strays list server.properties").splitlines()) == 2
 
 
-def test_old_copy_does_not_claim_the_election_that_its_successor_won(cluster):
+@pytest.mark.parametrize("is_elected", [True, False], ids=["elected", "follower"])
+def test_old_copy_does_not_run_in_place_of_its_successor(cluster, is_elected):
     node = cluster.nodes[3]
     producer = create_orders(cluster, [1, 3])
     move(cluster, [1, 2, 3])
@@ -489,7 +490,8 @@ def test_old_copy_does_not_claim_the_election_that_its_successor_won(cluster):
         start(node)
         move(cluster, [1, 3])
         write(producer, range(4, 8))
-        elect_broker_3(cluster)
+        if is_elected:
+            elect_broker_3(cluster)
     assert strays(node) == [("orders", 0, 4)]
 
 

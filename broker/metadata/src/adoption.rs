@@ -20,6 +20,8 @@ pub struct Adoption {
     pub group: GroupId,
     /// The stray's peer ID, or 0 if it has no label.
     pub peer: PeerId,
+    /// The highest peer ID that the stray knows. It may have been allocated in another history.
+    pub last_peer: PeerId,
     pub topic_id: Uuid,
     /// The name of the topic, if it has to be created.
     pub topic: String,
@@ -82,10 +84,7 @@ pub(super) fn decide(
 
 fn elect(mut partition: Partition, adoption: &Adoption) -> Result<Partition, MetadataRejection> {
     partition.created = vec![adoption.broker];
-    if adoption.peer > partition.last_peer {
-        // Another history allocated that ID, and may have given the next ones to the stray's peers.
-        partition.last_peer = adoption.peer + IDS_PER_INDEX;
-    }
+    partition.last_peer = partition.last_peer.max(adoption.last_peer);
     unclean_election::decide(
         &partition,
         &partition,

@@ -3,7 +3,7 @@
 use super::log_dir_host::LogDirHost;
 use super::{Engine, Error, LOCK};
 use millrace_common::entry::SnapshotHeader;
-use millrace_common::ports::{GroupId, GroupLog as _};
+use millrace_common::ports::{GroupId, GroupLog as _, all_members};
 use millrace_storage::log_dir::ReplicaLabel;
 use raft::Storage as _;
 use raft::eraftpb::HardState;
@@ -19,6 +19,8 @@ pub struct StoredLog {
     pub start_offset: i64,
     pub end_offset: i64,
     pub bytes: u64,
+    /// The highest peer ID in the membership as of the last checkpoint, or 0.
+    pub last_peer: u64,
     /// False if the replica was still being filled by its leader, and cannot become a leader.
     pub is_electable: bool,
 }
@@ -67,6 +69,7 @@ impl Engine {
             start_offset: header.map_or(0, |header| header.log_start.0),
             end_offset: log.log_end().0,
             bytes: host.log_dir.group_bytes(group).ok()?,
+            last_peer: all_members(&log.conf_state()).max().unwrap_or(0),
             is_electable: last_index > 0 && !host.log_dir.has_unfinished_import(group).ok()?,
         })
     }

@@ -76,30 +76,34 @@ pub(crate) fn is_stray(
     group: GroupId,
     engine: &Engine,
 ) -> bool {
+    let action = || {
+        let partition = image.partition_of(group);
+        partition.map_or(ReplicaAction::NotAssigned, |partition| {
+            replica_action(partition, broker, engine)
+        })
+    };
     if let Some(label) = engine.label(group) {
-        // If another copy on this broker won an election, this one must not take over in its place.
-        let has_broker_won = image.partition_of(group).is_some_and(|partition| {
-            let peer = partition.peer_of(broker);
-            peer.is_some_and(|peer| partition.election_won_by(peer).is_some())
-        });
+        // An old copy whose directory has returned must not run in place of its successor, because
+        // it lacks the entries and votes that the successor has acknowledged.
         return !is_assigned(image, broker, group, &label)
-            && (has_broker_won || !is_in_history(image, history_id, group, &label));
+            && (!is_in_history(image, history_id, group, &label)
+                || matches!(action(), ReplicaAction::Run | ReplicaAction::TakeOver));
     }
-    // The replica has not run since labels were enabled. Without a rewind, the image has seen every
-    // change to the groups that it allocated. A cluster that records its history has normally had
-    // labels from the start, so there the replica probably belongs to an earlier bootstrap.
-    let expects_label = history_id != 0 && labeling::is_enabled(image);
-    let is_known = !expects_label && !image.was_rewound() && group.0 < image.next_group;
-    if is_known || engine.running_peer(group).is_some() {
+    if engine.running_peer(group).is_some() {
         return false;
     }
-    let is_unwanted = image.partition_of(group).is_none_or(|partition| {
-        matches!(
-            replica_action(partition, broker, engine),
-            ReplicaAction::NotAssigned | ReplicaAction::DeleteStale
-        )
-    });
-    is_unwanted
+    // The replica has not run since labels were enabled. Without a rewind, the image has seen every
+    // change to the groups that it allocated.
+    let is_known = !image.was_rewound() && group.0 < image.next_group;
+    // A cluster that records its history has normally had labels from the start, so there the
+    // replica probably belongs to an earlier bootstrap.
+    let expects_label = history_id != 0 && labeling::is_enabled(image);
+    let lacks_evidence = match action() {
+        ReplicaAction::NotAssigned => !is_known || expects_label,
+        ReplicaAction::DeleteStale => !is_known,
+        _ => false,
+    };
+    lacks_evidence
         && engine
             .stored_log(group)
             .is_none_or(|log| log.end_offset > 0)

@@ -2,7 +2,7 @@
 //! [`super::evidence`] for what makes a replica a stray.
 
 use super::Replicas;
-use super::evidence::separate_topic_id;
+use super::evidence::{is_assigned, separate_topic_id};
 use crate::UncleanElectionError;
 use millrace_common::ports::GroupId;
 use millrace_config::topic_name;
@@ -120,6 +120,10 @@ impl Replicas {
         let log = log.ok_or(StrayError::Unusable)?;
         let image = self.metadata.image();
         let label = self.engine.label(group).unwrap_or_default();
+        if !label.topic_id.is_nil() && is_assigned(&image, self.cluster.me(), group, &label) {
+            // A concurrent request has adopted it.
+            return self.wait_until_resolved(group).await;
+        }
         let mut adoption = plan(&image, self.cluster.me(), group, &label, name)?;
         let (term, risk) = self
             .cluster
@@ -130,6 +134,7 @@ impl Replicas {
             return Err(StrayError::WouldLoseRecords(risk));
         }
         adoption.term = term;
+        adoption.last_peer = adoption.peer.max(log.last_peer);
         tracing::warn!(%group, topic = adoption.topic, is_forced, "adopting a stray replica");
         let command = MetadataCommand::AdoptStray(Box::new(adoption));
         self.metadata.submit(command).await?;
@@ -143,7 +148,7 @@ impl Replicas {
     }
 }
 
-/// Chooses the topic that adopts a stray. The caller fills in the term.
+/// Chooses the topic that adopts a stray. The caller fills in the term and the last peer.
 fn plan(
     image: &MetadataImage,
     broker: BrokerId,
@@ -157,6 +162,7 @@ fn plan(
         broker,
         group,
         peer: label.peer & !ReplicaLabel::RETIRED_PEER,
+        last_peer: 0,
         topic_id: label.topic_id,
         topic: label.topic.clone(),
         groups: groups.map(GroupId).collect(),

@@ -40,6 +40,7 @@ fn adoption(topic_id: Uuid, topic: &str, group: u64, groups: &[u64]) -> Adoption
         broker: 2,
         group: GroupId(group),
         peer: 1,
+        last_peer: 1,
         topic_id,
         topic: topic.to_owned(),
         groups: groups.iter().copied().map(GroupId).collect(),
@@ -110,12 +111,12 @@ fn adopted_topic_needs_a_free_name_and_has_no_retention() {
 }
 
 #[test]
-fn adopted_stray_gets_a_higher_peer_id_than_another_history_gave_it() {
+fn adopted_stray_gets_a_higher_peer_id_than_any_that_it_knows() {
     let (mut controller, id) = cluster();
     let mut request = adoption(id, "t", 1, &[1]);
-    request.peer = 1 << 45;
+    request.last_peer = 1 << 45;
     request.surveyed = controller.restored().partition_of(GroupId(1)).cloned();
     assert!(adopt(&mut controller, &request));
     let image = controller.restored();
-    assert!(image.partition_of(GroupId(1)).unwrap().peer_of(2) > Some(request.peer));
+    assert!(image.partition_of(GroupId(1)).unwrap().peer_of(2) > Some(request.last_peer));
 }
