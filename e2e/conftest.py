@@ -1,12 +1,16 @@
 """Fixtures shared by all end-to-end tests."""
 
 import itertools
-from contextlib import ExitStack
+import os
+import signal
+from contextlib import ExitStack, contextmanager
 
 import pytest
 from harness import SYSTEMS, Cluster
 from harness.connect import ConnectWorker
 from harness.sql import SqlRunner
+
+pytest_plugins = ["harness.log_plugin", "pytester"]
 
 
 def pytest_addoption(parser):
@@ -16,6 +20,11 @@ def pytest_addoption(parser):
         choices=sorted(SYSTEMS),
         help="the broker to test (default: millrace); repeat the option to test both",
     )
+
+
+def pytest_configure():
+    # SIGTERM then runs the fixtures' clean-up, as Ctrl-C does.
+    signal.signal(signal.SIGTERM, signal.default_int_handler)
 
 
 def pytest_generate_tests(metafunc):
@@ -37,27 +46,49 @@ def system(request):
     return SYSTEMS[request.param]()
 
 
+@pytest.fixture(scope="session")
+def is_long():
+    """Whether LONG=1 asks for the full length of the tests whose length is a parameter."""
+    return os.environ.get("LONG") == "1"
+
+
+@contextmanager
+def _cluster_starter(default_system, new_directory):
+    with ExitStack() as clusters:
+
+        def start(kind=Cluster, system=default_system, **options):
+            cluster = kind(system, new_directory(), **options)
+            clusters.callback(cluster.print_logs)
+            return clusters.enter_context(cluster)
+
+        yield start
+
+
 @pytest.fixture
 def start_cluster(system, tmp_path):
     """Returns a function that starts a cluster and waits until every broker serves clients.
 
-    The function takes the arguments of `Cluster`: `nodes`, `controllers`, `settings` and
-    `node_settings`. A subclass such as `SecuredCluster` may come first. When the test ends, the
-    brokers are killed and the end of each log is added to the report of a failure.
+    The function takes the arguments of `Cluster`, such as `nodes` and `settings`. A subclass such
+    as `SecuredCluster` may come first, and `system=Kafka()` overrides the --system option. When the
+    test ends, the brokers are killed and the end of each log is added to the report of a failure.
     """
-    clusters = []
     numbers = itertools.count(1)
+    with _cluster_starter(system, lambda: tmp_path / f"cluster-{next(numbers)}") as start:
+        yield start
 
-    def start(kind=Cluster, **options):
-        cluster = kind(system, tmp_path / f"cluster-{next(numbers)}", **options)
-        clusters.append(cluster)
-        cluster.start()
-        return cluster
 
-    yield start
-    for cluster in clusters:
-        cluster.close()
-        cluster.print_logs()
+@pytest.fixture(scope="module")
+def start_module_cluster(system, tmp_path_factory):
+    """Like `start_cluster`, for a fixture that the tests of one module share."""
+    with _cluster_starter(system, lambda: tmp_path_factory.mktemp("cluster")) as start:
+        yield start
+
+
+@pytest.fixture(scope="session")
+def start_session_cluster(system, tmp_path_factory):
+    """Like `start_cluster`, for a fixture that several modules share."""
+    with _cluster_starter(system, lambda: tmp_path_factory.mktemp("cluster")) as start:
+        yield start
 
 
 @pytest.fixture

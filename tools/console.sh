@@ -22,7 +22,7 @@ ensure_node() {
     has_node && return
     if command -v micromamba >/dev/null; then
         echo "console: using Node.js $NODE_VERSION from conda-forge" >&2
-        PATH=$("$root/e2e/peers/conda.sh" nodejs "$NODE_VERSION")/bin:$PATH
+        PATH=$("$root/tools/conda.sh" nodejs "$NODE_VERSION")/bin:$PATH
         has_node && return
     fi
     echo "console: the web console needs Node.js 20.19, 22.12 or newer, with npm." >&2

@@ -173,6 +173,9 @@ java)
     has_jdk || ensure_packages "a JDK, version 17 or newer," default-jdk-headless
     has_jdk || fail "no JDK 17 or newer found after installation: install one, and set JAVA_HOME"
     ;;
+maven)
+    command -v mvn >/dev/null || ensure_packages Maven maven
+    ;;
 postgresql)
     compgen -G '/usr/lib/postgresql/*/bin/postgres' >/dev/null || ensure_packages PostgreSQL postgresql
     ;;

@@ -2,7 +2,8 @@
 
 import socket
 
-from harness.server import Server, ensure_installed
+from harness.installed import ensure_installed
+from harness.server import Server
 
 SEVERITIES = {"err": 3, "info": 6}
 CONFIG = """

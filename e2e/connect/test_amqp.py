@@ -7,8 +7,9 @@ import pytest
 from harness.artemis import PASSWORD, USER, ArtemisServer
 from harness.clients import create_topic
 from harness.connect import BYTES_CONVERTER, STRING_CONVERTER
-from outages import BATCH_SIZE, PARTITIONS, assert_no_number_lost, run_with_kills
-from records import open_reader, poll, read_messages, send
+
+from .outages import BATCH_SIZE, PARTITIONS, assert_no_number_lost, run_with_kills
+from .records import open_reader, poll, read_messages, send
 
 
 @pytest.fixture(scope="module")

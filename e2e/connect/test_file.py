@@ -4,7 +4,8 @@ import re
 
 from harness.clients import create_topic
 from harness.connect import STRING_CONVERTER
-from outages import BATCH_SIZE, PARTITIONS, assert_no_number_lost, run_with_kills
+
+from .outages import BATCH_SIZE, PARTITIONS, assert_no_number_lost, run_with_kills
 
 
 def test_no_line_is_lost_when_processes_are_killed(start_cluster, connect_worker, tmp_path):

@@ -8,8 +8,9 @@ from confluent_kafka.admin import AdminClient
 from harness import Cluster, wait_until
 from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from_start
 from harness.cluster import write_properties
+from harness.installed import REPOSITORY
 from harness.program import Program
-from harness.systems import REPOSITORY, Kafka
+from harness.systems import Kafka
 
 TOPIC, GROUP = "orders", "billing"
 # Deleting the first records makes the clusters' offsets differ, so they need translation.

@@ -8,7 +8,7 @@ import zipfile
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
-from harness.systems import REPOSITORY
+from harness.installed import REPOSITORY
 from harness.tools import run
 
 SERVICE = REPOSITORY / "services" / "connect-jvm"

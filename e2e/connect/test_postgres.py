@@ -8,8 +8,9 @@ from harness.certificates import CertificateAuthority
 from harness.clients import TIMEOUT_S, create_topic
 from harness.postgres import PASSWORD, USER, PostgresServer
 from harness.security import SecuredCluster, acl, create_acls, sasl_login
-from outages import BATCH_SIZE, PARTITIONS, RECORDS, assert_each_number_once, run_with_kills
-from records import TOLERANT, read_dead_letters, send, send_numbers, wait_for_commit
+
+from .outages import BATCH_SIZE, PARTITIONS, RECORDS, assert_each_number_once, run_with_kills
+from .records import TOLERANT, read_dead_letters, send, send_numbers, wait_for_commit
 
 UPSERT = {"insert.mode": "upsert", "pk.mode": "record_key", "pk.fields": "id"}
 

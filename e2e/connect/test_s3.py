@@ -7,10 +7,11 @@ import subprocess
 import pytest
 from harness.clients import create_topic
 from harness.connect import BYTES_CONVERTER
+from harness.installed import ensure_installed
 from harness.s3 import CREDENTIALS, S3Server
-from harness.server import ensure_installed
-from outages import BATCH_SIZE, PARTITIONS, RECORDS, assert_each_number_once, run_with_kills
-from records import send, send_numbers, wait_for_commit
+
+from .outages import BATCH_SIZE, PARTITIONS, RECORDS, assert_each_number_once, run_with_kills
+from .records import send, send_numbers, wait_for_commit
 
 
 @pytest.fixture(scope="module")

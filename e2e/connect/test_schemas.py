@@ -10,7 +10,8 @@ from harness.installed import python_environment
 from harness.postgres import PASSWORD, USER, PostgresServer
 from harness.security import SecuredCluster, password
 from harness.tools import run
-from records import TOLERANT, read_dead_letters, read_messages, send, wait_for_commit
+
+from .records import TOLERANT, read_dead_letters, read_messages, send, wait_for_commit
 
 HERE = Path(__file__).parent
 CONVERTERS = {

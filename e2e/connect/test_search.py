@@ -3,9 +3,10 @@
 import pytest
 from harness.clients import create_topic
 from harness.opensearch import ElasticsearchServer, OpenSearchServer
-from outages import BATCH_SIZE, PARTITIONS, assert_each_number_once, run_with_kills
-from records import TOLERANT, read_dead_letters, send, send_numbers, wait_for_commit
-from rsyslog import Rsyslog
+
+from .outages import BATCH_SIZE, PARTITIONS, assert_each_number_once, run_with_kills
+from .records import TOLERANT, read_dead_letters, send, send_numbers, wait_for_commit
+from .rsyslog import Rsyslog
 
 
 @pytest.fixture(scope="module")

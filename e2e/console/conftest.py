@@ -7,12 +7,13 @@ from contextlib import ExitStack, closing
 
 import pytest
 from confluent_kafka.admin import AdminClient
-from driver import Console, console_gateway
 from harness.clients import create_topic
 from harness.gateway_fixtures import name  # noqa: F401
+from harness.installed import ensure_installed
 from harness.security import SecuredCluster
-from harness.server import ensure_installed
 from playwright.sync_api import sync_playwright
+
+from .driver import Console, console_gateway
 
 
 @pytest.fixture(scope="session")

@@ -4,9 +4,10 @@ import json
 from contextlib import closing, contextmanager
 
 from confluent_kafka import Consumer, Producer, TopicPartition
-from driver import segment
 from harness import wait_until
 from harness.clients import TIMEOUT_S
+
+from .driver import segment
 
 
 def write(cluster, topic, records):

@@ -11,7 +11,8 @@ from contextlib import contextmanager
 from confluent_kafka import Producer
 from harness.clients import TIMEOUT_S, create_topic
 from harness.security import acl, create_acls
-from kafka_data import avro_long, avro_record, avro_string, commit, framed, member, register, write
+
+from .kafka_data import avro_long, avro_record, avro_string, commit, framed, member, register, write
 
 PARTITIONS = {
     "orders": 6,

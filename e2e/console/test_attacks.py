@@ -5,11 +5,12 @@ import threading
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 
 import pytest
-from driver import segment
 from harness import wait_until
 from harness.security import password
-from kafka_data import avro_record, commit, member, open_transaction, read_record, register, write
 from playwright.sync_api import expect
+
+from .driver import segment
+from .kafka_data import avro_record, commit, member, open_transaction, read_record, register, write
 
 # It also has the characters that matter in a URL, so that links to it are tested as well.
 MARKUP = "'><img id=injected src=x onerror=alert(1)><b id=injected>/?#%2F&lt;</b>"

@@ -8,8 +8,9 @@ from harness.admin import FAST_BALANCER, Admin
 from harness.clients import continuous_writes, create_topic
 from harness.connect import STRING_CONVERTER
 from harness.security import SecuredCluster
-from kafka_data import write_numbers
 from playwright.sync_api import expect
+
+from .kafka_data import write_numbers
 
 
 def test_overview_shows_a_failed_broker(start_cluster, start_gateway, open_console):

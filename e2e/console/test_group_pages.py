@@ -4,8 +4,9 @@ import pytest
 from confluent_kafka import KafkaException
 from harness.clients import TIMEOUT_S, create_topic
 from harness.security import SecuredCluster
-from kafka_data import commit, committed, member, open_transaction, write, write_numbers
 from playwright.sync_api import expect
+
+from .kafka_data import commit, committed, member, open_transaction, write, write_numbers
 
 
 @pytest.fixture

@@ -12,9 +12,10 @@ from harness.security import (
     listener_settings,
     password,
 )
-from kafka_data import write_numbers
 from playwright.sync_api import expect
 from security.keycloak import AUDIENCE, CLIENTS, Keycloak
+
+from .kafka_data import write_numbers
 
 
 def test_shared_link_opens_after_the_login(open_console, gateway, topic):

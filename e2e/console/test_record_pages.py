@@ -10,8 +10,9 @@ from datetime import datetime
 import pytest
 from harness.clients import create_topic
 from harness.security import acl, create_acls, password
-from kafka_data import read_record, write, write_numbers
 from playwright.sync_api import expect
+
+from .kafka_data import read_record, write, write_numbers
 
 # JavaScript would round it to 9007199254740992.
 LARGE = 2**53 + 1

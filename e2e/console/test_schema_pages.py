@@ -6,8 +6,9 @@ import re
 import pytest
 from harness import wait_until
 from harness.security import acl, create_acls
-from kafka_data import avro_long, avro_record, avro_string, framed, read_record, register, write
 from playwright.sync_api import expect
+
+from .kafka_data import avro_long, avro_record, avro_string, framed, read_record, register, write
 
 LARGE = 2**53 + 1
 ID = {"name": "id", "type": "long"}

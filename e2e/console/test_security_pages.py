@@ -5,8 +5,9 @@ from harness import wait_until
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S
 from harness.security import password
-from kafka_data import avro_record, commit, open_transaction, register, write_numbers
 from playwright.sync_api import expect
+
+from .kafka_data import avro_record, commit, open_transaction, register, write_numbers
 
 
 def test_new_user_gains_and_loses_access_with_an_acl(console, open_console, gateway, topic, name):

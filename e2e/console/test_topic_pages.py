@@ -5,8 +5,9 @@ import re
 from confluent_kafka.admin import ConfigResource, NewTopic
 from harness import wait_until
 from harness.clients import TIMEOUT_S
-from kafka_data import commit
 from playwright.sync_api import expect
+
+from .kafka_data import commit
 
 
 def setting(admin, topic, name):

@@ -4,11 +4,12 @@ import os
 from pathlib import Path
 
 import pytest
-import shop
 from harness.connect import STRING_CONVERTER
 from harness.security import SecuredCluster
-from kafka_data import open_transaction
 from playwright.sync_api import expect
+
+from . import shop
+from .kafka_data import open_transaction
 
 # The path of each page, a text that appears once it has loaded, and the buttons of its dialogs.
 PAGES = {

@@ -7,7 +7,8 @@ from contextlib import closing
 from confluent_kafka import Consumer, TopicPartition
 from harness.admin import Admin, PlannedMove
 from harness.clients import TIMEOUT_S, create_topic, read_from_start
-from slow_moves import fill
+
+from .slow_moves import fill
 
 REASSIGN = "kafka-reassign-partitions.sh"
 OFFSETS_TOPIC = "__consumer_offsets"

@@ -15,7 +15,8 @@ from harness.clients import (
     read_from_start,
     verified_writes,
 )
-from slow_moves import (
+
+from .slow_moves import (
     PAUSED,
     create_stallable_topic,
     fill,

@@ -6,7 +6,8 @@ import re
 from harness.admin import Admin
 from harness.clients import create_topic, produce, read_from_start
 from security.raw_client import Connection
-from slow_moves import PAUSED, STALLABLE, fill, release_moves, stall_moves, wait_for_reassignment
+
+from .slow_moves import PAUSED, STALLABLE, fill, release_moves, stall_moves, wait_for_reassignment
 
 REASSIGN = "kafka-reassign-partitions.sh"
 QUORUM = "kafka-metadata-quorum.sh"

@@ -7,7 +7,8 @@ from confluent_kafka.admin import AdminClient
 from harness import wait_until
 from harness.clients import TIMEOUT_S, create_topic
 from harness.security import PASSWORD_SUFFIX, password, sasl_login
-from rest_proxy import Instance, commit, committed, messages, post_records, post_values
+
+from .rest_proxy import Instance, commit, committed, messages, post_records, post_values
 
 DESCRIBE_CLUSTER = ("BROKER", "kafka-cluster", "DESCRIBE")
 DESCRIBE_CLUSTER_CONFIGS = ("BROKER", "kafka-cluster", "DESCRIBE_CONFIGS")

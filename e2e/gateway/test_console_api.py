@@ -4,7 +4,8 @@ import pytest
 from confluent_kafka import KafkaException, Producer
 from harness import wait_until
 from harness.clients import TIMEOUT_S
-from rest_proxy import Instance, assert_has, commit, committed, post_values, write
+
+from .rest_proxy import Instance, assert_has, commit, committed, post_values, write
 
 EPOCH_MS = 1_700_000_000_000
 

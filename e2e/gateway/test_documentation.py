@@ -6,8 +6,8 @@ import shutil
 import pytest
 from harness.admin import Admin
 from harness.gateway import Gateway
+from harness.installed import REPOSITORY
 from harness.security import SecuredCluster, password
-from harness.systems import REPOSITORY
 from harness.tools import run
 
 PAGES = ["rest-api.md", "schema-registry.md"]

@@ -5,7 +5,8 @@ from typing import NamedTuple
 
 import pytest
 from harness.clients import create_topic
-from rest_proxy import Instance, assert_has, messages, post_records, write
+
+from .rest_proxy import Instance, assert_has, messages, post_records, write
 
 ORDER = {"id": 7, "item": "tea"}
 

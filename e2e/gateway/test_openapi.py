@@ -10,7 +10,8 @@ import pytest
 from harness.clients import create_topic
 from harness.installed import python_environment
 from harness.security import SecuredCluster, password
-from rest_proxy import Instance, commit, post_values
+
+from .rest_proxy import Instance, commit, post_values
 
 EXAMPLES = 25
 SEED = os.environ.get("SEED", "1")

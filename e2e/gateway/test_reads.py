@@ -6,7 +6,8 @@ import json
 import pytest
 from confluent_kafka import Producer
 from harness.clients import TIMEOUT_S
-from rest_proxy import assert_has, b64, write
+
+from .rest_proxy import assert_has, b64, write
 
 EPOCH_MS = 1_700_000_000_000
 

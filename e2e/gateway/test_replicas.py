@@ -6,7 +6,8 @@ import pytest
 from harness import wait_until
 from harness.clients import create_topic
 from harness.gateway import gateway_replicas
-from rest_proxy import Instance, committed, create_instance, post_values
+
+from .rest_proxy import Instance, committed, create_instance, post_values
 
 
 @pytest.fixture

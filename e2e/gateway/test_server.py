@@ -11,7 +11,8 @@ from harness import wait_until
 from harness.http_api import HttpApi
 from harness.server import http as fetch
 from harness.tools import run
-from rest_proxy import (
+
+from .rest_proxy import (
     Instance,
     commit,
     committed,

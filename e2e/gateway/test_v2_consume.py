@@ -6,7 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import wait_until
 from harness.clients import create_topic
-from rest_proxy import (
+
+from .rest_proxy import (
     V2,
     Instance,
     b64,

@@ -4,7 +4,8 @@ import json
 
 import pytest
 from harness.clients import create_topic
-from rest_proxy import V2, b64, media_type, messages, post_records, post_values, write
+
+from .rest_proxy import V2, b64, media_type, messages, post_records, post_values, write
 
 
 def test_metadata_describes_topics_partitions_and_brokers(rest, cluster, topic):

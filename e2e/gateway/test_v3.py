@@ -2,7 +2,8 @@
 
 from harness import wait_until
 from harness.admin import Admin
-from rest_proxy import Instance, assert_has, commit, post_values
+
+from .rest_proxy import Instance, assert_has, commit, post_values
 
 
 def items(api, path, kind, **query):

@@ -6,7 +6,8 @@ from datetime import datetime
 from urllib.parse import urlsplit
 
 from harness import wait_until
-from rest_proxy import assert_has, b64, messages
+
+from .rest_proxy import assert_has, b64, messages
 
 
 def text_record(text, **fields):

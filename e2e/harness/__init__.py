@@ -1,4 +1,4 @@
-"""Starts Millrace or Apache Kafka clusters on loopback for end-to-end tests."""
+"""Starts Millrace or Apache Kafka clusters for end-to-end tests and benchmarks."""
 
 from .cluster import Cluster, Node
 from .systems import SYSTEMS

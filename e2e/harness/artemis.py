@@ -3,8 +3,9 @@
 import socket
 from pathlib import Path
 
+from .installed import maven_archive
 from .program import Program
-from .server import Server, maven_archive
+from .server import Server
 from .tools import run
 
 ARTEMIS = "org.apache.activemq:apache-artemis:2.40.0:tar.gz:bin"

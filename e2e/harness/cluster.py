@@ -1,12 +1,16 @@
-"""A cluster of broker processes on loopback."""
+"""A cluster of broker processes on this machine. Every test and benchmark starts brokers here."""
 
 import base64
 import os
+import secrets
 import socket
 import struct
 import subprocess
 import uuid
 
+from . import logs
+from .faults import CLUSTER_STARTING
+from .network import Loopback
 from .ports import PortPool
 from .wait import wait_until
 
@@ -21,33 +25,50 @@ def write_properties(path, settings):
     return path
 
 
+def write_peer_secret(directory):
+    directory.mkdir(parents=True, exist_ok=True)
+    path = directory / "peer.secret"
+    path.write_text(secrets.token_hex(16))
+    path.chmod(0o600)
+    return path
+
+
 class Node:
     """One broker process. Its settings, data and log are in `directory`."""
 
-    def __init__(self, system, node_id, directory, ports):
+    def __init__(self, system, node_id, directory, ports, network, expected_warnings):
         self.id = node_id
         self.directory = directory
         self.port, self.controller_port = ports.take(), ports.take()
-        self.address = f"127.0.0.1:{self.port}"
+        self.host = network.host(node_id)
+        self.address = f"{self.host}:{self.port}"
+        self.controller_address = f"{self.host}:{self.controller_port}"
         self.log_path = directory / "server.log"
+        self.checked_log = logs.FileLog(self.log_path, expected_warnings)
         # Written at every start, so a test can change them before a restart.
-        self.settings = system.node_settings(ports)
+        self.settings = system.node_settings(self.host, ports)
         self.environment = {}
         # An ssl.SSLContext, if the listener at `address` uses TLS.
         self.tls = None
         self.process = None
-        self._system = system
+        # A test can replace the system before a restart, to run another version.
+        self.system = system
+        self._network = network
         directory.mkdir(parents=True)
         self.log_path.touch()
 
     def format(self, cluster_id, *options):
         arguments = ["format", f"--cluster-id={cluster_id}", "--config", self._write_properties()]
-        self.process = self._spawn([*self._system.storage_command(), *arguments, *options])
+        output = self.directory / "format.log"
+        self.process = self._spawn([*self.system.storage_command(), *arguments, *options], output)
         if self.process.wait(START_TIMEOUT_S):
-            raise RuntimeError(f"formatting node {self.id} failed:\n{self.log_tail()}")
+            raise RuntimeError(f"formatting node {self.id} failed:\n{output.read_text()}")
 
     def start(self, wait=True):
-        self.process = self._spawn(self._system.server_command(self._write_properties()))
+        command = self.system.server_command(self._write_properties())
+        self.process = self._spawn(self._network.command(self.id, command), self.log_path)
+        if self.system.name == "millrace":
+            logs.watch(self.checked_log)
         if wait:
             self.wait_until_serving()
 
@@ -73,14 +94,14 @@ class Node:
     def _write_properties(self):
         return write_properties(self.directory / "server.properties", self.settings)
 
-    def _spawn(self, command):
+    def _spawn(self, command, log_path):
         # The broker reads MILLRACE_* variables as settings, so only the log filter is inherited.
         environment = {
             name: value
             for name, value in os.environ.items()
             if name == "MILLRACE_LOG" or not name.startswith("MILLRACE_")
         }
-        with self.log_path.open("ab") as log:
+        with log_path.open("ab") as log:
             return subprocess.Popen(
                 command,
                 cwd=self.directory,
@@ -96,9 +117,9 @@ class Node:
             raise RuntimeError(f"node {self.id} exited with {code}:\n{self.log_tail()}")
         request = struct.pack(">hhih", API_VERSIONS_KEY, 0, 1, -1)
         try:
-            connection = socket.create_connection(("127.0.0.1", self.port), timeout=2)
+            connection = socket.create_connection((self.host, self.port), timeout=2)
             if self.tls:
-                connection = self.tls.wrap_socket(connection, server_hostname="127.0.0.1")
+                connection = self.tls.wrap_socket(connection, server_hostname=self.host)
             with connection:
                 connection.sendall(struct.pack(">i", len(request)) + request)
                 return bool(connection.recv(4))
@@ -113,17 +134,32 @@ class Cluster:
     They are not in `nodes`, and have no client listener at which `Node.start` could wait.
 
     `settings` apply to every node and override the defaults. `node_settings` is a function from a
-    `Node` to further settings for that node.
+    `Node` to further settings for that node. `network` may be `Namespaces` with the IDs of the
+    nodes. `expected_warnings` are the warnings that the settings cause; see logs.py.
+
+    As a context manager, the cluster starts, and is killed at the end of the block.
     """
 
     def __init__(
-        self, system, directory, nodes=1, controllers=0, settings=None, node_settings=None
+        self,
+        system,
+        directory,
+        nodes=1,
+        controllers=0,
+        settings=None,
+        node_settings=None,
+        network=None,
+        expected_warnings=(),
     ):
         self.id = base64.urlsafe_b64encode(uuid.uuid4().bytes).decode().rstrip("=")
         self.directory = directory
         self.format_options = []
         self.ports = PortPool()
-        self._system, self._settings, self._node_settings = system, settings, node_settings
+        if network:
+            # Millrace admits unauthenticated brokers only on loopback.
+            settings = system.peer_secret_settings(write_peer_secret(directory)) | (settings or {})
+        self.network, self._expected_warnings = network or Loopback(), expected_warnings
+        self.system, self._settings, self._node_settings = system, settings, node_settings
         self._replication_factor = min(nodes, 3)
         self.nodes = {n: self._new_node(n) for n in range(1, nodes + 1)}
         controller_ids = range(FIRST_CONTROLLER_ID, FIRST_CONTROLLER_ID + controllers)
@@ -131,6 +167,17 @@ class Cluster:
         self._initial_voters = list((self.controllers or self.nodes).values())
         for node in self._all_nodes():
             self._configure(node)
+
+    def __enter__(self):
+        try:
+            self.start()
+        except BaseException:
+            self.close()
+            raise
+        return self
+
+    def __exit__(self, *_):
+        self.close()
 
     @property
     def bootstrap(self):
@@ -143,11 +190,12 @@ class Cluster:
     def start(self):
         for node in self._all_nodes():
             node.format(self.id, *self.format_options)
-        # No node can serve before a majority of the controllers runs.
-        for node in self._all_nodes():
-            node.start(wait=False)
-        for node in self.nodes.values():
-            node.wait_until_serving()
+        with self._starting():
+            # No node can serve before a majority of the controllers runs.
+            for node in self._all_nodes():
+                node.start(wait=False)
+            for node in self.nodes.values():
+                node.wait_until_serving()
 
     def add_node(self):
         """Starts a broker with the next id, which joins the running cluster, and returns it."""
@@ -156,13 +204,16 @@ class Cluster:
         self._configure(node)
         # A static list of voters would have to name the new node.
         del node.settings["controller.quorum.voters"]
-        servers = [f"127.0.0.1:{voter.controller_port}" for voter in self._initial_voters]
+        servers = [voter.controller_address for voter in self._initial_voters]
         node.settings["controller.quorum.bootstrap.servers"] = ",".join(servers)
         node.format(self.id, "--no-initial-controllers")
-        node.start()
+        with self._starting():
+            node.start()
         return node
 
     def close(self):
+        for node in self._all_nodes():
+            logs.unwatch(node.checked_log)
         for node in self._all_nodes():
             node.kill()
         self.ports.close()
@@ -172,11 +223,18 @@ class Cluster:
         for node in self._all_nodes():
             print(f"--- {node.log_path}\n{node.log_tail()}")
 
+    def _starting(self):
+        own_logs = [node.checked_log for node in self._all_nodes()]
+        return logs.expecting(*CLUSTER_STARTING, only=own_logs)
+
     def _all_nodes(self):
         return [*self.controllers.values(), *self.nodes.values()]
 
     def _new_node(self, node_id):
-        return Node(self._system, node_id, self.directory / f"node-{node_id}", self.ports)
+        directory = self.directory / f"node-{node_id}"
+        return Node(
+            self.system, node_id, directory, self.ports, self.network, self._expected_warnings
+        )
 
     def _configure(self, node):
         node.settings |= self._default_settings(node) | (self._settings or {})
@@ -185,7 +243,7 @@ class Cluster:
 
     def _role_settings(self, node):
         client = f"PLAINTEXT://{node.address}"
-        controller = f"CONTROLLER://127.0.0.1:{node.controller_port}"
+        controller = f"CONTROLLER://{node.controller_address}"
         if node.id in self.controllers:
             return {"process.roles": "controller", "listeners": controller}
         return {
@@ -195,7 +253,7 @@ class Cluster:
         }
 
     def _default_settings(self, node):
-        voters = [f"{voter.id}@127.0.0.1:{voter.controller_port}" for voter in self._initial_voters]
+        voters = [f"{voter.id}@{voter.controller_address}" for voter in self._initial_voters]
         replication_factor = self._replication_factor
         min_isr = replication_factor // 2 + 1
         return {

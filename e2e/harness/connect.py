@@ -7,8 +7,9 @@ import urllib.error
 import urllib.request
 
 from .cluster import write_properties
+from .installed import REPOSITORY
 from .server import OPENER, Server, http
-from .systems import REPOSITORY, Millrace
+from .systems import Millrace
 from .tools import java_properties
 from .wait import wait_until
 
@@ -43,7 +44,7 @@ class ConnectWorker(Server):
         auth=None,
     ):
         super().__init__(directory)
-        self.auth = auth
+        self.auth, self.is_log_checked = auth, runtime == "native"
         self.url = f"http://{self.host}:{self.ports.take()}"
         self.environment = {"PROGRAMS": str(Millrace().tools.parent)}
         client = java_properties(config or cluster.client_config())

@@ -5,7 +5,7 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from .systems import REPOSITORY
+from .installed import REPOSITORY
 
 # The version and the SHA-256 of each connector's archive.
 CONNECTORS = {

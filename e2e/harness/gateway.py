@@ -28,6 +28,8 @@ class Gateway(Server):
     scrapes the brokers.
     """
 
+    is_log_checked = True
+
     def __init__(
         self,
         cluster,
@@ -39,9 +41,7 @@ class Gateway(Server):
         config=None,
         ca=None,
     ):
-        program = Millrace().tools.with_name("millrace-gateway")
-        if not program.exists():
-            raise FileNotFoundError(f"{program} does not exist: run `make build-tests`")
+        program = Millrace().program("millrace-gateway")
         super().__init__(directory)
         config = config or cluster.client_config()
         origin = f"{'https' if tls else 'http'}://{self.host}"

@@ -1,50 +1,150 @@
-"""Installs the dependencies of a test program in the cache directory, on first use."""
+"""Installs the servers, libraries and client programs of the tests, on first use.
 
+Each installation is a directory in the cache, named after a hash of its inputs. A change to the
+sources or to a lock file therefore causes a new installation. Call these functions from fixtures,
+never at import time: collecting the tests must install nothing.
+"""
+
+import fcntl
 import functools
 import hashlib
+import re
 import shutil
 import subprocess
-import tempfile
 from pathlib import Path
 
-from .systems import PEERS, REPOSITORY
+E2E = Path(__file__).resolve().parents[1]
+REPOSITORY = E2E.parent
+KAFKA_FILES = E2E / "harness" / "kafka"
+KAFKA_VERSION = re.search(r"<kafka>(.*)</kafka>", (KAFKA_FILES / "pom.xml").read_text())[1]
+INSTALL_TIMEOUT_S = 3600
 
-INSTALL_TIMEOUT_S = 580
+
+def execute(*command, **options):
+    """Runs one step of an installation and returns its output."""
+    result = subprocess.run(
+        list(map(str, command)),
+        stdin=subprocess.DEVNULL,
+        stdout=subprocess.PIPE,
+        text=True,
+        timeout=INSTALL_TIMEOUT_S,
+        **options,
+    )
+    if result.returncode:
+        raise RuntimeError(f"{result.args} exited with {result.returncode}:\n{result.stdout}")
+    return result.stdout.strip()
 
 
 @functools.cache
-def python_environment(directory):
-    """Returns the bin directory of an environment with the requirements.txt in `directory`."""
-    script = 'set -e; . "$0/peers.sh"; . "$0/../clients/install.sh"; python_environment "$1"'
-    prefix = subprocess.check_output(["bash", "-c", script, PEERS, directory], text=True)
-    return Path(prefix.strip()) / "bin"
+def cache_directory():
+    return Path(execute(REPOSITORY / "tools" / "cache-dir.sh"))
 
 
-def node_modules(directory):
-    """Returns the node_modules directory for the package-lock.json in `directory`."""
-    files = sorted(directory.glob("package*.json"))
-    command = ["npm", "ci", "--silent", "--no-audit", "--no-fund", "--ignore-scripts"]
-    return _build("node", files, command) / "node_modules"
+def cached(name, inputs, build):
+    """Returns a directory that `build(directory)` has filled for these `inputs`.
+
+    An input is a string, or the `Path` of a file whose contents count. A concurrent caller waits
+    for the first one, and an interrupted build starts again in an empty directory.
+    """
+    parts = [part.read_bytes() if isinstance(part, Path) else part.encode() for part in inputs]
+    digest = hashlib.sha256(b"\0".join(parts)).hexdigest()[:12]
+    directory = cache_directory() / "e2e" / f"{name}-{digest}"
+    directory.parent.mkdir(parents=True, exist_ok=True)
+    with open(f"{directory}.lock", "w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        if not (directory / ".complete").exists():
+            shutil.rmtree(directory, ignore_errors=True)
+            directory.mkdir()
+            build(directory)
+            (directory / ".complete").touch()
+    return directory
 
 
-def go_program(directory):
-    command = ["go", "build", "-buildvcs=false", "-o", "program", "."]
-    return _build("go", sorted(directory.iterdir()), command) / "program"
+@functools.cache
+def ensure_installed(dependency):
+    """Installs missing system packages. `dependency` is an argument of tools/deps.sh."""
+    execute(REPOSITORY / "tools" / "deps.sh", dependency)
 
 
-def _build(kind, files, command):
-    """Runs `command` on a copy of `files`, once for each version of their contents."""
-    cache = subprocess.check_output([REPOSITORY / "tools" / "cache-dir.sh"], text=True).strip()
-    digest = hashlib.sha256(b"".join(file.read_bytes() for file in files)).hexdigest()[:12]
-    result = Path(cache) / "e2e" / f"{kind}-{digest}"
-    if not result.exists():
-        result.parent.mkdir(parents=True, exist_ok=True)
-        with tempfile.TemporaryDirectory(dir=result.parent) as parent:
-            staged = Path(parent) / "staged"
-            staged.mkdir()
-            for file in files:
-                shutil.copy(file, staged)
-            subprocess.run(command, cwd=staged, check=True, timeout=INSTALL_TIMEOUT_S)
-            if not result.exists():
-                staged.rename(result)
-    return result
+def conda_prefix(package, version):
+    return execute(REPOSITORY / "tools" / "conda.sh", package, version)
+
+
+def python_environment(sources):
+    """Returns the bin directory of an environment with the requirements.txt in `sources`."""
+    requirements = sources / "requirements.txt"
+
+    def build(directory):
+        execute("python3", "-m", "venv", directory)
+        execute(directory / "bin" / "pip", "install", "--quiet", "--requirement", requirements)
+
+    return cached("venv", [requirements], build) / "bin"
+
+
+def node_modules(sources):
+    """Returns the node_modules directory for the package-lock.json in `sources`."""
+    files = sorted(sources.glob("package*.json"))
+
+    def build(directory):
+        for file in files:
+            shutil.copy(file, directory)
+        execute("npm", "ci", "--no-audit", "--no-fund", "--ignore-scripts", cwd=directory)
+
+    return cached("node", files, build) / "node_modules"
+
+
+def go_program(module, package="."):
+    """Builds a main package of the Go module in the directory `module`, and returns the binary."""
+
+    def build(directory):
+        output = directory / "program"
+        execute("go", "build", "-buildvcs=false", "-o", output, f"./{package}", cwd=module)
+
+    files = sorted([*module.rglob("*.go"), *module.glob("go.*")])
+    return cached("go", [package, *files], build) / "program"
+
+
+def maven_jars(pom):
+    """Returns a directory with the dependencies in a pom.xml, which may refer to ${kafka}."""
+
+    def build(directory):
+        options = ["-f", pom, f"-Dkafka={KAFKA_VERSION}", "-DincludeScope=runtime"]
+        _maven("dependency:copy-dependencies", directory, *options)
+
+    return cached("jars", [pom, KAFKA_VERSION], build)
+
+
+def kafka_jars():
+    """Returns a directory with Apache Kafka's broker, clients and tools."""
+    return maven_jars(KAFKA_FILES / "pom.xml")
+
+
+def maven_archive(coordinates):
+    """Unpacks the distribution GROUP:ARTIFACT:VERSION:TYPE[:CLASSIFIER] and returns its root."""
+
+    def build(directory):
+        _maven("dependency:copy", directory, f"-Dartifact={coordinates}")
+        (archive,) = directory.iterdir()
+        shutil.unpack_archive(archive, directory)
+        archive.unlink()
+        # Python does not restore the file modes of a zip archive.
+        execute("chmod", "-R", "u+x", *directory.glob("*/bin"))
+
+    directory = cached(coordinates.split(":")[1], [coordinates], build)
+    return next(path for path in directory.iterdir() if path.is_dir())
+
+
+def java_classes(sources, class_path=None):
+    """Compiles Java files, by default against Apache Kafka, and returns the class directory."""
+    sources, class_path = sorted(sources), class_path or f"{kafka_jars()}/*"
+
+    def build(directory):
+        execute("javac", "-proc:none", "-d", directory, "-cp", class_path, *sources)
+
+    return cached("classes", [class_path, *sources], build)
+
+
+def _maven(goal, directory, *options):
+    ensure_installed("java")
+    ensure_installed("maven")
+    execute("mvn", "-q", "-B", goal, f"-DoutputDirectory={directory}", *options, cwd=directory)

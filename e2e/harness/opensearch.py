@@ -5,7 +5,8 @@ import os
 import shutil
 from pathlib import Path
 
-from .server import Server, conda_prefix, http, maven_archive
+from .installed import conda_prefix, maven_archive
+from .server import Server, http
 
 ELASTICSEARCH = "org.elasticsearch.distribution.integ-test-zip:elasticsearch:8.19.21:zip"
 JAVA_OPTIONS = "-Xms512m -Xmx512m -XX:TieredStopAtLevel=1"

@@ -9,7 +9,8 @@ import subprocess
 import tempfile
 from pathlib import Path
 
-from .server import Server, ensure_installed
+from .installed import ensure_installed
+from .server import Server
 from .tools import run
 from .wait import wait_until
 

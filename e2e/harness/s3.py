@@ -5,7 +5,8 @@ import socket
 import urllib.error
 from urllib.parse import quote
 
-from .server import Server, conda_prefix, http
+from .installed import conda_prefix
+from .server import Server, http
 
 CREDENTIALS = {"AWS_ACCESS_KEY_ID": "test", "AWS_SECRET_ACCESS_KEY": "test-secret-key"}
 DIRECTORY_MODE = 1 << 31

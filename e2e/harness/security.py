@@ -4,7 +4,6 @@ Client settings use librdkafka's names throughout.
 """
 
 import json
-import secrets
 import ssl
 
 from confluent_kafka.admin import (
@@ -18,7 +17,8 @@ from confluent_kafka.admin import (
 
 from .certificates import CertificateAuthority
 from .clients import TIMEOUT_S
-from .cluster import Cluster
+from .cluster import Cluster, write_peer_secret
+from .faults import ignored_settings
 from .wait import wait_until
 
 SCRAM_MECHANISMS = ("SCRAM-SHA-256", "SCRAM-SHA-512")
@@ -110,11 +110,13 @@ class SecuredCluster(Cluster):
         self.protocols = dict.fromkeys(("CLIENT", "BROKER", "CONTROLLER"), "SASL_SSL")
         self.protocols |= listeners or {}
         self._addresses = {}
-        secret = directory / "peer.secret"
-        secret.write_text(secrets.token_hex(16))
-        secret.chmod(0o600)
+        secret = write_peer_secret(directory)
         self.peer_secret = secret.read_text()
         settings = system.peer_secret_settings(secret) | (settings or {})
+        ignored = ignored_settings(
+            "sasl.mechanism.controller.protocol", "sasl.mechanism.inter.broker.protocol"
+        )
+        options["expected_warnings"] = [ignored, *options.get("expected_warnings", ())]
         super().__init__(system, directory, settings=settings, **options)
         for node in self.nodes.values():
             node.tls = ssl.create_default_context(cafile=self.ca.certificate)

@@ -4,30 +4,14 @@ import os
 import signal
 import subprocess
 import urllib.request
-from pathlib import Path
 
+from . import logs
 from .ports import PortPool
-from .systems import PEERS, REPOSITORY
 from .wait import wait_until
 
 START_TIMEOUT_S = 180
 # No proxy may stand between a test and its own servers.
 OPENER = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-
-
-def ensure_installed(dependency):
-    """Installs missing system packages. `dependency` is an argument of tools/deps.sh."""
-    subprocess.run([REPOSITORY / "tools" / "deps.sh", dependency], check=True)
-
-
-def conda_prefix(package, version):
-    return subprocess.check_output([PEERS / "conda.sh", package, version], text=True).strip()
-
-
-def maven_archive(coordinates):
-    """Returns the directory of a distribution from Maven, which is unpacked on first use."""
-    command = [PEERS / "maven-archive.sh", coordinates]
-    return Path(subprocess.check_output(command, text=True).strip())
 
 
 def http(url, method="GET", body=None, headers=None, timeout_s=60):
@@ -43,11 +27,14 @@ class Server:
     """
 
     user = None
+    # True for Millrace's own programs, whose warnings fail a test.
+    is_log_checked = False
 
     def __init__(self, directory, host="127.0.0.1"):
         directory.mkdir(parents=True, exist_ok=True)
         self.directory, self.host = directory, host
         self.log_path = directory / "server.log"
+        self.checked_log = logs.FileLog(self.log_path)
         self.ports = PortPool()
         self.command, self.environment, self.process = None, {}, None
 
@@ -60,6 +47,7 @@ class Server:
         return self
 
     def __exit__(self, *_):
+        logs.unwatch(self.checked_log)
         self.kill()
         self.ports.close()
         print(f"--- {self.log_path}\n{self.log()[-2000:]}")
@@ -76,6 +64,8 @@ class Server:
                 start_new_session=True,
                 user=self.user,
             )
+        if self.is_log_checked:
+            logs.watch(self.checked_log)
         wait_until(f"{type(self).__name__} is up", self._is_up, START_TIMEOUT_S, interval_s=0.2)
 
     def kill(self):

@@ -4,8 +4,8 @@ import re
 from typing import NamedTuple
 
 from .admin import Admin
+from .installed import REPOSITORY
 from .program import Program
-from .systems import REPOSITORY
 from .tables import TableReader
 from .tools import connection_options, run
 from .wait import wait_until

@@ -1,29 +1,32 @@
 """The command lines and settings that differ between Millrace and Apache Kafka."""
 
 import os
-import subprocess
 from pathlib import Path
 
-REPOSITORY = Path(__file__).resolve().parents[2]
-PEERS = REPOSITORY / "e2e" / "peers"
+from .installed import KAFKA_FILES, REPOSITORY, kafka_jars
+
+# The serial collector and a single compiler tier halve the startup time, but lower the throughput.
+FAST_STARTUP = ("-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
 
 
 class Millrace:
-    """Runs the binaries in $PROGRAMS, by default those of `make build-tests`."""
+    """Runs the binaries in `programs` or $PROGRAMS, by default those of `make build-tests`."""
 
     name = "millrace"
 
-    def __init__(self):
-        target = REPOSITORY / os.environ.get("CARGO_TARGET_DIR", "target")
-        programs = Path(os.environ.get("PROGRAMS", target / "debug"))
-        self._broker, self.tools = programs / "millrace", programs / "millrace-tools"
-        for program in (self._broker, self.tools):
-            if not program.exists():
-                raise FileNotFoundError(f"{program} does not exist: run `make build-tests`")
+    def __init__(self, programs=None):
+        target = Path(os.environ.get("CARGO_TARGET_DIR", "target"))
+        self.programs = REPOSITORY / (programs or os.environ.get("PROGRAMS") or target / "debug")
+        self.broker, self.tools = self.program("millrace"), self.program("millrace-tools")
 
-    def node_settings(self, ports):
+    def program(self, name):
+        if not (path := self.programs / name).exists():
+            raise FileNotFoundError(f"{path} does not exist: run `make build-tests`")
+        return path
+
+    def node_settings(self, host, ports):
         return {
-            "millrace.metrics.listener": f"127.0.0.1:{ports.take()}",
+            "millrace.metrics.listener": f"{host}:{ports.take()}",
             "millrace.control.listener": f"127.0.0.1:{ports.take()}",
         }
 
@@ -34,36 +37,38 @@ class Millrace:
         return [self.tools, "kafka-storage"]
 
     def server_command(self, properties):
-        return [self._broker, "server", properties]
+        return [self.broker, "server", properties]
 
 
 class Kafka:
-    """Runs the Apache Kafka version of peers/pom.xml, which is downloaded on first use."""
+    """Runs the Apache Kafka version of kafka/pom.xml, which is downloaded on first use.
+
+    `server_options` are the JVM options of the brokers. A benchmark must not use the default.
+    """
 
     name = "kafka"
 
-    def __init__(self):
-        install = '. "$0" && kafka_jars >&2 && printf %s "$KAFKA_JARS"'
-        self.jars = subprocess.check_output(["bash", "-c", install, PEERS / "peers.sh"], text=True)
+    def __init__(self, server_options=FAST_STARTUP):
+        self.jars, self._server_options = kafka_jars(), server_options
 
-    def node_settings(self, ports):
+    def node_settings(self, host, ports):
         return {}
 
     def peer_secret_settings(self, path):
         return {}
 
     def storage_command(self):
-        return self.java("tools", "kafka.tools.StorageTool")
+        return java("kafka.tools.StorageTool")
 
     def server_command(self, properties):
-        return self.java("server", "kafka.Kafka", properties)
+        return java("kafka.Kafka", properties, options=self._server_options, log="server")
 
-    def java(self, log_config, *arguments, classes=None):
-        # The serial collector and a single compiler tier halve the startup time.
-        options = ["-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"]
-        log = f"-Dlog4j2.configurationFile={PEERS / f'log4j2-{log_config}.yaml'}"
-        class_path = f"{classes}:{self.jars}/*" if classes else f"{self.jars}/*"
-        return ["java", *options, log, "-cp", class_path, *arguments]
+
+def java(main_class, *arguments, classes=None, options=FAST_STARTUP, log="tools"):
+    """Returns the command that runs a class from Apache Kafka or from the class path `classes`."""
+    class_path = f"{classes}:{kafka_jars()}/*" if classes else f"{kafka_jars()}/*"
+    logging = f"-Dlog4j2.configurationFile={KAFKA_FILES / f'log4j2-{log}.yaml'}"
+    return ["java", *options, logging, "-cp", class_path, main_class, *map(str, arguments)]
 
 
 SYSTEMS = {system.name: system for system in (Millrace, Kafka)}

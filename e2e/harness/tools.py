@@ -4,8 +4,9 @@ import os
 import subprocess
 
 from .cluster import write_properties
+from .installed import REPOSITORY
 from .security import OAUTH_PACKAGE, jaas_config
-from .systems import REPOSITORY, Millrace
+from .systems import Millrace
 
 TIMEOUT_S = 90
 

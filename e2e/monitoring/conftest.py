@@ -4,7 +4,8 @@ import subprocess
 from pathlib import Path
 
 import pytest
-from prometheus import Prometheus
+
+from .prometheus import Prometheus
 
 
 @pytest.fixture(scope="session")

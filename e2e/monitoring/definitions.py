@@ -3,7 +3,7 @@
 import json
 import re
 
-from harness.systems import REPOSITORY
+from harness.installed import REPOSITORY
 
 FILES = REPOSITORY / "charts" / "millrace" / "files"
 RULES = FILES / "alerts.yaml"

@@ -7,9 +7,10 @@ from urllib.error import HTTPError
 from urllib.parse import urlencode
 from urllib.request import ProxyHandler, build_opener
 
-from definitions import JOB, NAMESPACE, RULES, queries
 from harness import wait_until
 from harness.ports import PortPool
+
+from .definitions import JOB, NAMESPACE, RULES, queries
 
 TIMEOUT_S = 30
 

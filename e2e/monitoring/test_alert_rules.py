@@ -8,7 +8,8 @@ import json
 import subprocess
 
 import pytest
-from definitions import JOB, NAMESPACE, RULES
+
+from .definitions import JOB, NAMESPACE, RULES
 
 MINUTES = 50
 DAY_S = 86_400

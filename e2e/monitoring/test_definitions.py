@@ -4,8 +4,9 @@ import re
 import subprocess
 
 import pytest
-from definitions import DASHBOARDS, RULES, queries
-from harness.systems import REPOSITORY
+from harness.installed import REPOSITORY
+
+from .definitions import DASHBOARDS, RULES, queries
 
 RUNBOOKS = REPOSITORY / "docs" / "runbooks.md"
 SUFFIXES = {"Counter": ["_total"], "Gauge": [""], "Histogram": ["_bucket", "_sum", "_count"]}

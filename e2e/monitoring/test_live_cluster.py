@@ -3,12 +3,13 @@
 from contextlib import suppress
 
 import pytest
-from definitions import DASHBOARDS, JOB, NAMESPACE
 from harness import wait_until
 from harness.clients import create_topic
 from harness.security import SecuredCluster
-from prometheus import Prometheus, broker_jobs
-from workload import run_workload
+
+from .definitions import DASHBOARDS, JOB, NAMESPACE
+from .prometheus import Prometheus, broker_jobs
+from .workload import run_workload
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka has other metrics")
 

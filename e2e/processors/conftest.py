@@ -4,7 +4,8 @@ import subprocess
 
 import pytest
 from harness.program import Program
-from orders import EXAMPLES, Orders
+
+from .orders import EXAMPLES, Orders
 
 INSTALL_TIMEOUT_S = 1800
 TEST_TIMEOUT_S = 300

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 from confluent_kafka import Producer
 from harness.clients import TIMEOUT_S, create_topic, produce
-from harness.systems import REPOSITORY
+from harness.installed import REPOSITORY
 from harness.tools import run
 
 EXAMPLES = REPOSITORY / "examples"

@@ -4,7 +4,8 @@ from contextlib import closing
 
 from harness.clients import create_topic
 from harness.committed import CommittedReader
-from orders import PARTITIONS, increments
+
+from .orders import PARTITIONS, increments
 
 EXAMPLE = "flink-datastream"
 

@@ -8,7 +8,8 @@ from harness import wait_until
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, create_topic
 from harness.committed import CommittedReader
-from orders import PARTITIONS, increments
+
+from .orders import PARTITIONS, increments
 
 EXAMPLE = "kafka-streams"
 INTERNAL_TOPICS = {"revenue-by-customer-repartition", "revenue-totals-changelog"}

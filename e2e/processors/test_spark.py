@@ -5,7 +5,8 @@ from contextlib import closing
 from harness import wait_until
 from harness.clients import create_topic
 from harness.committed import TIMEOUT_S, CommittedReader
-from orders import PARTITIONS
+
+from .orders import PARTITIONS
 
 EXAMPLE = "spark"
 

@@ -6,7 +6,8 @@ from contextlib import closing
 from harness.admin import Admin
 from harness.clients import create_topic
 from harness.committed import CommittedReader
-from orders import PARTITIONS
+
+from .orders import PARTITIONS
 
 EXAMPLE = "storm"
 MINIMUM_CENTS = 5000

@@ -4,7 +4,8 @@ import pytest
 from harness.clients import create_topic
 from harness.gateway import Gateway, gateway_replicas
 from harness.security import sasl_login
-from subjects import avro, field, numbered, referring, register, submit
+
+from .subjects import avro, field, numbered, referring, register, submit
 
 ALTER_CLUSTER = ("BROKER", "kafka-cluster", "ALTER")
 

@@ -6,9 +6,11 @@ from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from avro_pairs import generate
-from harness.systems import REPOSITORY, Kafka
+from harness.installed import REPOSITORY
+from harness.systems import Kafka
 from harness.tools import run
+
+from .avro_pairs import generate
 
 AVRO_VERSION = "1.12.2"
 SEEDS = 300

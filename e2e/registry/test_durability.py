@@ -13,7 +13,8 @@ from harness import wait_until
 from harness.clients import create_topic, partition_leader, produce
 from harness.gateway import Gateway, gateway_replicas
 from harness.http_api import HttpApi
-from subjects import (
+
+from .subjects import (
     avro,
     field,
     json_schema,

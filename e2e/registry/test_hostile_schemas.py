@@ -3,7 +3,8 @@
 import socket
 
 import pytest
-from subjects import avro, field, json_schema, numbered, protobuf, referring, register, submit
+
+from .subjects import avro, field, json_schema, numbered, protobuf, referring, register, submit
 
 DEPTH = 20_000
 

@@ -1,10 +1,11 @@
 """tools/import-schemas.py."""
 
 from harness.gateway import Gateway
+from harness.installed import REPOSITORY
 from harness.security import password
-from harness.systems import REPOSITORY
 from harness.tools import run
-from subjects import (
+
+from .subjects import (
     avro,
     field,
     json_schema,

@@ -2,7 +2,8 @@
 
 import pytest
 from harness.gateway import Gateway
-from subjects import avro, field, json_schema, numbered, protobuf, register, set_level, submit
+
+from .subjects import avro, field, json_schema, numbered, protobuf, register, set_level, submit
 
 BACKWARD = {"BACKWARD", "BACKWARD_TRANSITIVE"}
 FORWARD = {"FORWARD", "FORWARD_TRANSITIVE"}

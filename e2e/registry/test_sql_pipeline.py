@@ -4,8 +4,8 @@ import sys
 from datetime import UTC, datetime
 from decimal import Decimal
 
+from harness.installed import REPOSITORY
 from harness.postgres import PASSWORD, USER, PostgresServer
-from harness.systems import REPOSITORY
 from playwright.sync_api import expect
 from sql.schemas import TypedClient, avro, record
 

@@ -4,7 +4,8 @@ import base64
 import json
 
 import pytest
-from subjects import (
+
+from .subjects import (
     avro,
     field,
     json_schema,

@@ -12,7 +12,8 @@ from confluent_kafka.admin import (
 from harness import wait_until
 from harness.clients import TIMEOUT_S
 from harness.security import password, sasl_login
-from raw_client import NONE, connect, is_accepted
+
+from .raw_client import NONE, connect, is_accepted
 
 BROKER_RESOURCE = 4
 

@@ -4,8 +4,9 @@ from contextlib import closing, contextmanager
 
 import pytest
 from harness.security import SecuredCluster, jaas_config, listener_settings, plain_users
-from keycloak import Keycloak
-from listeners import ListenerBroker
+
+from .keycloak import Keycloak
+from .listeners import ListenerBroker
 
 
 @contextmanager

@@ -13,8 +13,9 @@ from harness.security import (
     plain_users,
     sasl_login,
 )
-from keycloak import AUDIENCE
-from raw_client import token_login
+
+from .keycloak import AUDIENCE
+from .raw_client import token_login
 
 # CLIENT uses SASL_SSL with the default PEM stores.
 LISTENERS = {

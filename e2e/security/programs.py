@@ -8,7 +8,8 @@ import sys
 from harness.cluster import write_properties
 from harness.systems import PEERS, Kafka
 from harness.tools import java_properties, run
-from listeners import allow_urls
+
+from .listeners import allow_urls
 
 CLIENTS_HOME = PEERS.parent / "clients"
 CLIENTS = ("java", "librdkafka", "franz-go", "kafka-python", "kafkajs")

@@ -1,10 +1,11 @@
 """Five client libraries produce and consume by every way to log in."""
 
 import pytest
-from administration import new_topic, request
 from harness.security import LOGIN_MODULES
-from listeners import PRINCIPALS, SESSION_LIFETIME_S
-from programs import CLIENTS, round_trip
+
+from .administration import new_topic, request
+from .listeners import PRINCIPALS, SESSION_LIFETIME_S
+from .programs import CLIENTS, round_trip
 
 CASES = [
     ("TLS", "anonymous"),

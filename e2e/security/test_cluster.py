@@ -4,13 +4,14 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
-from administration import create_user, new_topic, request, wait_for_login
 from confluent_kafka.admin import AclBindingFilter, AdminClient
 from harness import wait_until
 from harness.clients import TIMEOUT_S, produce
 from harness.cluster import START_TIMEOUT_S
 from harness.security import acl, create_acls, sasl_login
-from raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect
+
+from .administration import create_user, new_topic, request, wait_for_login
+from .raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect
 
 MALLORY = sasl_login("mallory", "PLAIN")
 REVOCATION_LIMIT_S = 1

@@ -6,8 +6,9 @@ import json
 import time
 
 import pytest
-from administration import wait_for_login
-from raw_client import SASL_AUTHENTICATION_FAILED, LoginRejected, connect, is_accepted, token_login
+
+from .administration import wait_for_login
+from .raw_client import SASL_AUTHENTICATION_FAILED, LoginRejected, connect, is_accepted, token_login
 
 
 def encode(data):

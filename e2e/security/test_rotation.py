@@ -4,13 +4,14 @@ import ssl
 from contextlib import closing
 
 import pytest
-from administration import alter_broker, new_topic, wait_for_login
 from confluent_kafka import Consumer
 from harness import wait_until
 from harness.certificates import CertificateAuthority
 from harness.clients import consume, continuous_writes, produce
 from harness.security import SecuredCluster, certificate_login
-from raw_client import NONE, Connection, connect
+
+from .administration import alter_broker, new_topic, wait_for_login
+from .raw_client import NONE, Connection, connect
 
 LISTENERS = ("client", "broker", "controller", "mtls")
 

@@ -5,10 +5,11 @@ import time
 from contextlib import suppress
 
 import pytest
-from administration import create_user, delete_user, new_topic, request
 from harness.security import SCRAM_MECHANISMS, password, sasl_login
-from listeners import FAILED_LOGIN_DELAY_S, PRINCIPALS, SESSION_LIFETIME_S
-from raw_client import (
+
+from .administration import create_user, delete_user, new_topic, request
+from .listeners import FAILED_LOGIN_DELAY_S, PRINCIPALS, SESSION_LIFETIME_S
+from .raw_client import (
     NONE,
     SASL_AUTHENTICATION_FAILED,
     TOPIC_AUTHORIZATION_FAILED,

@@ -3,7 +3,6 @@
 import re
 
 import pytest
-from administration import BROKER_RESOURCE, alter_broker, create_user, new_topic, request
 from harness import wait_until
 from harness.certificates import STORE_PASSWORD
 from harness.security import (
@@ -13,8 +12,10 @@ from harness.security import (
     sasl_login,
     wait_for_audit_event,
 )
-from keycloak import HTTP
-from raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect, is_accepted, token_login
+
+from .administration import BROKER_RESOURCE, alter_broker, create_user, new_topic, request
+from .keycloak import HTTP
+from .raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect, is_accepted, token_login
 
 # The header and the claims of a JSON Web Token both start with `{"`.
 TOKEN = r"eyJ[\w-]+\.eyJ[\w-]+"

@@ -7,9 +7,10 @@ import time
 from contextlib import ExitStack, suppress
 
 import pytest
-from administration import new_topic
 from harness.security import sasl_login
-from raw_client import NONE, Connection, connect, is_closed, open_socket, tls_context
+
+from .administration import new_topic
+from .raw_client import NONE, Connection, connect, is_closed, open_socket, tls_context
 
 STALLED_CONNECTIONS = 1000
 # The default of millrace.authentication.timeout.ms.

@@ -3,11 +3,12 @@
 from ssl import TLSVersion
 
 import pytest
-from administration import new_topic
 from harness.certificates import CertificateAuthority
 from harness.security import acl, certificate_login, create_acls
-from listeners import CLIENT_SUBJECT, TLS_OVERRIDES
-from raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, Connection, connect, is_accepted
+
+from .administration import new_topic
+from .listeners import CLIENT_SUBJECT, TLS_OVERRIDES
+from .raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, Connection, connect, is_accepted
 
 MUTUAL_TLS = ["MTLS", "MTLS12"]
 

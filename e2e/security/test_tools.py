@@ -4,14 +4,15 @@ Millrace's tools in bin/ run against either broker, and so does Apache Kafka's k
 """
 
 import pytest
-from administration import new_topic, wait_for_login
 from harness import wait_until
 from harness.certificates import STORE_PASSWORD
 from harness.security import password, sasl_login
 from harness.tools import connection_options, run, script
-from listeners import PRINCIPALS
-from programs import kafka
-from raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect
+
+from .administration import new_topic, wait_for_login
+from .listeners import PRINCIPALS
+from .programs import kafka
+from .raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect
 
 
 @pytest.fixture

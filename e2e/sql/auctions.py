@@ -4,7 +4,7 @@ import random
 from collections import defaultdict
 from datetime import timedelta
 
-from batch import SECOND, START, groups, sessions, windows
+from .batch import SECOND, START, groups, sessions, windows
 
 EVENTS = 100_000
 EVENT_INTERVAL = timedelta(milliseconds=10)

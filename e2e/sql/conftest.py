@@ -2,7 +2,8 @@
 
 import pytest
 from harness.gateway import Gateway
-from schemas import TypedClient
+
+from .schemas import TypedClient
 
 
 @pytest.fixture

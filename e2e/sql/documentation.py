@@ -2,7 +2,7 @@
 
 import re
 
-from harness.systems import REPOSITORY
+from harness.installed import REPOSITORY
 
 
 def code_blocks(heading):

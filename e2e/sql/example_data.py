@@ -2,7 +2,7 @@
 
 from harness.admin import Admin
 from harness.clients import create_topic
-from harness.systems import REPOSITORY
+from harness.installed import REPOSITORY
 from harness.tables import decode
 from harness.tools import run
 

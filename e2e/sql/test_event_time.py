@@ -1,9 +1,10 @@
 """Late rows and idle partitions."""
 
-from batch import SECOND, START
 from confluent_kafka import Producer
 from harness.clients import TIMEOUT_S, create_topic
 from harness.tables import encode, write_rows
+
+from .batch import SECOND, START
 
 COUNTS = """
     CREATE TABLE clicks (ts TIMESTAMP(3), WATERMARK FOR ts AS ts - INTERVAL '5' SECOND)

@@ -5,8 +5,9 @@ from itertools import pairwise, permutations
 from statistics import mean
 
 import pytest
-from batch import EPOCH, MINUTE, difference, groups, sessions, windows
-from example_data import EXAMPLES, load
+
+from .batch import EPOCH, MINUTE, difference, groups, sessions, windows
+from .example_data import EXAMPLES, load
 
 
 def run_example(sql, name):

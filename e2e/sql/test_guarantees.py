@@ -3,11 +3,12 @@
 from typing import NamedTuple
 
 import pytest
-from batch import difference
 from confluent_kafka import Producer
 from harness import wait_until
 from harness.clients import TIMEOUT_S, continuous_writes, create_topic
 from harness.sql import open_transactions
+
+from .batch import difference
 
 PARTITIONS = 3
 # Each input record is a decimal number, which is a CSV row with one column.

@@ -1,8 +1,8 @@
 """The launcher and the installer. These tests need no broker and no network."""
 
 import pytest
+from harness.installed import REPOSITORY
 from harness.sql import LAUNCHER
-from harness.systems import REPOSITORY
 from harness.tools import run
 
 LOCK_FILE = REPOSITORY / "services" / "streams" / "libraries.lock"

@@ -1,11 +1,12 @@
 """Changing, rescaling and deleting a job."""
 
 import pytest
-import totals
 from harness import wait_until
 from harness.clients import create_topic
 from harness.sql import open_transactions, transactions
-from totals import CUSTOMERS, NO_CHECKPOINTS, order, updates
+
+from . import totals
+from .totals import CUSTOMERS, NO_CHECKPOINTS, order, updates
 
 
 @pytest.fixture

@@ -2,11 +2,12 @@
 
 from pathlib import Path
 
-import auctions
 import pytest
-from batch import difference
 from harness.clients import create_topic
 from harness.tables import write_rows
+
+from . import auctions
+from .batch import difference
 
 SEED = 1
 PARTITIONS = 4

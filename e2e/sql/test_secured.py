@@ -2,14 +2,15 @@
 
 import re
 
-import totals
-from documentation import code_blocks
 from harness import wait_until
 from harness.admin import Admin
 from harness.clients import create_topic
 from harness.security import PASSWORD_SUFFIX, SecuredCluster, sasl_login
 from harness.sql import open_transactions
-from totals import CUSTOMERS, NO_CHECKPOINTS, order, updates
+
+from . import totals
+from .documentation import code_blocks
+from .totals import CUSTOMERS, NO_CHECKPOINTS, order, updates
 
 USER = "analyst"
 

@@ -4,11 +4,12 @@ import re
 from contextlib import closing
 
 import pytest
-from documentation import code_blocks
-from example_data import load
 from harness.clients import create_topic
 from harness.tables import write_rows
-from terminal import Shell
+
+from .documentation import code_blocks
+from .example_data import load
+from .terminal import Shell
 
 
 @pytest.fixture

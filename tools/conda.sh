@@ -4,7 +4,7 @@
 # Installs a package from conda-forge in the cache on first use, and prints its prefix.
 set -euo pipefail
 
-prefix=$("$(dirname "$0")/../../tools/cache-dir.sh")/conda/$1-$2
+prefix=$("$(dirname "$0")/cache-dir.sh")/conda/$1-$2
 if [[ ! -e $prefix/installed ]]; then
     if ! command -v micromamba >/dev/null; then
         echo "conda: $1 needs micromamba: see https://mamba.readthedocs.io" >&2

@@ -12,7 +12,8 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from_start
 from harness.cluster import Cluster
-from harness.systems import REPOSITORY, Millrace
+from harness.installed import REPOSITORY
+from harness.systems import Millrace
 from harness.wait import wait_until
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka has no such recovery tools")

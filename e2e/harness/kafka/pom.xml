@@ -1,6 +1,6 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>millrace.e2e</groupId><artifactId>kafka-peer</artifactId><version>1</version><packaging>pom</packaging>
+  <groupId>millrace.e2e</groupId><artifactId>kafka</artifactId><version>1</version><packaging>pom</packaging>
   <properties><kafka>4.3.1</kafka></properties>
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka_2.13</artifactId><version>${kafka}</version></dependency>

@@ -2,8 +2,9 @@
 
 from harness import wait_until
 from harness.clients import read_from_start
+from harness.installed import REPOSITORY
 from harness.server import Server, http
-from harness.systems import REPOSITORY, Millrace
+from harness.systems import Millrace
 
 CONFIG = REPOSITORY / "config"
 

@@ -1,0 +1,38 @@
+"""The warnings that common faults cause, as regular expressions. See logs.py.
+
+A group belongs here if several suites inject its fault. A test names the groups of its own faults.
+"""
+
+import re
+
+# Every test accepts these reports of a latency, because speed is never an assertion in a test.
+SLOW_MACHINE = ('"message":"slow request"',)
+
+# The brokers of a new cluster do not begin to listen at the same moment.
+CLUSTER_STARTING = (
+    "cannot reach broker",
+    "suppressed log lines about peer connections",
+    "no broker found at an address in controller.quorum.bootstrap.servers",
+    "waiting for the metadata quorum to elect a leader and admit this broker",
+    "waiting for all initial controllers before bootstrapping a new cluster",
+)
+
+# A broker of a larger cluster is killed or stopped, and perhaps started again.
+BROKER_DOWN = (
+    *CLUSTER_STARTING,
+    "broker disconnected",
+    "stepped down to follower since quorum is not active",
+    r"cannot campaign at term \d+ since there are still \d+ pending configuration changes",
+)
+
+# A broker returns with an empty log directory.
+DISK_REPLACED = (
+    *BROKER_DOWN,
+    "replicas were lost with their log directory",
+    "broker rejoined with a new directory",
+)
+
+
+def ignored_settings(*names):
+    """Matches the warning at startup about a setting that only Apache Kafka needs."""
+    return f'"setting":"({"|".join(map(re.escape, names))})","from"'
