@@ -1,40 +1,30 @@
 """Fixtures that run Apache Kafka's Java programs."""
 
-import subprocess
 from pathlib import Path
 
 import pytest
+from harness import systems
+from harness.installed import E2E, java_classes, kafka_jars, maven_jars
 from harness.program import Program
-from harness.systems import PEERS
-
-HERE = Path(__file__).resolve().parent
 
 
 @pytest.fixture(scope="session")
-def class_path(tmp_path_factory):
-    """Kafka's tools, Kafka Streams with its test programs, and the classes of this directory."""
-    install = """set -e; . "$0/peers.sh"; CLIENTS_HOME=$0/../clients; . "$CLIENTS_HOME/install.sh"
-        kafka_jars >&2; frameworks=$(framework_jars); printf %s "$KAFKA_JARS/*:$frameworks/*" """
-    jars = subprocess.check_output(["bash", "-c", install, PEERS], text=True)
-    classes = tmp_path_factory.mktemp("classes")
-    subprocess.run(
-        ["javac", "-proc:none", "-d", classes, "-cp", jars, *HERE.glob("*.java")], check=True
-    )
-    return f"{classes}:{jars}"
+def class_path():
+    """Kafka Streams with its test programs, and the classes of this directory."""
+    frameworks = f"{maven_jars(E2E / 'clients' / 'frameworks' / 'pom.xml')}/*"
+    classes = java_classes(Path(__file__).parent.glob("*.java"), f"{kafka_jars()}/*:{frameworks}")
+    return f"{classes}:{frameworks}"
 
 
 @pytest.fixture
 def java(class_path, tmp_path):
     """Returns a function that starts a main class. The process is killed when the test ends."""
     programs = []
+    # A killed Kafka Streams process leaves RocksDB's library in its temporary directory.
+    options = [*systems.FAST_STARTUP, f"-Djava.io.tmpdir={tmp_path}"]
 
     def start(main_class, *arguments):
-        command = [
-            *("java", "-Xmx256M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1"),
-            f"-Djava.io.tmpdir={tmp_path}",
-            f"-Dlog4j2.configurationFile={PEERS / 'log4j2-tools.yaml'}",
-            *("-cp", class_path, main_class, *map(str, arguments)),
-        ]
+        command = systems.java(main_class, *arguments, classes=class_path, options=options)
         name = f"{main_class.split('.')[-1]}-{len(programs) + 1}"
         programs.append(Program(command, tmp_path / name))
         return programs[-1]
