@@ -119,6 +119,16 @@ def kafka_jars():
     return maven_jars(KAFKA_FILES / "pom.xml")
 
 
+def maven_file(coordinates):
+    """Downloads the artifact GROUP:ARTIFACT:VERSION:TYPE[:CLASSIFIER] and returns its path."""
+    name = coordinates.split(":")[1]
+
+    def build(directory):
+        _maven("dependency:copy", directory, f"-Dartifact={coordinates}")
+
+    return next(cached(f"{name}-file", [coordinates], build).glob(f"{name}-*"))
+
+
 def maven_archive(coordinates):
     """Unpacks the distribution GROUP:ARTIFACT:VERSION:TYPE[:CLASSIFIER] and returns its root."""
 
