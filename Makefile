@@ -18,7 +18,6 @@ TARGET := $(abspath $(or $(CARGO_TARGET_DIR),target))
 # The end-to-end suites run the binaries that were built for the Rust tests. Benchmarks and images
 # use the link-time optimized ones. PROGRAMS=directory selects other binaries and skips the build.
 programs = PROGRAMS=$(or $(PROGRAMS),$(TARGET)/$1) MILLRACE=$(or $(PROGRAMS),$(TARGET)/$1)/millrace
-TEST_BUILD := $(call programs,debug)
 RELEASE_BUILD := $(call programs,release)
 DIST_BUILD := $(call programs,dist)
 
@@ -119,142 +118,22 @@ check: deps ## Check formatting, lints and dependency licenses
 	tools/deny.sh
 	cargo clippy $(WORKSPACE) --all-targets -- -D warnings
 
-NEXTEST = "$$(tools/tool.sh cargo-nextest)" nextest run $(WORKSPACE)
-
 .PHONY: test
-test: check console sql-deps ## Run `check`, all Rust tests and the smoke tests; this is what CI runs
-	$(NEXTEST)
-	$(TEST_BUILD) e2e/pytest.sh
+test: check test-rust sql-deps ## Run `check`, the Rust tests and the quick end-to-end tests, as CI does
+	e2e/pytest.sh -m quick
 
-.PHONY: smoke
-smoke: build-tests sql-deps ## Run only the pytest project in e2e/ (PYTEST='-k name --system kafka')
-	$(TEST_BUILD) e2e/pytest.sh $(PYTEST)
+.PHONY: test-rust
+test-rust: deps console
+	"$$(tools/tool.sh cargo-nextest)" nextest run $(WORKSPACE) $(NEXTEST_OPTIONS)
 
-.PHONY: test-all
-test-all: ## Run `test`, then the image, chaos, elasticity, data safety, security, monitoring, client and Kubernetes suites
-	$(MAKE) --no-print-directory -j1 test image-test chaos chaos-transactions chaos-drain \
-		exactly-once e2e-sql e2e-processors e2e-connect e2e-gateway e2e-registry e2e-console \
-		e2e-elasticity e2e-data-safety e2e-security authorization e2e-monitoring e2e
+# The suites are in e2e/suites.toml, and e2e/README.md explains these variables.
+flag = $(if $(filter-out 0,$($1)),$2)
+VERIFY_OPTIONS = $(call flag,LONG,--long) $(call flag,FORCE,--force) $(call flag,STATUS,--status) \
+	$(JOBS:%=--jobs=%) $(SHARD:%=--shard=%)
 
-# CLIENTS=all selects every client; see e2e/clients/run.sh.
-CLIENTS ?= java,librdkafka,kcat,kafka-python,aiokafka
-
-.PHONY: e2e-clients
-e2e-clients: build-tests ## Run five clients against Apache Kafka and Millrace (CLIENTS=...)
-	e2e/clients/run.sh install --only $(CLIENTS)
-	$(TEST_BUILD) e2e/clients/run.sh kafka --only $(CLIENTS)
-	$(TEST_BUILD) e2e/clients/run.sh millrace --only $(CLIENTS)
-
-.PHONY: e2e-security
-e2e-security: build-tests ## Test TLS, SASL and ACLs with five clients and Keycloak (5 minutes)
-	$(TEST_BUILD) e2e/pytest.sh security $(PYTEST)
-
-.PHONY: e2e-elasticity
-e2e-elasticity: build-tests ## Test balancing, draining and dedicated controllers (4 minutes)
-	$(TEST_BUILD) e2e/pytest.sh elasticity $(PYTEST)
-
-.PHONY: e2e-data-safety
-e2e-data-safety: build-tests ## Test the recovery guide, retention, erasure and coordinators (8 minutes)
-	$(TEST_BUILD) e2e/pytest.sh data-safety $(PYTEST)
-
-.PHONY: e2e-sql
-e2e-sql: build-tests sql-deps ## Test SQL jobs and the SQL shell, with kills (10 minutes)
-	$(TEST_BUILD) e2e/pytest.sh sql $(PYTEST)
-
-.PHONY: e2e-processors
-e2e-processors: build-tests ## Run the Kafka Streams, Spark, Flink DataStream and Storm examples
-	$(TEST_BUILD) e2e/pytest.sh processors $(PYTEST)
-
-.PHONY: e2e-connect
-e2e-connect: build-tests ## Test the connectors against real systems, with kills (15 minutes)
-	$(TEST_BUILD) e2e/pytest.sh connect $(PYTEST)
-
-.PHONY: e2e-gateway
-e2e-gateway: build-tests ## Test the REST API, with two replicas and with generated requests
-	$(TEST_BUILD) e2e/pytest.sh gateway $(PYTEST)
-
-.PHONY: e2e-registry
-e2e-registry: build-tests ## Test the schema registry with real clients, with kills
-	$(TEST_BUILD) e2e/pytest.sh registry $(PYTEST)
-
-.PHONY: e2e-console
-e2e-console: build-tests ## Drive Chromium through every page of the console
-	$(TEST_BUILD) e2e/pytest.sh console $(PYTEST)
-
-.PHONY: e2e-monitoring
-e2e-monitoring: build-tests ## Test the alert rules and dashboards with Prometheus (4 minutes)
-	$(TEST_BUILD) e2e/pytest.sh monitoring $(PYTEST)
-
-# Suites in e2e/kubernetes/suites. The default is "install changes".
-SUITES ?=
-
-.PHONY: kubernetes
-kubernetes: build-tests ## Test the chart and the operator on kind (SUITES=install)
-	$(TEST_BUILD) e2e/kubernetes/run.sh $(SUITES)
-
-.PHONY: e2e
-e2e: e2e-clients kubernetes ## Run `e2e-clients` and `kubernetes`
-
-.PHONY: e2e-full
-e2e-full: build-tests ## Run every Kubernetes suite (80 minutes)
-	$(TEST_BUILD) QUIET_S=300 e2e/kubernetes/run.sh install topics changes scaling leader security listeners monitoring streams connect gateway clients many
-
-.PHONY: clients
-clients: build-tests ## Run every client against both brokers and update docs/clients.md (40 minutes)
-	$(TEST_BUILD) e2e/clients/matrix.sh
-
-.PHONY: image-test
-image-test: build-tests ## Run the broker image as a non-root user with a read-only root
-	$(TEST_BUILD) e2e/image/test.sh
-
-# CHAOS takes options of e2e/chaos/run.sh, for example CHAOS='--nodes 5 --seed 7'.
-CHAOS_SECONDS ?= 300
-CHAOS ?= --seed 1
-
-.PHONY: chaos
-chaos: build-tests ## Inject faults into a cluster under load and check the history (5 minutes)
-	$(TEST_BUILD) tools/chaos.sh --seconds $(CHAOS_SECONDS) $(CHAOS)
-
-.PHONY: chaos-transactions
-chaos-transactions: build-tests ## Run `chaos` with transactional clients (5 minutes)
-	$(TEST_BUILD) tools/chaos.sh --workload transactions --seconds $(CHAOS_SECONDS) $(CHAOS)
-
-.PHONY: chaos-drain
-chaos-drain: build-tests ## Run `chaos` on four nodes, with frequent drains (5 minutes)
-	$(TEST_BUILD) tools/chaos.sh --nodes 4 --faults drain=10 --seconds $(CHAOS_SECONDS) $(CHAOS)
-
-.PHONY: exactly-once
-exactly-once: build-tests ## Run Kafka's transactional programs and Kafka Streams, with kills (5 minutes)
-	$(TEST_BUILD) e2e/pytest.sh exactly-once $(PYTEST)
-
-.PHONY: authorization
-authorization: build-tests ## Compare authorization decisions and SASL with Apache Kafka (5 minutes)
-	$(TEST_BUILD) e2e/differential/run.sh millrace --suite authorization
-	$(TEST_BUILD) e2e/differential/run.sh millrace --suite allow-everyone
-
-.PHONY: planted
-planted: build-tests ## Check that the chaos suite detects injected bugs (BUGS='AckBeforeSync ...')
-	$(TEST_BUILD) tools/chaos.sh injected $(BUGS)
-
-SOAK_SECONDS ?= 3600
-
-.PHONY: soak
-soak: tools ## Keep a broker under load and check for leaks and data loss (SOAK_SECONDS=3600)
-	$(RELEASE_BUILD) e2e/soak/run.sh $(SOAK_SECONDS)
-
-.PHONY: upgrade
-upgrade: tools ## Roll a loaded cluster forward from an older version and back (UPGRADE='--from REV')
-	$(RELEASE_BUILD) e2e/upgrade/run.sh $(UPGRADE)
-
-FUZZ_SECONDS ?= 600
-
-.PHONY: test-full
-test-full: test-all tools ## Run `test-all`, more seeds, an hour of chaos, an upgrade and the fuzzers
-	MILLRACE_TEST_FULL=1 $(NEXTEST) --release --profile full
-	$(TEST_BUILD) tools/chaos.sh injected
-	$(RELEASE_BUILD) tools/chaos.sh --seconds 3600 --nodes 5 --load 1
-	$(RELEASE_BUILD) e2e/upgrade/run.sh
-	FUZZ_SECONDS=$(FUZZ_SECONDS) tools/fuzz.sh
+.PHONY: verify
+verify: ## Run every suite that has not passed on these sources (SUITES='gateway registry', LONG=1)
+	@cd e2e && exec "$$(../tools/python-env.sh)/bin/python" -m verify $(VERIFY_OPTIONS) $(SUITES)
 
 ##@ Benchmarks (need Java and Maven; see docs/benchmark.md)
 

@@ -1,0 +1,95 @@
+"""The table of suites, and the hash of everything that a suite's result depends on."""
+
+import hashlib
+import os
+import subprocess
+import tomllib
+from dataclasses import dataclass, field
+from fnmatch import fnmatch
+from pathlib import Path
+
+TABLE = "e2e/suites.toml"
+RECORD = "e2e/verified.txt"
+# The prefixes of the environment variables that change what a suite tests, such as a seed.
+PARAMETERS = ("CHAOS_", "FUZZ_", "MILLRACE_", "PYTEST_ADDOPTS", "SOAK_", "UPGRADE_")
+# A crate's own tests are not part of its programs.
+CRATE_TESTS = ("*/tests/*", "*/tests.rs", "*/benches/*")
+
+
+@dataclass
+class Suite:
+    """One entry of suites.toml, which explains the fields."""
+
+    name: str
+    tests: list = field(default_factory=list)
+    command: str = ""
+    long_command: str = ""
+    programs: list = field(default_factory=list)
+    inputs: list = field(default_factory=list)
+    alone: bool = False
+
+    @property
+    def is_kubernetes(self):
+        return self.name.startswith("kubernetes-")
+
+
+class Suites:
+    """The suites of the repository at `root`."""
+
+    def __init__(self, root):
+        self.root = root
+        table = tomllib.loads((root / TABLE).read_text())
+        self._common, self._programs = table["common"], table["programs"]
+        self.all = [Suite(name, **fields) for name, fields in table["suites"].items()]
+
+    def select(self, names):
+        """Returns the named suites, or all of them. "kubernetes" and "local" name groups."""
+
+        def names_of(suite):
+            return {suite.name, "kubernetes" if suite.is_kubernetes else "local"}
+
+        known = {name for suite in self.all for name in names_of(suite)}
+        if unknown := set(names) - known:
+            raise ValueError(f"no suite is named {min(unknown)}; use {', '.join(sorted(known))}")
+        return [suite for suite in self.all if not names or names_of(suite) & set(names)]
+
+    def files(self, suite):
+        """Returns the paths of a suite's tests, of their helpers and of its programs' sources."""
+        files = self.list_files(suite.inputs)
+        if suite.tests:
+            # Several suites can share a package. Each depends on all of it but the others' tests.
+            packages = [f"e2e/{Path(path).parts[0]}" for path in suite.tests]
+            shared = self.list_files([*packages, *self._common["inputs"]])
+            files |= {path for path in shared if not fnmatch(path, "e2e/*/test_*.py")}
+            files |= self.list_files([f"e2e/{path}" for path in suite.tests])
+            for program in (*self._common["programs"], *suite.programs):
+                for path in self.list_files(self._programs[program]):
+                    if not any(fnmatch(path, pattern) for pattern in CRATE_TESTS):
+                        files.add(path)
+        return sorted(files - {RECORD})
+
+    def digest(self, suite):
+        parameters = {name: os.environ[name] for name in os.environ if name.startswith(PARAMETERS)}
+        parameters.pop("MILLRACE_CACHE_DIR", None)
+        parts = [suite.tests, suite.command, suite.long_command, sorted(parameters.items())]
+        parts += [(path, _fingerprint(self.root / path)) for path in self.files(suite)]
+        if programs := os.environ.get("PROGRAMS"):
+            # These binaries may not have been built from the sources, so their results must not
+            # count for the sources.
+            binaries = sorted((self.root / programs).glob("millrace*"))
+            parts += [programs, *(binary.stat().st_mtime_ns for binary in binaries)]
+        return hashlib.sha256(repr(parts).encode()).hexdigest()[:16]
+
+    def list_files(self, pathspecs):
+        """Returns the existing files that match Git pathspecs, whether or not they are committed."""
+        if not pathspecs:
+            return set()
+        command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"]
+        output = subprocess.check_output([*command, *pathspecs], cwd=self.root, text=True)
+        return {path for path in output.split("\0")[:-1] if os.path.lexists(self.root / path)}
+
+
+def _fingerprint(path):
+    if path.is_symlink():
+        return os.readlink(path)
+    return hashlib.sha256(path.read_bytes()).hexdigest(), bool(path.stat().st_mode & 0o100)
