@@ -2,8 +2,7 @@
 
 import pytest
 from harness.gateway import Gateway
-
-from .schemas import TypedClient
+from harness.schemas import TypedClient
 
 
 @pytest.fixture

@@ -6,11 +6,11 @@ import struct
 from harness import wait_until
 from harness.clients import create_topic, produce
 from harness.gateway import Gateway
+from harness.schemas import TypedClient, avro, record
 from harness.security import SecuredCluster, acl, create_acls, password, sasl_login
 from harness.tables import write_rows
 
 from .documentation import code_blocks
-from .schemas import TypedClient, avro, record
 from .test_secured import USER, assert_no_password_is_written
 
 ITEM = avro(record("Item", n="int", name="string"))

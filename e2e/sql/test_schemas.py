@@ -5,8 +5,7 @@ from decimal import Decimal
 
 import pytest
 from harness.clients import create_topic, produce
-
-from .schemas import avro, json_schema, protobuf, record
+from harness.schemas import avro, json_schema, protobuf, record
 
 TIME = datetime(2026, 1, 2, 3, 4, 5, 678901, UTC)
 CITY = {"city": "Oslo"}

@@ -1,25 +1,25 @@
 """Typed records from Confluent's Python serializers, which have their own virtual environment."""
 
+import functools
 import json
 import pickle
 import subprocess
 from pathlib import Path
 
-from harness.clients import create_topic, produce
-from harness.installed import python_environment
-from harness.tools import TIMEOUT_S
+from .clients import create_topic, produce
+from .installed import python_environment
 
 SERIALIZERS = Path(__file__).with_name("serializers")
 
 
 def avro(schema, references=None):
-    texts = {name: json.dumps(it) for name, it in (references or {}).items()}
+    texts = {name: json.dumps(other) for name, other in (references or {}).items()}
     return {"type": "AVRO", "text": json.dumps(schema), "references": texts}
 
 
 def record(name, /, **fields):
     """Each field is an Avro type, or a tuple of a type and the field's other attributes."""
-    pairs = {key: it if isinstance(it, tuple) else (it, {}) for key, it in fields.items()}
+    pairs = {key: spec if isinstance(spec, tuple) else (spec, {}) for key, spec in fields.items()}
     fields = [{"name": key, "type": type_} | rest for key, (type_, rest) in pairs.items()]
     return {"type": "record", "name": name, "fields": fields}
 
@@ -31,7 +31,7 @@ def json_schema(schema, references=None):
 def protobuf(message, text, references=None):
     """Its values are in Protobuf's JSON mapping."""
     header = 'syntax = "proto3"; package shop; '
-    texts = {name: header + it for name, it in (references or {}).items()}
+    texts = {name: header + other for name, other in (references or {}).items()}
     return {"type": "PROTOBUF", "text": header + text, "references": texts, "message": message}
 
 
@@ -51,7 +51,8 @@ class TypedClient:
         return self._run("deserialize", topic, part, schema, data)
 
     def send(self, topic, schema, values):
-        produce(self.cluster, topic, [(None, it) for it in self.serialize(topic, schema, values)])
+        records = [(None, data) for data in self.serialize(topic, schema, values)]
+        produce(self.cluster, topic, records)
 
     def create(self, topic, schema, values):
         create_topic(self.cluster, topic)
@@ -62,8 +63,22 @@ class TypedClient:
         return self.deserialize(reader.topic, schema, reader.read_to_the_end()[None])
 
     def _run(self, *request):
-        command = [python_environment(SERIALIZERS) / "python", SERIALIZERS / "serde.py"]
-        data = pickle.dumps((self.config, *request))
-        result = subprocess.run(command, input=data, capture_output=True, timeout=TIMEOUT_S)
-        assert result.returncode == 0, result.stderr.decode()[-2000:]
-        return pickle.loads(result.stdout)
+        process = _serializer_process()
+        try:
+            pickle.dump((self.config, *request), process.stdin)
+            process.stdin.flush()
+            result, error = pickle.load(process.stdout)
+        except BaseException:
+            # After a test's timeout, the next test must not read the late response.
+            process.kill()
+            _serializer_process.cache_clear()
+            raise
+        assert not error, error
+        return result
+
+
+@functools.cache
+def _serializer_process():
+    """All clients share one process, because its imports take a second. It exits with pytest."""
+    command = [python_environment(SERIALIZERS) / "python", SERIALIZERS / "serde.py"]
+    return subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
