@@ -21,6 +21,11 @@ CLUSTER_STARTING = (
 BROKER_DOWN = (
     *CLUSTER_STARTING,
     "broker disconnected",
+    "truncating the torn tail of the log",
+    "cannot write transaction markers to all partitions",
+    "inbound connection from broker failed",
+    "outbound connection to broker closed",
+    "closing inter-broker connection after a failed handshake.*(reset|closed|eof|Broken pipe)",
     "stepped down to follower since quorum is not active",
     r"cannot campaign at term \d+ since there are still \d+ pending configuration changes",
 )
@@ -31,6 +36,19 @@ DISK_REPLACED = (
     "replicas were lost with their log directory",
     "broker rejoined with a new directory",
 )
+
+# Replicas move while a broker that takes part in the move, or the active controller, is down.
+MOVE_INTERRUPTED = (
+    "cannot move all replicas off a draining or dead broker",
+    "reassignments are blocked",
+    "cannot record (the completion of a reassignment|created replicas in the metadata)",
+    "snapshot transfer to a follower failed",
+)
+
+# A running broker is removed from the cluster, and exits.
+BROKER_DECOMMISSIONED = (*BROKER_DOWN, "was decommissioned")
+
+TWO_REPLICAS = ("topic has replication factor 2",)
 
 
 def ignored_settings(*names):

@@ -154,6 +154,15 @@ def java_classes(sources, class_path=None):
     return cached("classes", [class_path, *sources], build)
 
 
+@functools.cache
+def service_class_path(service):
+    """Installs a Java service of services/ as its launcher does, and returns its class path."""
+    ensure_installed("java")
+    services = REPOSITORY / "services"
+    argument_file = Path(execute(services / "java" / "install.sh", service, services / service))
+    return re.match(r'-cp "(.*)"', argument_file.read_text())[1]
+
+
 def _maven(goal, directory, *options):
     ensure_installed("java")
     ensure_installed("maven")

@@ -7,6 +7,11 @@ from .installed import KAFKA_FILES, REPOSITORY, kafka_jars
 
 # The serial collector and a single compiler tier halve the startup time, but lower the throughput.
 FAST_STARTUP = ("-Xmx512M", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1")
+# Shortens the startup of a large framework or server that chooses its own heap and collector.
+FAST_FRAMEWORK_STARTUP = (
+    "-XX:TieredStopAtLevel=1 -XX:MetaspaceSize=256M"
+    " -XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote"
+)
 
 
 class Millrace:
