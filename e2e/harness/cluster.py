@@ -21,7 +21,9 @@ FIRST_CONTROLLER_ID = 101
 
 
 def write_properties(path, settings):
-    path.write_text("".join(f"{name}={value}\n" for name, value in settings.items()))
+    """Writes a properties file, without the settings whose value is None."""
+    lines = [f"{name}={value}\n" for name, value in settings.items() if value is not None]
+    path.write_text("".join(lines))
     return path
 
 

@@ -1,6 +1,6 @@
 """A minimal Kafka wire codec, driven by the JSON schemas in a kafka-clients jar.
 
-    protocol = Protocol(jar)
+    protocol = kafka_protocol()
     request = protocol.request("Metadata", 12, {"Topics": None})
     response = protocol.decode_response("Metadata", 12, data)
 
@@ -8,6 +8,8 @@ Omitted fields take their defaults, and fields that a version lacks are not enco
 provides a framed connection and a record batch builder.
 """
 
+import copy
+import functools
 import gzip
 import json
 import re
@@ -15,6 +17,8 @@ import socket
 import struct
 import uuid
 import zipfile
+
+from .installed import KAFKA_VERSION, kafka_jars
 
 INTS = {
     "bool": ">?",
@@ -26,7 +30,6 @@ INTS = {
     "int64": ">q",
     "float64": ">d",
 }
-CLIENT = "differential"
 
 
 def in_version_range(versions, version):
@@ -73,6 +76,8 @@ def varint(value):
 
 
 class Protocol:
+    client_id = "e2e"
+
     def __init__(self, jar):
         self.messages, self.keys = {}, {}
         with zipfile.ZipFile(jar) as archive:
@@ -107,9 +112,14 @@ class Protocol:
             self.keys[api], version, correlation, self.flexible(api, version)
         ) + self.encode(api + "Request", version, body)
 
-    @staticmethod
-    def header(key, version, correlation=7, flexible=False):
-        header = struct.pack(">hhih", key, version, correlation, len(CLIENT)) + CLIENT.encode()
+    def with_client_id(self, client_id):
+        protocol = copy.copy(self)
+        protocol.client_id = client_id
+        return protocol
+
+    def header(self, key, version, correlation=7, flexible=False):
+        client_id = self.client_id.encode()
+        header = struct.pack(">hhih", key, version, correlation, len(client_id)) + client_id
         return header + b"\0" if flexible else header
 
     def encode(self, name, version, body):
@@ -242,6 +252,12 @@ class Protocol:
         ):
             return None
         return self._read(reader, message, message["structs"][kind], version, flexible)
+
+
+@functools.cache
+def kafka_protocol():
+    """Returns the codec for the Apache Kafka version of the tests."""
+    return Protocol(kafka_jars() / f"kafka-clients-{KAFKA_VERSION}.jar")
 
 
 def encode_length(count, flexible, fmt):
