@@ -10,7 +10,7 @@ from harness import SYSTEMS, Cluster
 from harness.connect import ConnectWorker
 from harness.sql import SqlRunner
 
-pytest_plugins = ["harness.log_plugin", "pytester"]
+pytest_plugins = ["harness.gateway_fixtures", "harness.log_plugin", "pytester"]
 
 
 def pytest_addoption(parser):

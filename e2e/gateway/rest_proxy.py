@@ -1,11 +1,10 @@
-"""Requests of Confluent's REST Proxy API, and native clients to check them against."""
+"""Requests of Confluent's REST Proxy API."""
 
 import base64
-from contextlib import closing
+import json
+from urllib.parse import urlsplit
 
-from confluent_kafka import Consumer, Producer, TopicPartition
 from harness import wait_until
-from harness.clients import TIMEOUT_S
 
 V2 = "application/vnd.kafka.v2+json"
 
@@ -24,9 +23,11 @@ def post_records(api, topic, records, data_format="json", **fields):
 
 
 def post_values(api, topic, values, partition=0):
-    response = post_records(api, topic, [{"value": it, "partition": partition} for it in values])
+    response = post_records(
+        api, topic, [{"value": value, "partition": partition} for value in values]
+    )
     assert response.status == 200, response.content
-    assert [it["error_code"] for it in response.json["offsets"]] == [None] * len(values)
+    assert [result["error_code"] for result in response.json["offsets"]] == [None] * len(values)
 
 
 def create_instance(api, group, name="reader", data_format="json", settings=None):
@@ -94,43 +95,28 @@ def partitions(topic, *numbers):
     return {"partitions": [{"topic": topic, "partition": number} for number in numbers]}
 
 
-def write(cluster, topic, records, config=None):
-    """Produces natively. A record is a value, or a dict of arguments of `Producer.produce`."""
-    producer, errors = Producer(cluster.client_config() | (config or {})), []
-    for record in records:
-        fields = record if isinstance(record, dict) else {"value": record}
-        fields = {"partition": 0, "on_delivery": lambda error, _: errors.append(error)} | fields
-        producer.produce(topic, **fields)
-    assert producer.flush(TIMEOUT_S) == 0 and not any(errors), errors
+class RecordStream:
+    """A v3 produce request that stays open. `api` is that of a cluster in the v3 API."""
+
+    def __init__(self, api, topic):
+        self._connection, self._response = api.connect(), None
+        headers = api.headers | {"Content-Type": "application/json", "Transfer-Encoding": "chunked"}
+        path = f"{urlsplit(api.url).path}/topics/{topic}/records"
+        self._connection.request("POST", path, headers=headers)
+
+    def send(self, text):
+        """Sends one record and returns its result."""
+        record = json.dumps(text_record(text)).encode()
+        self._connection.send(b"%x\r\n%s\r\n" % (len(record), record))
+        self._response = self._response or self._connection.getresponse()
+        return json.loads(self._response.readline())
+
+    def close(self):
+        self._connection.close()
 
 
-def _consumer(cluster, group="unused"):
-    config = {"group.id": group, "enable.auto.commit": False, "fetch.wait.max.ms": 50}
-    return closing(Consumer(cluster.client_config() | config))
-
-
-def messages(cluster, topic, partition=0):
-    """Returns all of a partition's messages, read natively."""
-    with _consumer(cluster) as consumer:
-        start, end = consumer.get_watermark_offsets(TopicPartition(topic, partition), TIMEOUT_S)
-        if start == end:
-            return []
-        consumer.assign([TopicPartition(topic, partition, start)])
-        result = consumer.consume(end - start, TIMEOUT_S)
-        assert [it.error() for it in result] == [None] * (end - start)
-        return result
-
-
-def committed(cluster, group, topic, partition=0):
-    """Returns the committed offset or None, read natively."""
-    with _consumer(cluster, group) as consumer:
-        offset = consumer.committed([TopicPartition(topic, partition)], TIMEOUT_S)[0].offset
-        return offset if offset >= 0 else None
-
-
-def commit(cluster, group, topic, offset, partition=0):
-    with _consumer(cluster, group) as consumer:
-        consumer.commit(offsets=[TopicPartition(topic, partition, offset)], asynchronous=False)
+def text_record(text, **fields):
+    return {"partition_id": 0, "value": {"type": "STRING", "data": text}} | fields
 
 
 def assert_has(actual, **expected):

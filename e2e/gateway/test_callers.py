@@ -7,8 +7,9 @@ from confluent_kafka.admin import AdminClient
 from harness import wait_until
 from harness.clients import TIMEOUT_S, create_topic
 from harness.security import PASSWORD_SUFFIX, password, sasl_login
+from harness.topic_data import commit, committed, messages
 
-from .rest_proxy import Instance, commit, committed, messages, post_records, post_values
+from .rest_proxy import Instance, post_records, post_values
 
 DESCRIBE_CLUSTER = ("BROKER", "kafka-cluster", "DESCRIBE")
 DESCRIBE_CLUSTER_CONFIGS = ("BROKER", "kafka-cluster", "DESCRIBE_CONFIGS")
@@ -26,10 +27,10 @@ def gateway(secured_gateway):
 
 def test_every_documented_operation_needs_credentials(rest):
     public = ("/api/session", "/api/oidc/", "/healthz", "/readyz", "/openapi.json")
-    paths = {it: of for it, of in rest.get("/openapi.json")["paths"].items() if it != "/"}
+    paths = rest.get("/openapi.json")["paths"]
     checked = 0
     for template, operations in paths.items():
-        if template.startswith(public):
+        if template == "/" or template.startswith(public):
             continue
         path = "/".join("1" if "{" in part else part for part in template.split("/"))
         for method in operations.keys() & {"get", "post", "put", "patch", "delete"}:
@@ -61,7 +62,7 @@ def test_writes_and_reads_follow_the_acls(rest, cluster, topic, new_user):
     record = {"partition_id": 0, "value": {"type": "JSON", "data": "forged"}}
     result = reader.request("POST", f"/v3/clusters/{cluster.id}/topics/{topic}/records", record)
     assert result.json["error_code"] in (403, 40301)
-    assert [it.value() for it in messages(cluster, topic)] == [b'"allowed"']
+    assert [message.value() for message in messages(cluster, topic)] == [b'"allowed"']
 
     assert len(reader.get(f"/api/topics/{topic}/records")["records"]) == 1
     writer.request("GET", f"/api/topics/{topic}/records").assert_error(403)
@@ -77,11 +78,11 @@ def test_lists_hide_what_the_caller_may_not_describe(rest, cluster, topic, new_u
         commit(cluster, group, topic, 0)
     api = rest.as_user(new_user(("TOPIC", topic, "DESCRIBE"), ("GROUP", topic, "DESCRIBE")))
     assert api.get("/topics") == [topic]
-    assert [it["name"] for it in api.get("/api/topics")] == [topic]
-    assert [it["name"] for it in api.get("/api/groups")] == [topic]
-    assert [it["topic_name"] for it in api.get(f"/v3/clusters/{cluster.id}/topics")["data"]] == [
-        topic
-    ]
+    assert [entry["name"] for entry in api.get("/api/topics")] == [topic]
+    assert [entry["name"] for entry in api.get("/api/groups")] == [topic]
+    assert [
+        entry["topic_name"] for entry in api.get(f"/v3/clusters/{cluster.id}/topics")["data"]
+    ] == [topic]
     assert api.get("/api/cluster")["topics"] == 1
     for path in ("/topics/%s", "/api/topics/%s", "/api/groups/%s", "/api/groups/%s/lag"):
         api.request("GET", path % f"{topic}-hidden").assert_error(403)
@@ -159,21 +160,12 @@ def test_token_stops_working_when_it_expires(rest, issuer):
     )
 
 
-@pytest.mark.parametrize("change", [("DELETE", None), ("PUT", {"password": "another password"})])
-def test_password_stops_working_while_it_is_in_use(rest, new_user, change):
-    user = new_user()
-    api = rest.as_user(user)
-    api.get("/topics")
-    rest.call(change[0], f"/api/users/{user}", change[1])
-    wait_until(f"{user} is rejected", lambda: api.request("GET", "/topics").status == 401, 90, 0.5)
-
-
 def test_created_user_logs_in_natively(rest, cluster, new_user):
     user = new_user()
     admin = AdminClient(cluster.client_config(sasl_login(user)))
     assert admin.list_topics(timeout=TIMEOUT_S).cluster_id == cluster.id
-    [listed] = [it for it in rest.get("/api/users") if it["name"] == user]
-    assert [it["mechanism"] for it in listed["credentials"]] == ["SCRAM-SHA-512"]
+    [listed] = [entry for entry in rest.get("/api/users") if entry["name"] == user]
+    assert [credential["mechanism"] for credential in listed["credentials"]] == ["SCRAM-SHA-512"]
 
 
 def test_quota_of_the_caller_throttles_its_requests(rest, topic, new_user):
@@ -182,10 +174,10 @@ def test_quota_of_the_caller_throttles_its_requests(rest, topic, new_user):
     rest.call("PUT", "/api/quotas", quota)
     wait_until("the quota is listed", lambda: quota in rest.get("/api/quotas"))
 
-    # The broker's window of 10 to 11 s admits 220 kB, and the next 100 kB take 5 s.
+    # The broker's window of 10 to 11 s admits 220 kB, and the next 90 kB take over 4 s.
     started = time.monotonic()
-    for _ in range(17):
-        post_values(rest.as_user(user), topic, ["x" * 20_000])
+    for value in ("x" * 310_000, "delayed"):
+        post_values(rest.as_user(user), topic, [value])
     assert time.monotonic() - started > 3
 
 
@@ -232,7 +224,7 @@ def test_session_cookie_acts_as_the_user_and_hides_the_password(rest, gateway, t
     anonymous.request("POST", "/api/session", wrong).assert_error(401)
 
     response = anonymous.request("POST", "/api/session", wrong | {"password": password(user)})
-    cookie, *attributes = (it.strip() for it in response.headers["Set-Cookie"].split(";"))
+    cookie, *attributes = (part.strip() for part in response.headers["Set-Cookie"].split(";"))
     assert {"HttpOnly", "Secure"} <= set(attributes)
     assert {"SameSite=Lax", "SameSite=Strict"} & set(attributes)
     assert anonymous.with_headers({"Cookie": cookie}).get("/topics") == [topic]

@@ -3,9 +3,10 @@
 import pytest
 from confluent_kafka import KafkaException, Producer
 from harness import wait_until
-from harness.clients import TIMEOUT_S
+from harness.clients import TIMEOUT_S, create_topic
+from harness.topic_data import commit, committed, write
 
-from .rest_proxy import Instance, assert_has, commit, committed, post_values, write
+from .rest_proxy import Instance, assert_has, post_values
 
 EPOCH_MS = 1_700_000_000_000
 
@@ -54,14 +55,14 @@ def test_abort_ends_a_transaction_and_fences_its_producer(rest, cluster, topic):
     producer.produce(topic, b"aborted", partition=0)
     producer.flush(TIMEOUT_S)
     post_values(rest, topic, ["blocked"])
-    assert topic in [it["id"] for it in rest.get("/api/transactions")]
+    assert topic in [entry["id"] for entry in rest.get("/api/transactions")]
     described = rest.get(f"/api/transactions/{topic}")
     assert_has(described, state="Ongoing", partitions=[{"topic": topic, "partition": 0}])
 
     rest.call("POST", f"/api/transactions/{topic}/abort")
     path = f"/api/topics/{topic}/records"
     records = wait_until("the later record is visible", lambda: rest.get(path)["records"])
-    assert [it["offset"] for it in records] == [1]
+    assert [record["offset"] for record in records] == [1]
     with pytest.raises(KafkaException):
         producer.commit_transaction(TIMEOUT_S)
 
@@ -79,6 +80,26 @@ def test_scraped_metrics_show_throughput_and_lag(rest, cluster, topic):
     assert lag == rest.get(f"/api/topics/{topic}")["partitions"][0]["end_offset"] > 0
 
     def shows_lag():
-        return [it["lag"] for it in rest.get(f"/api/groups/{topic}/lag")["samples"][-1:]] == [lag]
+        return [
+            sample["lag"] for sample in rest.get(f"/api/groups/{topic}/lag")["samples"][-1:]
+        ] == [lag]
 
     wait_until("the lag is shown", shows_lag, 90, 0.5)
+
+
+@pytest.mark.parametrize("replication_factor", [1, 3])
+def test_lag_includes_partitions_that_the_coordinator_does_not_lead(
+    start_cluster, start_gateway, replication_factor
+):
+    """The brokers' metric gives the history if the coordinator has a replica of each partition."""
+    cluster = start_cluster(nodes=3, settings={"min.insync.replicas": 1})
+    create_topic(cluster, "orders", partitions=3, replication_factor=replication_factor)
+    write(cluster, "orders", ({"partition": n % 3} for n in range(30)))
+    commit(cluster, "billing", "orders", 1, 2, 3)
+    groups = start_gateway(cluster, metrics=True).rest.below("/api/groups")
+
+    def lags():
+        summaries, samples = groups.get(""), groups.get("/billing/lag")["samples"]
+        return [entry["lag"] for entry in summaries + samples[-1:]]
+
+    wait_until("the list and the history show the lag", lambda: lags() == [24, 24], 30, 0.2)

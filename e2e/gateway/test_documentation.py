@@ -28,7 +28,7 @@ curl() {
 @pytest.mark.parametrize("page", PAGES)
 def test_commands_print_the_documented_output(start_cluster, start_gateway, page):
     cluster = start_cluster()
-    gateway = start_gateway(cluster=cluster, registry=True)
+    gateway = start_gateway(cluster, registry=True)
     text = (REPOSITORY / "docs" / page).read_text()
     blocks = re.findall(r"^```sh\n(.*?)^```", text, re.M | re.S)
     script = "".join(block for block in blocks if "example.com" not in block)
@@ -51,7 +51,7 @@ def test_documented_security_settings_and_acls_suffice(start_cluster, tmp_path):
         Admin(cluster).run(*grant, *options.split())
     documented = tmp_path / "documented.properties"
     documented.write_text(
-        "".join(re.search(r"```properties\n(.*?)```", it, re.S)[1] for it in pages)
+        "".join(re.search(r"```properties\n(.*?)```", page, re.S)[1] for page in pages)
     )
     shutil.copy(cluster.ca.certificate, tmp_path / "ca.crt")
 

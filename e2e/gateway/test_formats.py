@@ -5,8 +5,9 @@ from typing import NamedTuple
 
 import pytest
 from harness.clients import create_topic
+from harness.topic_data import messages, write
 
-from .rest_proxy import Instance, assert_has, messages, post_records, write
+from .rest_proxy import Instance, assert_has, post_records
 
 ORDER = {"id": 7, "item": "tea"}
 
@@ -31,7 +32,7 @@ FORMATS = [
     Format("protobuf", "PROTOBUF", PROTOBUF, b"\0\x08\x07\x12\x03tea"),
     Format("jsonschema", "JSON", json.dumps(JSON), b'{"id":7,"item":"tea"}'),
 ]
-each_format = pytest.mark.parametrize("form", FORMATS, ids=lambda it: it.name)
+each_format = pytest.mark.parametrize("form", FORMATS, ids=lambda form: form.name)
 
 
 def register(gateway, subject, form):
@@ -52,10 +53,13 @@ def test_v2_registers_encodes_and_decodes(rest, gateway, cluster, topic, form):
     assert post_records(rest, topic, tombstone, form.name, **ids).status == 200
 
     framed = form.framed(schema_id)
-    stored = [(it.key(), it.value()) for it in messages(cluster, topic)]
+    stored = [(message.key(), message.value()) for message in messages(cluster, topic)]
     assert stored == [(framed, framed), (framed, None)]
     consumed = Instance(rest, topic, data_format=form.name).assign(topic, 0).read(2)
-    assert [(it["key"], it["value"]) for it in consumed] == [(ORDER, ORDER), (ORDER, None)]
+    assert [(record["key"], record["value"]) for record in consumed] == [
+        (ORDER, ORDER),
+        (ORDER, None),
+    ]
 
 
 @each_format
@@ -80,7 +84,10 @@ def test_avro_unions_and_bytes_use_avros_json_encoding(rest, cluster, topic):
     values = [{"note": {"string": "a"}, "raw": "\xff"}, {"note": None, "raw": ""}]
     records = [{"value": value, "partition": 0} for value in values]
     assert post_records(rest, topic, records, "avro", value_schema=schema).status == 200
-    assert [it.value()[5:] for it in messages(cluster, topic)] == [b"\2\2a\2\xff", b"\0\0"]
+    assert [message.value()[5:] for message in messages(cluster, topic)] == [
+        b"\2\2a\2\xff",
+        b"\0\0",
+    ]
     assert Instance(rest, topic, data_format="avro").assign(topic, 0).values(2) == values
 
 
@@ -103,7 +110,7 @@ def test_v3_takes_a_schema_an_id_a_version_or_the_latest(v3, gateway, cluster, t
     invalid = post(ORDER | {"item": 5})
     assert invalid["error_code"] != 200 and "item" in invalid["message"]
     assert post(schema_version=2)["error_code"] != 200
-    assert [it.value() for it in messages(cluster, topic)] == [form.framed(schema_id)] * 5
+    assert [message.value() for message in messages(cluster, topic)] == [form.framed(schema_id)] * 5
 
 
 @each_format
@@ -115,12 +122,12 @@ def test_reads_decode_and_search_by_field(rest, gateway, cluster, topic, form):
     )
     path = f"/api/topics/{topic}/records"
 
-    _, valid, truncated, unknown = (it["value"] for it in rest.get(path)["records"])
+    _, valid, truncated, unknown = (record["value"] for record in rest.get(path)["records"])
     assert_has(valid, encoding=form.name, schema_id=schema_id, size_bytes=len(framed))
     assert json.loads(valid["data"]) == ORDER
     assert truncated["error"] and truncated["encoding"] in ("base64", "text")
     assert unknown["encoding"] in ("base64", "text")
-    assert [it["offset"] for it in rest.get(path, field="item=tea")["records"]] == [1]
+    assert [record["offset"] for record in rest.get(path, field="item=tea")["records"]] == [1]
 
 
 def test_producing_registers_no_schema_without_the_right_to_write(

@@ -10,17 +10,19 @@ import pytest
 from harness.clients import create_topic
 from harness.installed import python_environment
 from harness.security import SecuredCluster, password
+from harness.topic_data import commit
 
-from .rest_proxy import Instance, commit, post_values
+from .rest_proxy import Instance, post_values
 
-EXAMPLES = 25
+# The number of requests for each operation.
+BRIEF_EXAMPLES, LONG_EXAMPLES = 5, 25
 SEED = os.environ.get("SEED", "1")
 TIMEOUT_S = 1200
 CHECKS = "not_a_server_error,status_code_conformance,content_type_conformance"
 CHECKS += ",response_schema_conformance"
 STREAMS = "^/api/topics/[^/]+/(search|tail)$"
 AREAS = {"v2": "^/(topics|brokers|consumers)", "v3": "^/v3", "registry": "^/api/registry"}
-AREAS["other"] = f"^(?!{'|'.join(it[1:] for it in AREAS.values())})"
+AREAS["other"] = f"^(?!{'|'.join(pattern[1:] for pattern in AREAS.values())})"
 # The existing resource for a path parameter, by the path segment before the parameter.
 EXISTING = {
     "topics": "orders",
@@ -44,7 +46,11 @@ def configuration(document, existing):
     lines = []
     for path in document["paths"]:
         found = re.findall(r"([^/]+)/\{(\w+)\}", path)
-        values = [f'"path.{it}" = {json.dumps(existing[of])}' for of, it in found if of in existing]
+        values = [
+            f'"path.{name}" = {json.dumps(existing[kind])}'
+            for kind, name in found
+            if kind in existing
+        ]
         lines += ["[[operations]]", f'include-path = "{path}"']
         lines.append(f"parameters = {{ {', '.join(values)} }}")
     return "\n".join(lines)
@@ -60,22 +66,29 @@ def create_resources(cluster, gateway):
     gateway.registry.call("POST", "/subjects/orders-value/versions", {"schema": '"string"'})
 
 
+@pytest.fixture(scope="module")
+def program():
+    return python_environment(Path(__file__).with_name("schemathesis")) / "schemathesis"
+
+
 @pytest.mark.timeout(TIMEOUT_S + 300)
 @pytest.mark.parametrize("resources", ["existing", "generated"])
 @pytest.mark.parametrize("area", AREAS)
-def test_responses_match_the_document(start_cluster, start_gateway, tmp_path, area, resources):
+def test_responses_match_the_document(
+    start_cluster, start_gateway, program, tmp_path, is_long, area, resources
+):
     cluster = start_cluster(SecuredCluster)
-    gateway = start_gateway(cluster=cluster, registry=True, metrics=True)
+    gateway = start_gateway(cluster, registry=True, metrics=True)
     create_resources(cluster, gateway)
     existing = {"clusters": cluster.id} | (EXISTING if resources == "existing" else {})
     config = tmp_path / "schemathesis.toml"
     config.write_text(configuration(gateway.rest.get("/openapi.json"), existing))
 
-    program = python_environment(Path(__file__).with_name("schemathesis")) / "schemathesis"
+    examples = LONG_EXAMPLES if is_long else BRIEF_EXAMPLES
     command = [
         *(program, "--no-color", "--config-file", config, "run", f"{gateway.url}/openapi.json"),
         *("--auth", f"admin:{password('admin')}", "--checks", CHECKS, "--phases", "fuzzing"),
-        *("--max-examples", str(EXAMPLES), "--seed", SEED, "--generation-database", "none"),
+        *("--max-examples", str(examples), "--seed", SEED, "--generation-database", "none"),
         *("--include-path-regex", AREAS[area], "--exclude-path-regex", STREAMS),
         *("--request-timeout", "60", "--max-redirects", "0", "--no-shrink"),
         *("--suppress-health-check", "all", "--continue-on-failure"),

@@ -6,8 +6,9 @@ import json
 import pytest
 from confluent_kafka import Producer
 from harness.clients import TIMEOUT_S
+from harness.topic_data import write
 
-from .rest_proxy import assert_has, b64, write
+from .rest_proxy import assert_has, b64
 
 EPOCH_MS = 1_700_000_000_000
 
@@ -51,14 +52,16 @@ def test_record_is_returned_with_all_of_its_parts(orders):
     assert_has(record, partition=1, offset=1, timestamp_ms=EPOCH_MS + 3000)
     assert record["key"] == {"encoding": "text", "data": "key-003", "size_bytes": 7}
     assert_has(record["value"], encoding="json", size_bytes=len(order(3)["value"]))
-    assert [(it["name"], it["value"]["data"]) for it in record["headers"]] == [("source", "web")]
+    assert [(header["name"], header["value"]["data"]) for header in record["headers"]] == [
+        ("source", "web")
+    ]
     assert_has(page, reason="limit", matched_records=1)
 
 
 def test_encoding_is_detected_or_chosen(rest, cluster, topic):
     write(cluster, topic, [b"\xff\xfe", b"9007199254740993", {"value": None}, b""])
     path = f"/api/topics/{topic}/records"
-    binary, number, null, empty = (it["value"] for it in rest.get(path)["records"])
+    binary, number, null, empty = (record["value"] for record in rest.get(path)["records"])
     assert_has(binary, encoding="base64", data=b64(b"\xff\xfe"))
     assert (number["data"], null, empty["data"]) == ("9007199254740993", None, "")
     number = rest.get(path, encoding="base64")["records"][1]["value"]
@@ -116,7 +119,7 @@ def test_field_filter_compares_decoded_values(rest, cluster, topic):
     values = [rb'{"city": "Z\u00fcrich"}', '{"city":"Zürich"}', b'{"town":"Z\xc3\xbcrich"}', b"{"]
     write(cluster, topic, values)
     page = rest.get(f"/api/topics/{topic}/records", field="city=Zürich")
-    assert [it["offset"] for it in page["records"]] == [0, 1]
+    assert [record["offset"] for record in page["records"]] == [0, 1]
 
 
 @pytest.mark.parametrize("codec", ["gzip", "snappy", "lz4", "zstd"])

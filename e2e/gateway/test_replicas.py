@@ -6,8 +6,9 @@ import pytest
 from harness import wait_until
 from harness.clients import create_topic
 from harness.gateway import gateway_replicas
+from harness.topic_data import committed
 
-from .rest_proxy import Instance, committed, create_instance, post_values
+from .rest_proxy import Instance, create_instance, post_values
 
 
 @pytest.fixture
@@ -27,7 +28,9 @@ def test_consumer_uses_both_replicas_and_resumes_when_its_replica_is_killed(
     processed = []
 
     def process():
-        processed.extend(it["value"] for it in instance.use(next(balancer)).poll(max_bytes=50))
+        processed.extend(
+            record["value"] for record in instance.use(next(balancer)).poll(max_bytes=50)
+        )
         return len(processed) >= 100
 
     wait_until("100 records are processed", process)

@@ -6,18 +6,9 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 from harness import wait_until
 from harness.clients import create_topic
+from harness.topic_data import committed, write
 
-from .rest_proxy import (
-    V2,
-    Instance,
-    b64,
-    committed,
-    create_instance,
-    media_type,
-    partitions,
-    post_values,
-    write,
-)
+from .rest_proxy import V2, Instance, b64, create_instance, media_type, partitions, post_values
 
 
 def test_instance_subscribes_reads_commits_and_is_deleted(rest, cluster, topic):
@@ -30,7 +21,7 @@ def test_instance_subscribes_reads_commits_and_is_deleted(rest, cluster, topic):
         {"topic": topic, "key": None, "value": 2, "partition": 0, "offset": 1},
     ]
     assigned = instance.api.get("/assignments")["partitions"]
-    assert sorted(it["partition"] for it in assigned) == [0, 1]
+    assert sorted(partition["partition"] for partition in assigned) == [0, 1]
     assert committed(cluster, topic, topic) is None
     instance.commit()
     assert committed(cluster, topic, topic) == 2
@@ -52,7 +43,9 @@ def test_defaults_are_a_generated_name_and_the_binary_format(rest, cluster, topi
     rest.call("POST", f"{path}/subscription", {"topics": [topic]}, {"Content-Type": V2})
     binary = rest.with_headers({"Accept": media_type("binary")})
     records = wait_until("a record arrives", lambda: binary.get(f"{path}/records", timeout=200))
-    assert [(it["key"], it["value"]) for it in records] == [(b64(b"\xff"), b64(b"\0\1"))]
+    assert [(record["key"], record["value"]) for record in records] == [
+        (b64(b"\xff"), b64(b"\0\1"))
+    ]
     response = binary.request("GET", f"{path}/records", timeout=10)
     assert response.headers.get_content_type() == media_type("binary")
 
@@ -61,6 +54,13 @@ def test_accept_must_match_the_format(rest, topic):
     instance = Instance(rest, topic).subscribe(topic)
     response = instance.api.request("GET", "/records", headers={"Accept": media_type("binary")})
     response.assert_error(406, 40601)
+
+
+def test_head_request_does_not_consume_records(rest, topic):
+    post_values(rest, topic, [1])
+    instance = Instance(rest, topic).assign(topic, 0)
+    assert instance.api.request("HEAD", "/records").status == 405
+    assert instance.values(1) == [1]
 
 
 def test_name_is_unique_in_a_group(rest, name):
@@ -94,7 +94,7 @@ def test_commit_covers_only_returned_records(rest, cluster, topic):
     instance.commit()
     assert committed(cluster, topic, topic) == len(first)
     rest_of_topic = instance.read(100 - len(first))
-    assert [it["offset"] for it in first + rest_of_topic] == list(range(100))
+    assert [record["offset"] for record in first + rest_of_topic] == list(range(100))
 
 
 def test_automatic_commit_is_made_when_the_instance_is_deleted(rest, cluster, topic):
@@ -158,7 +158,7 @@ def test_pattern_subscribes_to_the_topics_that_match_in_full(rest, cluster, name
 
 
 def test_two_instances_share_the_partitions(rest, topic):
-    instances = [Instance(rest, topic, it).subscribe(topic) for it in ("first", "second")]
+    instances = [Instance(rest, topic, label).subscribe(topic) for label in ("first", "second")]
 
     def assignments():
         for instance in instances:
@@ -179,7 +179,7 @@ def test_poll_waits_for_the_timeout_or_for_a_record(rest, topic):
     with ThreadPoolExecutor(1) as pool:
         waiting = pool.submit(instance.poll, timeout=20_000)
         post_values(rest, topic, ["late"])
-        assert [it["value"] for it in waiting.result(15)] == ["late"]
+        assert [record["value"] for record in waiting.result(15)] == ["late"]
 
 
 def test_record_that_is_not_json_is_not_skipped_silently(rest, cluster, topic):

@@ -4,8 +4,9 @@ import json
 
 import pytest
 from harness.clients import create_topic
+from harness.topic_data import messages, write
 
-from .rest_proxy import V2, b64, media_type, messages, post_records, post_values, write
+from .rest_proxy import V2, b64, media_type, post_records, post_values
 
 
 def test_metadata_describes_topics_partitions_and_brokers(rest, cluster, topic):
@@ -53,15 +54,16 @@ def test_json_records_are_stored_as_json_and_acknowledged_in_order(rest, cluster
         ],
     }
     stored = messages(cluster, topic, 0) + messages(cluster, topic, 1)
-    assert [(it.key() and json.loads(it.key()), json.loads(it.value())) for it in stored] == [
-        (records[n].get("key"), records[n]["value"]) for n in (1, 0, 2)
-    ]
+    assert [
+        (message.key() and json.loads(message.key()), json.loads(message.value()))
+        for message in stored
+    ] == [(records[n].get("key"), records[n]["value"]) for n in (1, 0, 2)]
 
 
 def test_binary_records_keep_their_bytes(rest, cluster, topic):
     records = [{"key": b64(b"\xff\0"), "value": b64(bytes(range(256)))}, {"value": ""}]
     assert post_records(rest, f"{topic}/partitions/1", records, "binary").status == 200
-    stored = [(it.key(), it.value()) for it in messages(cluster, topic, 1)]
+    stored = [(message.key(), message.value()) for message in messages(cluster, topic, 1)]
     assert stored == [(b"\xff\0", bytes(range(256))), (None, b"")]
 
 
@@ -69,7 +71,7 @@ def test_binary_records_keep_their_bytes(rest, cluster, topic):
 def test_null_value_is_a_tombstone(rest, cluster, topic, data_format):
     records = [{"key": "a2V5", "value": None, "partition": 0}]
     assert post_records(rest, topic, records, data_format).status == 200
-    assert [it.value() for it in messages(cluster, topic)] == [None]
+    assert [message.value() for message in messages(cluster, topic)] == [None]
 
 
 def test_keys_are_partitioned_like_the_java_client(rest, cluster, name):
@@ -77,16 +79,18 @@ def test_keys_are_partitioned_like_the_java_client(rest, cluster, name):
     keys = [b"key-%d" % n for n in range(50)]
     native = [{"key": key, "value": b"native", "partition": -1} for key in keys]
     write(cluster, name, native, {"partitioner": "murmur2_random"})
-    expected = {it.key(): n for n in range(7) for it in messages(cluster, name, n)}
+    expected = {message.key(): n for n in range(7) for message in messages(cluster, name, n)}
 
     response = post_records(rest, name, [{"key": b64(key), "value": ""} for key in keys], "binary")
-    assert [it["partition"] for it in response.json["offsets"]] == [expected[key] for key in keys]
+    assert [result["partition"] for result in response.json["offsets"]] == [
+        expected[key] for key in keys
+    ]
 
 
 def test_large_batch_keeps_its_order(rest, cluster, topic):
     values = [f"{n:0500}" for n in range(10_000)]
     post_values(rest, topic, values)
-    assert [json.loads(it.value()) for it in messages(cluster, topic)] == values
+    assert [json.loads(message.value()) for message in messages(cluster, topic)] == values
 
 
 def test_record_that_the_broker_rejects_has_its_own_error(rest, cluster, name):

@@ -2,8 +2,9 @@
 
 from harness import wait_until
 from harness.admin import Admin
+from harness.topic_data import commit
 
-from .rest_proxy import Instance, assert_has, commit, post_values
+from .rest_proxy import Instance, assert_has, post_values
 
 
 def items(api, path, kind, **query):
@@ -62,7 +63,9 @@ def test_broker_is_described(v3, cluster):
     assert broker == v3.get("/brokers/1")
     port = cluster.nodes[1].port
     assert_has(broker, cluster_id=cluster.id, broker_id=1, host="127.0.0.1", port=port)
-    configs = {it["name"]: it for it in items(v3, "/brokers/1/configs", "KafkaBrokerConfig")}
+    configs = {
+        config["name"]: config for config in items(v3, "/brokers/1/configs", "KafkaBrokerConfig")
+    }
     assert_has(configs["node.id"], value="1", is_read_only=True, source="STATIC_BROKER_CONFIG")
 
 
@@ -78,7 +81,7 @@ def test_topic_is_created_extended_and_deleted(rest, v3, cluster, name):
     expected |= {"cluster_id": cluster.id, "partitions_count": 2, "replication_factor": 1}
     assert_has(created.json, **expected)
     assert_has(follow(rest, created.json["metadata"]["self"]), **expected)
-    assert name in [it["topic_name"] for it in items(v3, "/topics", "KafkaTopic")]
+    assert name in [entry["topic_name"] for entry in items(v3, "/topics", "KafkaTopic")]
     assert v3.get(f"/topics/{name}/configs/cleanup.policy")["value"] == "compact"
     v3.request("POST", "/topics", body).assert_error(400, 40002)
 
@@ -110,7 +113,7 @@ def test_invalid_topic_is_rejected_with_the_cause(v3, name):
 
 def test_partitions_and_replicas_are_described(rest, v3, topic):
     partitions = items(v3, f"/topics/{topic}/partitions", "KafkaPartition")
-    assert [it["partition_id"] for it in partitions] == [0, 1]
+    assert [partition["partition_id"] for partition in partitions] == [0, 1]
     assert partitions[1] == v3.get(f"/topics/{topic}/partitions/1")
     [replica] = items(v3, f"/topics/{topic}/partitions/1/replicas", "KafkaReplica")
     assert_has(replica, partition_id=1, broker_id=1, is_leader=True, is_in_sync=True)
@@ -121,7 +124,9 @@ def test_topic_config_is_set_and_reset(v3, topic):
     configs = f"/topics/{topic}/configs"
     path = f"{configs}/retention.ms"
     [default] = [
-        it for it in items(v3, configs, "KafkaTopicConfig") if it["name"] == "retention.ms"
+        config
+        for config in items(v3, configs, "KafkaTopicConfig")
+        if config["name"] == "retention.ms"
     ]
     assert_has(default, topic_name=topic, is_default=True, is_sensitive=False, is_read_only=False)
 
@@ -176,19 +181,21 @@ def test_group_has_members_assignments_and_lag(rest, v3, topic):
     group = v3.below(f"/consumer-groups/{topic}")
 
     groups = items(v3, "/consumer-groups", "KafkaConsumerGroup")
-    assert topic in [it["consumer_group_id"] for it in groups]
+    assert topic in [entry["consumer_group_id"] for entry in groups]
     described = group.get("")
     assert_has(described, consumer_group_id=topic, state="STABLE", is_simple=False)
     assert follow(rest, described["coordinator"]["related"])["broker_id"] == 1
     [member] = items(group, "/consumers", "KafkaConsumer")
     assert follow(rest, member["metadata"]["self"]) == member
     assigned = follow(rest, member["assignments"]["related"])["data"]
-    assert sorted((it["topic_name"], it["partition_id"]) for it in assigned) == [
+    assert sorted(
+        (partition["topic_name"], partition["partition_id"]) for partition in assigned
+    ) == [
         (topic, 0),
         (topic, 1),
     ]
 
-    lags = {it["partition_id"]: it for it in items(group, "/lags", "KafkaConsumerLag")}
+    lags = {lag["partition_id"]: lag for lag in items(group, "/lags", "KafkaConsumerLag")}
     assert_has(lags[0], current_offset=2, log_end_offset=5, lag=3, topic_name=topic)
     assert_has(lags[1], lag=1, consumer_id=member["consumer_id"], client_id=member["client_id"])
     assert group.get(f"/lags/{topic}/partitions/0") == lags[0]

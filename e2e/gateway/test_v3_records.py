@@ -1,17 +1,12 @@
 """REST Proxy v3: producing."""
 
 import json
-import socket
+from contextlib import closing
 from datetime import datetime
-from urllib.parse import urlsplit
 
-from harness import wait_until
+from harness.topic_data import messages
 
-from .rest_proxy import assert_has, b64, messages
-
-
-def text_record(text, **fields):
-    return {"partition_id": 0, "value": {"type": "STRING", "data": text}} | fields
+from .rest_proxy import RecordStream, assert_has, b64, text_record
 
 
 def parse_all(content):
@@ -51,7 +46,7 @@ def test_string_has_no_quotes_and_a_missing_value_is_a_tombstone(v3, cluster, to
     v3.call("POST", f"/topics/{topic}/records", text_record("Zoë"))
     key = {"type": "STRING", "data": "k"}
     v3.call("POST", f"/topics/{topic}/records", {"partition_id": 0, "key": key})
-    stored = [(it.key(), it.value()) for it in messages(cluster, topic)]
+    stored = [(message.key(), message.value()) for message in messages(cluster, topic)]
     assert stored == [(None, "Zoë".encode()), (b"k", None)]
 
 
@@ -66,28 +61,18 @@ def test_stream_has_one_result_for_each_record_in_order(v3, cluster, topic):
 
     assert response.status == 200
     results = parse_all(response.content)
-    failed = {n: it for n, it in enumerate(results) if it["error_code"] != 200}
+    failed = {n: result for n, result in enumerate(results) if result["error_code"] != 200}
     assert list(failed) == [7, 9] and "value" in failed[7]["message"]
-    assert [it["offset"] for it in results if it["error_code"] == 200] == list(range(498))
+    assert [result["offset"] for result in results if result["error_code"] == 200] == list(
+        range(498)
+    )
     expected = [b"%d" % n for n in range(500) if n not in failed]
-    assert [it.value() for it in messages(cluster, topic)] == expected
+    assert [message.value() for message in messages(cluster, topic)] == expected
 
 
 def test_stream_acknowledges_a_record_before_the_request_ends(v3, topic):
-    url = urlsplit(f"{v3.url}/topics/{topic}/records")
-    head = f"POST {url.path} HTTP/1.1\r\nHost: {url.netloc}\r\nTransfer-Encoding: chunked\r\n"
-    received = bytearray()
-
-    def has_received(text):
-        received.extend(connection.recv(65536))
-        return text in received.replace(b" ", b"")
-
-    with socket.create_connection((url.hostname, url.port), timeout=15) as connection:
-        connection.sendall(f"{head}Content-Type: application/json\r\n\r\n".encode())
-        for offset in range(3):
-            record = json.dumps(text_record("text")).encode()
-            connection.sendall(b"%x\r\n%s\r\n" % (len(record), record))
-            wait_until("the result arrives", lambda: has_received(b'"offset":%d' % offset), 15)
+    with closing(RecordStream(v3, topic)) as stream:
+        assert [stream.send("text")["offset"] for _ in range(3)] == [0, 1, 2]
 
 
 def test_unknown_topic_is_reported(v3):

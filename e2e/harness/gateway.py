@@ -1,18 +1,27 @@
 """The gateway: the REST API, the console and the schema registry."""
 
+import os
 import ssl
 from contextlib import ExitStack, contextmanager
 
 from .certificates import CertificateAuthority
 from .cluster import write_properties
 from .http_api import HttpApi
+from .security import acl, create_acls, password
 from .server import Server
 from .systems import Millrace
 from .tools import java_properties
+from .wait import wait_until
 
 STOP_TIMEOUT_S = 60
 METRICS_INTERVAL_MS = 500
 SESSION_SECRET = "session-secret-of-all-test-replicas"
+# The warnings of a gateway while a broker is down.
+BROKER_UNREACHABLE = (
+    '(cannot connect to|connection to .* lost|timed out after).*; retrying"',
+    "(cannot produce to|cannot get a producer ID|metadata for topic).*; retrying",
+    'a request failed: .*"code":50301',
+)
 
 
 class Gateway(Server):
@@ -43,6 +52,7 @@ class Gateway(Server):
     ):
         program = Millrace().program("millrace-gateway")
         super().__init__(directory)
+        self.cluster = cluster
         config = config or cluster.client_config()
         origin = f"{'https' if tls else 'http'}://{self.host}"
         self.url = f"{origin}:{self.ports.take()}"
@@ -61,6 +71,8 @@ class Gateway(Server):
             context = ssl.create_default_context(cafile=self.ca.certificate)
         if metrics:
             self.settings |= _metrics_settings(cluster)
+        if console := os.environ.get("CONSOLE_DIRECTORY"):
+            self.settings["console.directory"] = os.path.abspath(console)
         self.settings |= settings or {}
 
         def client(url):
@@ -104,6 +116,20 @@ def gateway_replicas(cluster, directory, count=2, peers=True, **options):
         yield replicas
 
 
+def create_user(gateway, user, *rights):
+    """Creates a SCRAM user on a secured cluster, and returns the user's name.
+
+    Each right is a tuple of a resource type, a resource name and an operation.
+    """
+    if rights:
+        create_acls(gateway.cluster, *(acl(user, *right) for right in rights))
+    # A broker that knows the password also knows the earlier ACLs.
+    gateway.rest.call("PUT", f"/api/users/{user}", {"password": password(user)})
+    api = gateway.rest.as_user(user)
+    wait_until(f"{user} can log in", lambda: api.request("GET", "/topics").status == 200)
+    return user
+
+
 def _kafka_settings(config):
     settings = {}
     for name, value in java_properties(config).items():
@@ -127,6 +153,6 @@ def _tls_settings(ca, name):
 def _metrics_settings(cluster):
     listeners = [node.settings["millrace.metrics.listener"] for node in cluster.nodes.values()]
     return {
-        "broker.metrics.urls": ",".join(f"http://{it}/metrics" for it in listeners),
+        "broker.metrics.urls": ",".join(f"http://{address}/metrics" for address in listeners),
         "broker.metrics.interval.ms": METRICS_INTERVAL_MS,
     }

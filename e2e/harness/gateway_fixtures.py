@@ -1,15 +1,18 @@
-"""The fixtures of e2e/gateway and e2e/registry. Tests share the servers and use their own names."""
+"""A pytest plugin with the fixtures of the gateway, registry and console suites.
 
+Tests share the servers, and keep apart by using `name` for all that they create. A gateway lasts
+for one module, so that the consumer instances that tests leave behind never expire during a test.
+"""
+
+import itertools
 import re
-from contextlib import closing
+from contextlib import ExitStack
 
 import pytest
 
-from .cluster import Cluster
-from .gateway import Gateway
-from .security import SecuredCluster, acl, create_acls, password
+from .gateway import Gateway, create_user
+from .security import SecuredCluster
 from .tokens import TokenIssuer
-from .wait import wait_until
 
 
 @pytest.fixture
@@ -19,16 +22,13 @@ def name(request):
 
 
 @pytest.fixture(scope="session")
-def cluster(system, tmp_path_factory):
-    settings = {"auto.create.topics.enable": "false"}
-    with closing(Cluster(system, tmp_path_factory.mktemp("cluster"), settings=settings)) as cluster:
-        cluster.start()
-        yield cluster
+def plaintext_cluster(start_session_cluster):
+    return start_session_cluster(settings={"auto.create.topics.enable": "false"})
 
 
-@pytest.fixture(scope="session")
-def gateway(cluster, tmp_path_factory):
-    with Gateway(cluster, tmp_path_factory.mktemp("gateway"), metrics=True) as gateway:
+@pytest.fixture(scope="module")
+def plaintext_gateway(plaintext_cluster, tmp_path_factory):
+    with Gateway(plaintext_cluster, tmp_path_factory.mktemp("gateway"), metrics=True) as gateway:
         yield gateway
 
 
@@ -38,14 +38,11 @@ def issuer(tmp_path_factory):
 
 
 @pytest.fixture(scope="session")
-def secured_cluster(system, issuer, tmp_path_factory):
-    directory = tmp_path_factory.mktemp("secured-cluster")
-    with closing(SecuredCluster(system, directory, settings=issuer.broker_settings())) as cluster:
-        cluster.start()
-        yield cluster
+def secured_cluster(start_session_cluster, issuer):
+    return start_session_cluster(SecuredCluster, settings=issuer.broker_settings())
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="module")
 def secured_gateway(secured_cluster, tmp_path_factory):
     """Serves HTTPS. Its own principal is a super user, whose rights no caller may gain."""
     directory = tmp_path_factory.mktemp("secured-gateway")
@@ -54,22 +51,25 @@ def secured_gateway(secured_cluster, tmp_path_factory):
 
 
 @pytest.fixture
-def new_user(secured_cluster, secured_gateway, name):
-    """Returns a function that creates a user and returns the user's name.
+def new_user(secured_gateway, name):
+    """Returns a function that takes the rights of `create_user`, and returns a new user's name."""
+    numbers = itertools.count()
+    return lambda *rights: create_user(secured_gateway, f"{name}_{next(numbers)}", *rights)
 
-    Each argument of the function is a tuple of a resource type, a resource name and an operation.
+
+@pytest.fixture
+def start_gateway(start_cluster, tmp_path):
+    """Returns a function that starts a `Gateway` from a cluster and its other arguments.
+
+    The registry is off by default. The dependency on `start_cluster` kills the gateways before the
+    brokers.
     """
-    users = []
+    numbers = itertools.count(1)
+    with ExitStack() as gateways:
 
-    def create(*rights):
-        user = f"{name}_{len(users)}"
-        users.append(user)
-        if rights:
-            create_acls(secured_cluster, *(acl(user, *right) for right in rights))
-        # A broker that knows the password also knows the earlier ACLs.
-        secured_gateway.rest.call("PUT", f"/api/users/{user}", {"password": password(user)})
-        api = secured_gateway.rest.as_user(user)
-        wait_until(f"{user} can log in", lambda: api.request("GET", "/topics").status == 200)
-        return user
+        def start(cluster, settings=None, registry=False, **options):
+            directory = tmp_path / f"gateway-{next(numbers)}"
+            gateway = Gateway(cluster, directory, settings, registry, **options)
+            return gateways.enter_context(gateway)
 
-    return create
+        yield start

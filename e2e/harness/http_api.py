@@ -102,7 +102,9 @@ class HttpApi:
             body = json.dumps(body).encode()
         target = urlsplit(self.url).path + path
         if query:
-            target += "?" + urlencode({_name(name): _text(it) for name, it in query.items()}, True)
+            target += "?" + urlencode(
+                {_name(name): _text(value) for name, value in query.items()}, True
+            )
         with closing(self.connect()) as connection:
             sent = {name: value for name, value in headers.items() if value is not None}
             connection.request(method, target, body, sent)

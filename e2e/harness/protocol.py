@@ -19,6 +19,7 @@ import uuid
 import zipfile
 
 from .installed import KAFKA_VERSION, kafka_jars
+from .wire_schema import checked_in_messages
 
 INTS = {
     "bool": ">?",
@@ -75,25 +76,28 @@ def varint(value):
     return bytes(out) + bytes([value])
 
 
+def _messages_in(jar):
+    with zipfile.ZipFile(jar) as archive:
+        for entry in archive.namelist():
+            if re.fullmatch(r"common/message/\w+(Request|Response)\.json", entry):
+                comment = r"^\s*//.*$|(?<=[,\[{}\]])\s*//.*$"
+                text = re.sub(comment, "", archive.read(entry).decode(), flags=re.M)
+                # A removed API has no fields.
+                yield {"fields": []} | json.loads(text)
+
+
 class Protocol:
     client_id = "e2e"
 
-    def __init__(self, jar):
-        self.messages, self.keys = {}, {}
-        with zipfile.ZipFile(jar) as archive:
-            for entry in archive.namelist():
-                if re.fullmatch(r"common/message/\w+(Request|Response)\.json", entry):
-                    text = re.sub(
-                        r"^\s*//.*$|(?<=[,\[{}\]])\s*//.*$",
-                        "",
-                        archive.read(entry).decode(),
-                        flags=re.M,
-                    )
-                    message = json.loads(text)
-                    message.setdefault("fields", [])  # A removed API has no fields.
-                    self.messages[message["name"]] = message
-                    if message["type"] == "request":
-                        self.keys[message["name"][: -len("Request")]] = message["apiKey"]
+    def __init__(self, jar=None):
+        """Without a jar, the schemas are the copy in this repository."""
+        messages = _messages_in(jar) if jar else checked_in_messages()
+        self.messages = {message["name"]: message for message in messages}
+        self.keys = {
+            name.removesuffix("Request"): message["apiKey"]
+            for name, message in self.messages.items()
+            if message["type"] == "request"
+        }
         for message in self.messages.values():
             message["structs"] = {s["name"]: s["fields"] for s in message.get("commonStructs", [])}
             self._collect(message["fields"], message["structs"])

@@ -9,10 +9,8 @@ import socket
 import ssl
 import struct
 import time
-from pathlib import Path
 
-from differential.protocol import Protocol, batch
-from harness.systems import Kafka
+from harness.protocol import Protocol, batch
 
 TIMEOUT_S = 60
 NONE, TOPIC_AUTHORIZATION_FAILED, UNSUPPORTED_SASL_MECHANISM = 0, 29, 33
@@ -27,13 +25,7 @@ class LoginRejected(Exception):
         self.code, self.message = code, message
 
 
-@functools.cache
-def protocol():
-    return Protocol(next(Path(Kafka().jars).glob("kafka-clients-*.jar")))
-
-
-def token_login(token):
-    return {"sasl.mechanism": "OAUTHBEARER", "token": token}
+protocol = functools.cache(Protocol)
 
 
 def tls_context(config):

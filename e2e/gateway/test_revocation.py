@@ -1,0 +1,76 @@
+"""Revoked credentials stop working, for new requests and for streams that are already open.
+
+A broker keeps the connections of a deleted user open, so the gateway logs in again every 30
+seconds. The tests share that wait: one fixture revokes the credentials of all callers.
+"""
+
+from collections.abc import Iterator
+from contextlib import ExitStack, closing
+from typing import NamedTuple
+
+import pytest
+from harness import wait_until
+from harness.clients import create_topic
+from harness.gateway import create_user
+from harness.http_api import Event, HttpApi
+
+from .rest_proxy import RecordStream
+
+TOPIC = "revocation"
+TIMEOUT_S = 45
+TOKEN_LIFETIME_S = 15
+UNAUTHENTICATED = 40101
+PASSWORD_CASES = ["deleted-user", "changed-password"]
+CASES = [*PASSWORD_CASES, "expired-token"]
+
+
+class Caller(NamedTuple):
+    api: HttpApi
+    tail: Iterator[Event]
+    upload: RecordStream
+
+
+@pytest.fixture(scope="module")
+def callers(secured_cluster, secured_gateway, issuer):
+    """A `Caller` for each case, which has used its streams before the revocation."""
+    rest, callers = secured_gateway.rest, {}
+    create_topic(secured_cluster, TOPIC)
+    with ExitStack() as streams:
+        for case in CASES:
+            api = rest.as_user(create_user(secured_gateway, case, ("TOPIC", TOPIC, "ALL")))
+            if case == "expired-token":
+                api = rest.with_token(issuer.token(case, TOKEN_LIFETIME_S))
+            v3 = api.below(f"/v3/clusters/{secured_cluster.id}")
+            tail = streams.enter_context(api.events(f"/api/topics/{TOPIC}/tail"))
+            upload = streams.enter_context(closing(RecordStream(v3, TOPIC)))
+            assert upload.send("allowed")["error_code"] == 200
+            assert any(event.name == "record" for event in tail)
+            callers[case] = Caller(api, tail, upload)
+        rest.call("DELETE", "/api/users/deleted-user")
+        rest.call("PUT", "/api/users/changed-password", {"password": "another password"})
+        yield callers
+
+
+@pytest.mark.parametrize("case", PASSWORD_CASES)
+def test_password_stops_working_while_it_is_in_use(callers, case):
+    def is_rejected():
+        # All callers stay active, so that no session ends merely because it is idle.
+        responses = {name: caller.api.request("GET", "/topics") for name, caller in callers.items()}
+        return responses[case].status == 401
+
+    wait_until(f"a request of {case} is rejected", is_rejected, TIMEOUT_S, interval_s=0.5)
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_produce_stream_does_not_outlive_its_credentials(callers, case):
+    def failure():
+        code = callers[case].upload.send("revoked")["error_code"]
+        return code != 200 and code
+
+    assert wait_until("a record is rejected", failure, TIMEOUT_S, interval_s=0.5) == UNAUTHENTICATED
+
+
+@pytest.mark.parametrize("case", CASES)
+def test_tail_does_not_outlive_its_credentials(callers, case):
+    *_, last = callers[case].tail
+    assert (last.name, last.data["error_code"]) == ("error", UNAUTHENTICATED)
