@@ -58,6 +58,8 @@ def _cluster_starter(default_system, new_directory):
 
         def start(kind=Cluster, system=default_system, **options):
             cluster = kind(system, new_directory(), **options)
+            if os.environ.get("KEEP") != "1":
+                clusters.callback(cluster.delete_data)
             clusters.callback(cluster.print_logs)
             return clusters.enter_context(cluster)
 

@@ -3,6 +3,7 @@
 import base64
 import os
 import secrets
+import shutil
 import socket
 import struct
 import subprocess
@@ -219,6 +220,14 @@ class Cluster:
         for node in self._all_nodes():
             node.kill()
         self.ports.close()
+
+    def delete_data(self):
+        """Keeps only the settings and the server logs. Each log directory preallocates hundreds of
+        megabytes, so the data of a few failed tests would fill the disk."""
+        for node in self._all_nodes():
+            for path in node.directory.iterdir():
+                if path.is_dir():
+                    shutil.rmtree(path, ignore_errors=True)
 
     def print_logs(self):
         """Adds the end of each node's log to the report of a failed test."""
