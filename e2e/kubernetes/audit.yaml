@@ -1,4 +1,4 @@
-# The API server's audit policy: log only the operator's requests. suites/leader.py reads the log.
+# The API server's audit policy: log only the operator's requests. test_leader.py reads the log.
 apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]

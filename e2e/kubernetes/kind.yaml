@@ -17,6 +17,9 @@ kubeadmConfigPatches:
 - |
   kind: ClusterConfiguration
   etcd: {local: {extraArgs: {unsafe-no-fsync: "true"}}}
+  # Each has one instance, which would exit if a busy machine delayed the renewal of its lease.
+  scheduler: {extraArgs: {leader-elect: "false"}}
+  controllerManager: {extraArgs: {leader-elect: "false", node-monitor-grace-period: 30s}}
   apiServer:
     extraArgs: {audit-policy-file: /etc/millrace-audit.yaml, audit-log-path: /var/log/kubernetes/audit.log, audit-log-maxsize: "100", audit-log-maxbackup: "1"}
     extraVolumes:
@@ -26,3 +29,5 @@ kubeadmConfigPatches:
   kind: KubeletConfiguration
   failCgroupV1: false
   serializeImagePulls: false
+  # The log check does not follow rotated files.
+  containerLogMaxSize: 1Gi

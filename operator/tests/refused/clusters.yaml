@@ -1,5 +1,5 @@
 # Invalid manifests. `says` is a substring of the expected error. For an update, `before` is the previous version.
-# One manifest per line. operator/tests/refused.rs checks them with the operator's validation, and e2e/kubernetes/definitions.py with a real API server.
+# One manifest per line. operator/tests/refused.rs checks them with the operator's validation, and e2e/kubernetes/crds with a real API server.
 # says: spec.replicas in body should be greater than or equal to 1
 {apiVersion: millrace.dev/v1, kind: KafkaCluster, metadata: {name: events}, spec: {replicas: 0}}
 ---

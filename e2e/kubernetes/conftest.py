@@ -1,0 +1,67 @@
+"""The kind cluster, the operator and the namespaces. The kind cluster keeps running afterwards."""
+
+import pytest
+from harness import logs
+
+from .support.images import load_images
+from .support.kind import KindCluster
+from .support.namespace import Namespace, leftover_namespaces
+from .support.operator import Operator
+from .support.pod_logs import PodLogs
+
+KIND = pytest.StashKey()
+
+
+@pytest.fixture(scope="session")
+def kind(pytestconfig):
+    cluster = KindCluster()
+    cluster.start()
+    pytestconfig.stash[KIND] = cluster
+    return cluster
+
+
+@pytest.fixture(scope="session")
+def operator(kind):
+    """A newly started operator with the default values, whatever an earlier run has left behind."""
+    load_images(kind, "broker", "operator")
+    operator = Operator(kind)
+    operator.discard_installation()
+    if leftovers := leftover_namespaces(kind):
+        # Their resources have finalizers, which only an operator removes.
+        operator.install()
+        for namespace in leftovers:
+            namespace.delete()
+        operator.discard_installation()
+    log = PodLogs(kind, operator.namespace.name)
+    operator.install()
+    logs.watch(log)
+    yield operator
+    logs.unwatch(log)
+
+
+@pytest.fixture
+def namespace(kind, operator):
+    """A namespace for one test."""
+    with Namespace(kind, "test") as namespace:
+        yield namespace
+
+
+@pytest.fixture(scope="module")
+def module_namespace(kind, operator):
+    """A namespace for the Kafka cluster that the tests of a module share."""
+    with Namespace(kind, "shared") as namespace:
+        yield namespace
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_makereport(item):
+    """Saves the state of the cluster after a failure, before the fixtures clean up."""
+    report = yield
+    if (
+        report.failed
+        and "kind" in item.fixturenames
+        and (kind := item.config.stash.get(KIND, None))
+    ):
+        directory = kind.save_diagnostics(f"{item.name}-{report.when}")
+        report.sections.append(("objects, events and logs", str(directory)))
+    return report

@@ -1,0 +1,4 @@
+"""Tests KafkaConnect and KafkaConnector with the manifests in manifests/examples/connect.
+
+PostgreSQL, Apache Kafka and a Maven repository run on the host.
+"""

@@ -1,0 +1,1 @@
+"""Tests `spec.gateway` of a KafkaCluster with the manifests in manifests/examples/gateway."""

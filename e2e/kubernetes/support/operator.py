@@ -1,0 +1,110 @@
+"""The operator's Helm release, pods and metrics."""
+
+import json
+import re
+from contextlib import contextmanager
+
+from harness import assert_stays, wait_until
+
+from .commands import CHART, helm
+from .images import TAG
+from .kind import CONTROL_PLANE_LABEL
+from .namespace import Namespace, is_ready
+from .wait import wait_for
+
+RELEASE = "millrace"
+PODS = "app.kubernetes.io/component=operator"
+IMAGES = ("image", "brokerImage", "streamsImage", "connectImage", "connectJvmImage", "gatewayImage")
+VALUES = {
+    **{image: {"tag": TAG} for image in IMAGES},
+    # The operator must keep updating the status while a test stops a worker node.
+    "nodeSelector": {CONTROL_PLANE_LABEL: ""},
+}
+# The operator has finished reacting to a change when it has not written for this long.
+SETTLE_S = 3
+
+
+class Operator:
+    def __init__(self, kind):
+        self.namespace = Namespace(kind, "millrace-system")
+
+    def install(self, **values):
+        """Installs or upgrades the release, and waits until only its new pods run."""
+        options = ["--install", "--create-namespace", "--values=-"]
+        self._helm("upgrade", CHART, *options, stdin=json.dumps(VALUES | values))
+        self.namespace.kubectl("rollout", "status", f"deployment/{RELEASE}")
+        self.wait_until_running(values.get("replicas", 1))
+
+    def discard_installation(self):
+        """Stops the operator and deletes Helm's records of the release.
+
+        Helm refuses to upgrade a release whose last operation was interrupted. Without the records,
+        it installs the release again and adopts the objects that exist.
+        """
+        self.namespace.kubectl("delete", "secrets", "--selector=owner=helm")
+        self.namespace.kubectl("delete", "deployments,jobs", "--all")
+        self.wait_until_running(0)
+
+    @contextmanager
+    def configured(self, **values):
+        """Sets values of the chart during the block."""
+        try:
+            self.install(**values)
+            yield
+        finally:
+            self.install()
+
+    @contextmanager
+    def uninstalled(self):
+        try:
+            self._helm("uninstall", "--wait")
+            yield
+        finally:
+            self.install()
+
+    def wait_until_running(self, replicas=1):
+        wait_for(
+            f"the operator has {replicas} pods, which are ready",
+            lambda: {name: is_ready(pod) for name, pod in self.pods().items()},
+            lambda readiness: list(readiness.values()) == [True] * replicas,
+        )
+        if replicas:
+            wait_for("a running operator holds the lease", lambda: self.leader() in self.pods())
+
+    def force_delete_pod(self):
+        self.namespace.kubectl("delete", "pods", "--selector", PODS, "--grace-period=0", "--force")
+
+    def pods(self):
+        return self.namespace.list("pods", PODS)
+
+    def leader(self):
+        return self.namespace.get("leases", RELEASE)["spec"].get("holderIdentity")
+
+    def metric(self, name, pod=None):
+        """Returns the sum of a metric's series, by default those of the leader."""
+        page = self.namespace.fetch(pod or self.leader(), 8080, "/metrics")
+        return sum(map(int, re.findall(rf"(?m)^millrace_operator_{name}(?:{{.*}})? (\d+)$", page)))
+
+    def writes(self, pod=None):
+        """Returns the number of write requests to the API server, except those for the lease."""
+        return self.metric("writes_total", pod)
+
+    def wait_until_idle(self):
+        counts = [None]
+
+        def is_unchanged():
+            counts.append(self.writes())
+            return counts[-1] == counts[-2]
+
+        wait_until("the operator stops writing", is_unchanged, interval_s=SETTLE_S)
+
+    def assert_no_writes(self, duration_s, trigger=lambda: None):
+        """Fails if the idle operator writes within `duration_s` of a call to `trigger`."""
+        self.wait_until_idle()
+        before = self.writes()
+        assert before, "the operator's metrics count no writes"
+        trigger()
+        assert_stays("the operator writes nothing", lambda: self.writes() == before, duration_s)
+
+    def _helm(self, command, *arguments, stdin=""):
+        helm(command, RELEASE, *arguments, "--namespace", self.namespace.name, stdin=stdin)

@@ -1,0 +1,108 @@
+"""The objects that the Helm chart renders, and the values that it rejects. Needs no cluster."""
+
+import re
+
+import pytest
+from harness.installed import REPOSITORY
+
+from .support.commands import CHART, CommandError, helm, run
+
+ALERTS = "prometheusRule.enabled=true"
+# Each case has the values to set and a regular expression.
+RENDERED = {
+    "cluster_role": ("", "^kind: ClusterRole$"),
+    "watched_namespace": ("watchNamespace=shop", "--namespace=shop$"),
+    "crds_that_outlive_the_release": ("", "helm.sh/resource-policy: keep"),
+    "admission_policy": ("", "^kind: ValidatingAdmissionPolicyBinding$"),
+    "policy_named_after_the_release": ("", "^  policyName: millrace-system-pod-overrides$"),
+    "operator_image": (
+        "image.repository=registry.test/operator,image.tag=0.2.0",
+        "image: registry.test/operator:0.2.0$",
+    ),
+    "gateway_image": (
+        "gatewayImage.repository=registry.test/gateway,gatewayImage.tag=0.2.0",
+        "--gateway-image=registry.test/gateway:0.2.0$",
+    ),
+    "hook_that_removes_finalizers": ("", "helm.sh/hook: post-delete$"),
+    "runbook_links": (
+        f"{ALERTS},prometheusRule.runbookUrl=https://docs.test/r",
+        "runbook_url: https://docs.test/r#millracediskfull$",
+    ),
+    "dashboards_in_another_namespace": (
+        "dashboards.enabled=true,dashboards.namespace=grafana",
+        "^  namespace: grafana$",
+    ),
+}
+OMITTED = {
+    "watched_namespace": ("", "--namespace="),
+    "crds": ("crds.install=false", "^kind: CustomResourceDefinition$"),
+    "admission_policy": ("allowPrivilegedPods=true", "^kind: ValidatingAdmission"),
+    "alerts_and_dashboards": ("", "^kind: PrometheusRule$|grafana_dashboard"),
+    "disabled_alert": (
+        ALERTS + ",prometheusRule.disabledAlerts={MillraceBrokerDown}",
+        "alert: MillraceBrokerDown$",
+    ),
+}
+REJECTED = {
+    "unknown_alert": (ALERTS + ",prometheusRule.disabledAlerts={NoSuchAlert}", "NoSuchAlert"),
+    "unknown_value": ("replica=2", "replica"),
+    "invalid_namespace": ("watchNamespace=No_Such", "watchNamespace"),
+}
+
+
+def cases(table):
+    return pytest.mark.parametrize("values, pattern", table.values(), ids=list(table))
+
+
+def find(pattern, values=""):
+    """Renders the chart, and returns all matches of a pattern."""
+    rendered = helm("template", "millrace", CHART, "--namespace=system", f"--set={values}")
+    return re.findall(pattern, rendered, re.MULTILINE)
+
+
+@cases(RENDERED)
+def test_chart_renders(values, pattern):
+    assert find(pattern, values)
+
+
+@cases(OMITTED)
+def test_chart_omits(values, pattern):
+    assert not find(pattern, values)
+
+
+@cases(REJECTED)
+def test_chart_rejects_by_name(values, pattern):
+    with pytest.raises(CommandError, match=pattern):
+        find(pattern, values)
+
+
+def test_helm_lint_passes():
+    helm("lint", "--strict", CHART)
+
+
+def test_install_manifest_matches_the_chart():
+    committed = (REPOSITORY / "manifests" / "install.yaml").read_text()
+    assert run(REPOSITORY / "tools" / "manifests.sh", "-") == committed, "run tools/manifests.sh"
+
+
+def test_chart_versions_match_cargo_toml():
+    versions = re.findall(r"(?m)^(?:version|appVersion): (.*)", (CHART / "Chart.yaml").read_text())
+    assert versions == [run(REPOSITORY / "tools" / "version.sh").strip()] * 2
+
+
+def test_watching_one_namespace_leaves_only_the_cluster_role_for_nodes():
+    names = find(r"^kind: ClusterRole\nmetadata:\n  name: (.*)", "watchNamespace=shop")
+    assert names == ["millrace-system-nodes"]
+
+
+def test_operator_cannot_replace_or_delete_secrets():
+    assert find(r"resources: \[.*secrets.*\n *verbs: (.*)") == ["[get, list, watch, create, patch]"]
+
+
+def test_prometheus_rule_has_every_alert():
+    alert = r"- alert: (\w+)"
+    assert find(alert, ALERTS) == re.findall(alert, (CHART / "files" / "alerts.yaml").read_text())
+
+
+def test_each_dashboard_has_the_label_for_grafanas_sidecar():
+    assert len(find('^    grafana_dashboard: "1"$', "dashboards.enabled=true")) == 4
