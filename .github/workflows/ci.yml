@@ -33,31 +33,12 @@ jobs:
       - run: .ci/run
 
   kubernetes:
-    runs-on: ubuntu-24.04
-    timeout-minutes: 120
-    steps:
-      - uses: actions/checkout@v6
-        with:
-          persist-credentials: false
-      - uses: ./.github/actions/prepare
-      - uses: actions/setup-go@v6
-        with:
-          go-version-file: e2e/kubernetes/node/go/go.mod
-          cache: false
-      - uses: actions/cache@v5
-        with:
-          path: ~/.cache/millrace/kubernetes/programs-*
-          key: programs-${{ hashFiles('e2e/kubernetes/versions.env', 'e2e/kubernetes/node/**') }}
-      - name: Use the pinned kind, kubectl and helm instead of the runner's
-        run: e2e/kubernetes/node/programs.sh kind kubectl helm >>"$GITHUB_PATH"
-      - run: make kubernetes SUITES="install changes scaling security gateway"
-      - name: Save the logs
-        if: failure()
-        uses: actions/upload-artifact@v6
-        with:
-          name: kubernetes-logs-${{ github.run_attempt }}
-          path: target/kubernetes
-          retention-days: 7
+    uses: ./.github/workflows/verify.yml
+    with:
+      suites: >-
+        kubernetes-chart kubernetes-definitions kubernetes-install kubernetes-changes
+        kubernetes-scaling kubernetes-security kubernetes-gateway
+      shards: '["1/1"]'
 
   # Builds without caches, so that a release depends only on the tagged source.
   build:

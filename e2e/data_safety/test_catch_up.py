@@ -12,6 +12,7 @@ from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
 from harness import wait_until
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, create_topic, produce
+from harness.faults import BROKER_DOWN, TWO_REPLICAS
 from harness.tools import run
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka has no snapshot transfer")
@@ -128,6 +129,7 @@ def sustained_load(cluster, value):
 
 
 @pytest.mark.parametrize("replicas", [[1, 2, 3], [1, 2]], ids=["three", "two"])
+@pytest.mark.expect_warnings(*BROKER_DOWN, *TWO_REPLICAS)
 def test_long_absent_replica_drops_deleted_values(start_cluster, replicas):
     cluster = start_cluster(nodes=3, settings=SETTINGS)
     partition = Partition(cluster, replicas, EAGER_COMPACTION)
@@ -151,6 +153,7 @@ def test_long_absent_replica_drops_deleted_values(start_cluster, replicas):
 @pytest.mark.parametrize(
     ("config", "value_bytes"), [({}, 100_000), (EAGER_COMPACTION, 10)], ids=["budget", "compaction"]
 )
+@pytest.mark.expect_warnings(*BROKER_DOWN, "follower is not catching up")
 def test_follower_behind_sealing_joins_the_isr_under_load(start_cluster, config, value_bytes):
     cluster = start_cluster(nodes=3, settings=SETTINGS)
     partition = Partition(cluster, [1, 2, 3], config)

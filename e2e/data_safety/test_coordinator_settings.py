@@ -10,6 +10,7 @@ from confluent_kafka import KafkaError, KafkaException, Producer
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from harness import wait_until
 from harness.clients import TIMEOUT_S, create_topic, partition_leader
+from harness.faults import BROKER_DOWN
 
 pytestmark = pytest.mark.millrace_only("the tests rely on Millrace's error codes and log messages")
 
@@ -66,6 +67,7 @@ def start_coordinator(start_cluster, topic, settings=None):
     return cluster, leader, next(node for node in cluster.nodes.values() if node is not leader)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_group_coordinator_follows_min_insync_replicas(start_cluster):
     _, leader, follower = start_coordinator(start_cluster, OFFSETS_TOPIC)
     wait_until("an offset is committed", lambda: commit(leader) == 0)
@@ -82,6 +84,7 @@ def test_group_coordinator_follows_min_insync_replicas(start_cluster):
     wait_until("the waiting commit completes", lambda: fetch_offsets(leader) == 0)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_offset_expiry_does_not_delay_a_new_setting(start_cluster):
     settings = {"offsets.commit.timeout.ms": 10_000, "offsets.retention.check.interval.ms": 100}
     _, leader, follower = start_coordinator(start_cluster, OFFSETS_TOPIC, settings)
@@ -96,6 +99,7 @@ def test_offset_expiry_does_not_delay_a_new_setting(start_cluster):
         assert waiting.result() == 0
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_lower_min_insync_replicas_completes_a_waiting_transaction(start_cluster):
     cluster, leader, follower = start_coordinator(start_cluster, STATE_TOPIC)
     producer = Producer(cluster.client_config() | {"transactional.id": "p"})
@@ -111,6 +115,7 @@ def test_lower_min_insync_replicas_completes_a_waiting_transaction(start_cluster
     producer.commit_transaction(TIMEOUT_S)
 
 
+@pytest.mark.expect_warnings("has no effect")
 def test_setting_without_effect_is_logged_by_name(start_cluster):
     cluster = start_cluster(nodes=1)
     node = cluster.nodes[1]

@@ -30,6 +30,7 @@ def test_leaders_and_followers_meet_the_delay_during_writes(start_cluster):
     erasure.assert_kept_records_are_readable(cluster)
 
 
+@pytest.mark.expect_warnings("truncating the torn tail of the log")
 def test_crashes_do_not_postpone_erasure(start_cluster):
     cluster = start_cluster(nodes=1, settings=SETTINGS)
     node = cluster.nodes[1]

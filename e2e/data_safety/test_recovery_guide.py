@@ -12,11 +12,29 @@ from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from_start
 from harness.cluster import Cluster
+from harness.faults import DISK_REPLACED, MOVE_INTERRUPTED, TWO_REPLICAS
 from harness.installed import REPOSITORY
 from harness.systems import Millrace
 from harness.wait import wait_until
 
-pytestmark = pytest.mark.millrace_only("Apache Kafka has no such recovery tools")
+# Every test loses disks and then runs a recovery tool, which the brokers report.
+RECOVERY = (
+    "keeping replicas that the metadata does not account for",
+    "replica is offline: its data is not in any directory that could be opened",
+    "adopting a stray replica",
+    "continuing as the only voter after an unclean election",
+    "deleting a stray replica at an administrator's request",
+    "not creating a topic automatically, because a broker may have strays",
+    '"target":"millrace_server::recovery"',
+)
+UNCLEAN_ELECTION = (
+    "requesting an unclean election",
+    "deleted the data of a replica that was replaced",
+)
+pytestmark = [
+    pytest.mark.millrace_only("Apache Kafka has no such recovery tools"),
+    pytest.mark.expect_warnings(*DISK_REPLACED, *RECOVERY, *TWO_REPLICAS),
+]
 
 GUIDE = "".join((REPOSITORY / "docs" / name).read_text() for name in ("recover.md", "cluster.md"))
 ACCEPT = "millrace accept-data-loss server.properties --nodes 3"
@@ -238,6 +256,7 @@ def test_only_replica_that_moved_after_the_backup_is_adopted(cluster, route):
     assert_contains(cluster, range(8))
 
 
+@pytest.mark.expect_warnings(*MOVE_INTERRUPTED)
 def test_move_that_was_in_progress_during_the_backup_completes(cluster):
     producer = create_orders(cluster, [1])
     cluster.nodes[3].stop()
@@ -251,6 +270,7 @@ def test_move_that_was_in_progress_during_the_backup_completes(cluster):
     assert_contains(cluster, range(8))
 
 
+@pytest.mark.expect_warnings(*MOVE_INTERRUPTED)
 def test_newer_topic_is_kept_even_when_it_is_reassigned_onto_its_stray(cluster):
     back_up(cluster)
     create_orders(cluster, [2, 3])
@@ -378,6 +398,7 @@ def test_replica_rebuilt_after_the_backup_does_not_replace_the_majority(cluster)
     assert_contains(cluster, range(8))
 
 
+@pytest.mark.expect_warnings(*UNCLEAN_ELECTION)
 def test_partition_whose_majority_is_lost_with_the_metadata_is_elected(cluster):
     producer = create_orders(cluster, [1, 2])
     back_up(cluster)
@@ -454,6 +475,7 @@ def spare_disk(cluster, node):
 
 
 @pytest.mark.parametrize("action", [delete_the_same_group, win_an_election_in_the_same_group])
+@pytest.mark.expect_warnings(*UNCLEAN_ELECTION)
 def test_second_bootstrap_keeps_the_replicas_of_the_first_as_strays(cluster, action):
     create_orders(cluster, [3])
     lose_directory(cluster, *cluster.nodes.values())
@@ -481,6 +503,8 @@ def test_second_bootstrap_keeps_a_replica_without_a_label(start_cluster):
 
 
 @pytest.mark.parametrize("is_elected", [True, False], ids=["elected", "follower"])
+@pytest.mark.expect_warnings(*UNCLEAN_ELECTION)
+@pytest.mark.expect_warnings(*MOVE_INTERRUPTED)
 def test_old_copy_does_not_run_in_place_of_its_successor(cluster, is_elected):
     node = cluster.nodes[3]
     producer = create_orders(cluster, [1, 3])
@@ -520,13 +544,14 @@ def test_accepted_loss_among_several_nodes_keeps_the_only_copy(start_cluster, vo
         follow(other, "millrace recover server.properties --lost 0,2", {"0,2": "1 --yes"})
         other.start()
         del node.settings["controller.quorum.voters"]
-        node.settings["controller.quorum.bootstrap.servers"] = f"127.0.0.1:{other.controller_port}"
+        node.settings["controller.quorum.bootstrap.servers"] = other.controller_address
     node.start()
     assert ("orders", 0, 4) in strays(node)
     follow(node, ADOPT)
     assert_contains(cluster, range(4))
 
 
+@pytest.mark.expect_warnings(*UNCLEAN_ELECTION)
 def test_accepted_loss_keeps_the_records_that_the_other_replica_missed(start_cluster):
     cluster = start_cluster(nodes=3)
     node, behind = cluster.nodes[1], cluster.nodes[2]
@@ -542,6 +567,7 @@ def test_accepted_loss_keeps_the_records_that_the_other_replica_missed(start_clu
     assert_contains(cluster, range(8))
 
 
+@pytest.mark.expect_warnings(*UNCLEAN_ELECTION)
 def test_stray_replaces_a_recovered_replica_that_was_behind(start_cluster):
     cluster = start_cluster(nodes=3)
     first, second, behind = cluster.nodes.values()
@@ -607,7 +633,7 @@ def test_sole_static_voter_joins_the_recovered_cluster(start_cluster):
     survivor.start()
     shutil.rmtree(voter.directory / "data")
     del voter.settings["controller.quorum.voters"]
-    voter.settings["controller.quorum.bootstrap.servers"] = f"127.0.0.1:{survivor.controller_port}"
+    voter.settings["controller.quorum.bootstrap.servers"] = survivor.controller_address
     voter.format(cluster.id, "--no-initial-controllers")
     voter.start()
     move(cluster, [1])

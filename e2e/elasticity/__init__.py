@@ -1,0 +1,1 @@
+"""Balancing, draining, membership changes and dedicated controllers."""

@@ -4,9 +4,11 @@ import json
 import re
 from contextlib import closing
 
+import pytest
 from confluent_kafka import Consumer, TopicPartition
 from harness.admin import Admin, PlannedMove
 from harness.clients import TIMEOUT_S, create_topic, read_from_start
+from harness.faults import BROKER_DOWN, MOVE_CANCELLED, MOVE_INTERRUPTED
 
 from .slow_moves import fill
 
@@ -53,6 +55,7 @@ def test_pinned_topic_moves_only_when_unpinned_or_drained(start_cluster):
     assert admin.status().pinned_topics == ["manual"]
 
 
+@pytest.mark.expect_warnings(*MOVE_CANCELLED)
 def test_throttled_move_is_listed_and_can_be_cancelled(start_cluster, tmp_path):
     throttle = "millrace.reassignment.bytes.per.second"
     cluster = start_cluster(settings={throttle: 1 << 20})
@@ -82,6 +85,7 @@ def test_throttled_move_is_listed_and_can_be_cancelled(start_cluster, tmp_path):
     assert sorted(read_from_start(cluster, "orders", 2, len(records))) == records
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED)
 def test_replicas_of_a_dead_broker_are_rebuilt_only_after_the_timeout(start_cluster):
     cluster = start_cluster(nodes=4)
     admin = Admin(cluster)

@@ -7,6 +7,7 @@ from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, Topi
 from confluent_kafka.admin import AdminClient
 from harness.admin import BALANCER, Admin
 from harness.clients import TIMEOUT_S, consume, create_topic, produce, verified_writes
+from harness.faults import BROKER_DECOMMISSIONED, BROKER_DOWN
 
 
 def wait_for_controllers(cluster):
@@ -66,6 +67,7 @@ def test_brokers_serve_clients_and_controllers_hold_no_partition(start_cluster):
     assert rejection.value.args[0].code() == KafkaError.INVALID_REPLICATION_FACTOR
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_another_controller_takes_over_from_a_killed_one(start_cluster):
     cluster = start_cluster(nodes=3, controllers=3)
     admin = Admin(cluster)
@@ -81,6 +83,7 @@ def test_another_controller_takes_over_from_a_killed_one(start_cluster):
         wait_for_controllers(cluster)
 
 
+@pytest.mark.expect_warnings(*BROKER_DECOMMISSIONED)
 def test_all_controllers_but_the_last_can_be_decommissioned(start_cluster):
     cluster = start_cluster(controllers=3)
     admin = Admin(cluster)

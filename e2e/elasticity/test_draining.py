@@ -15,6 +15,13 @@ from harness.clients import (
     read_from_start,
     verified_writes,
 )
+from harness.faults import (
+    BROKER_DECOMMISSIONED,
+    BROKER_DOWN,
+    MOVE_CANCELLED,
+    MOVE_INTERRUPTED,
+    TWO_REPLICAS,
+)
 
 from .slow_moves import (
     PAUSED,
@@ -33,6 +40,7 @@ ERASE_LINE = "\r\x1b[2K"
     [(3, "has 3 replica(s), and no other broker"), (2, "would be in fewer racks")],
     ids=["replication-factor", "racks"],
 )
+@pytest.mark.expect_warnings(*TWO_REPLICAS)
 def test_impossible_drain_is_rejected_with_the_reason(start_cluster, replication_factor, reason):
     def rack(node):
         return {"broker.rack": "b" if node.id == 3 else "a"}
@@ -54,6 +62,7 @@ def test_impossible_drain_is_rejected_with_the_reason(start_cluster, replication
     assert admin.voters() == {1, 2, 3}
 
 
+@pytest.mark.expect_warnings(*MOVE_CANCELLED, *TWO_REPLICAS)
 def test_uncordon_cancels_a_drain_and_replicas_and_the_vote_return(start_cluster):
     cluster = start_cluster(nodes=3)
     admin = Admin(cluster)
@@ -76,6 +85,7 @@ def test_uncordon_cancels_a_drain_and_replicas_and_the_vote_return(start_cluster
     assert sorted(read_from_start(cluster, "orders", 6, len(records))) == records
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED)
 def test_drain_survives_kills_of_the_controller_and_the_draining_broker(start_cluster):
     cluster = start_cluster(nodes=4)
     admin = Admin(cluster)
@@ -107,6 +117,7 @@ def test_drain_survives_kills_of_the_controller_and_the_draining_broker(start_cl
     assert sorted(value for _, value in stored) == sorted(values)
 
 
+@pytest.mark.expect_warnings(*BROKER_DECOMMISSIONED)
 def test_decommissioned_active_controller_hands_its_vote_to_another_broker(start_cluster):
     cluster = start_cluster(nodes=3)
     admin = Admin(cluster)
@@ -122,6 +133,7 @@ def test_decommissioned_active_controller_hands_its_vote_to_another_broker(start
         admin.active_controller(other_than=controller)
 
 
+@pytest.mark.expect_warnings(*BROKER_DECOMMISSIONED)
 def test_broker_with_replicas_cannot_be_unregistered(start_cluster):
     cluster = start_cluster()
     admin = Admin(cluster)
@@ -139,6 +151,7 @@ def test_broker_with_replicas_cannot_be_unregistered(start_cluster):
     assert list(admin.status().nodes) == [1]
 
 
+@pytest.mark.expect_warnings(*BROKER_DECOMMISSIONED, *TWO_REPLICAS)
 def test_decommissioned_broker_returns_only_with_an_empty_disk(start_cluster):
     cluster = start_cluster(nodes=3)
     admin = Admin(cluster)

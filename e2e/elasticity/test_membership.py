@@ -3,8 +3,10 @@
 import json
 import re
 
+import pytest
 from harness.admin import Admin
 from harness.clients import create_topic, produce, read_from_start
+from harness.faults import BROKER_DOWN, MOVE_CANCELLED, MOVE_INTERRUPTED, TWO_REPLICAS
 from security.raw_client import Connection
 
 from .slow_moves import PAUSED, STALLABLE, fill, release_moves, stall_moves, wait_for_reassignment
@@ -48,6 +50,7 @@ def wait_for_replicas(admin, replicas):
     )
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED)
 def test_removal_that_leaves_no_live_majority_waits_and_can_be_cancelled(start_cluster):
     cluster, admin, records = start_with_topic(start_cluster, 3, [1, 2, 3])
     cluster.nodes[3].kill()
@@ -79,6 +82,7 @@ def assert_move_waits_for_a_leader(cluster, follower, records):
     assert_available(cluster, records)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED, *TWO_REPLICAS)
 def test_move_names_its_blocker_after_the_leader_has_lost_its_majority(start_cluster):
     cluster, admin, records = start_with_topic(start_cluster, 3, [2, 3])
     follower = cluster.nodes[2 if admin.partitions("orders")[0].leader == 3 else 3]
@@ -86,6 +90,7 @@ def test_move_names_its_blocker_after_the_leader_has_lost_its_majority(start_clu
     assert_move_waits_for_a_leader(cluster, follower, records)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED, *TWO_REPLICAS)
 def test_move_names_its_blocker_after_the_leader_has_restarted_without_a_majority(start_cluster):
     cluster = start_cluster(nodes=3, controllers=1, settings=SETTINGS)
     create_topic(cluster, "orders", replica_assignment=[[2, 3]])
@@ -98,6 +103,7 @@ def test_move_names_its_blocker_after_the_leader_has_restarted_without_a_majorit
     assert_move_waits_for_a_leader(cluster, follower, records)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED)
 def test_tool_moves_a_replica_off_a_broker_that_has_just_stopped(start_cluster):
     cluster, admin, records = start_with_topic(start_cluster, 3, [1, 2, 3])
     cluster.nodes[3].kill()
@@ -106,6 +112,7 @@ def test_tool_moves_a_replica_off_a_broker_that_has_just_stopped(start_cluster):
     assert_available(cluster, records)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED, *TWO_REPLICAS)
 def test_graceful_stop_during_a_drain_keeps_the_partition_available(start_cluster):
     cluster, admin, records = start_with_topic(start_cluster, 3, [1, 2])
     stall_moves(admin)
@@ -119,6 +126,7 @@ def test_graceful_stop_during_a_drain_keeps_the_partition_available(start_cluste
     assert_available(cluster, records)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED, *TWO_REPLICAS)
 def test_drain_and_decommission_finish_while_the_other_replica_is_stopped(start_cluster):
     cluster, admin, records = start_with_topic(start_cluster, 4, [2, 3])
     assert cluster.nodes[3].stop() == 0
@@ -129,6 +137,7 @@ def test_drain_and_decommission_finish_while_the_other_replica_is_stopped(start_
     assert_available(cluster, records)
 
 
+@pytest.mark.expect_warnings(*MOVE_CANCELLED)
 def test_changed_and_cancelled_move_keeps_the_replication_factor_and_accepts_writes(start_cluster):
     settings = PAUSED | {"min.insync.replicas": 2}
     cluster, admin, records = start_with_topic(start_cluster, 3, [1], settings)
@@ -142,6 +151,7 @@ def test_changed_and_cancelled_move_keeps_the_replication_factor_and_accepts_wri
     assert (moved, len(added)) == ([1], 1)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_controller_is_not_removed_if_the_quorum_would_lose_its_majority(start_cluster):
     cluster = start_cluster(nodes=3)
     admin = Admin(cluster)
@@ -156,6 +166,7 @@ def test_controller_is_not_removed_if_the_quorum_would_lose_its_majority(start_c
     assert admin.voters() == {1, 2, 3}
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED)
 def test_drain_names_the_stopped_voter_that_it_waits_for(start_cluster):
     cluster = start_cluster(nodes=3, settings=SETTINGS)
     admin = Admin(cluster)

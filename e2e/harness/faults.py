@@ -15,6 +15,7 @@ CLUSTER_STARTING = (
     "no broker found at an address in controller.quorum.bootstrap.servers",
     "waiting for the metadata quorum to elect a leader and admit this broker",
     "waiting for all initial controllers before bootstrapping a new cluster",
+    "join request rejected; retrying.*another membership change has not been applied yet",
 )
 
 # A broker of a larger cluster is killed or stopped, and perhaps started again.
@@ -44,6 +45,9 @@ MOVE_INTERRUPTED = (
     "cannot record (the completion of a reassignment|created replicas in the metadata)",
     "snapshot transfer to a follower failed",
 )
+
+# A move is cancelled or redirected while its target receives the records.
+MOVE_CANCELLED = ("snapshot transfer to a follower failed",)
 
 # A running broker is removed from the cluster, and exits.
 BROKER_DECOMMISSIONED = (*BROKER_DOWN, "was decommissioned")

@@ -1,0 +1,1 @@
+"""The alert rules and the dashboards' queries, evaluated by Prometheus."""

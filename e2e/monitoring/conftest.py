@@ -1,18 +1,26 @@
 """The Prometheus programs, and a server that the tests without brokers share."""
 
-import subprocess
-from pathlib import Path
-
 import pytest
+from harness.installed import cached, execute
 
 from .prometheus import Prometheus
 
 
 @pytest.fixture(scope="session")
 def programs():
-    """The directory of `prometheus` and `promtool`."""
-    install = Path(__file__).with_name("install-prometheus.sh")
-    return Path(subprocess.check_output([install], text=True).strip())
+    """The directory of `prometheus` and `promtool`.
+
+    Debian's package is only unpacked, because its installation would start a system service.
+    """
+
+    def build(directory):
+        # Releases after Debian 12 package promtool separately.
+        for name in ("prometheus", "promtool"):
+            if not (directory / "usr" / "bin" / name).exists():
+                execute("apt-get", "download", "--quiet", name, cwd=directory)
+                execute("dpkg-deb", "--extract", *directory.glob(f"{name}_*.deb"), directory)
+
+    return cached("prometheus", [], build) / "usr" / "bin"
 
 
 @pytest.fixture(scope="module")

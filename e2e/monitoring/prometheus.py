@@ -2,17 +2,12 @@
 
 import json
 import math
-import subprocess
 from urllib.error import HTTPError
 from urllib.parse import urlencode
-from urllib.request import ProxyHandler, build_opener
 
-from harness import wait_until
-from harness.ports import PortPool
+from harness.server import Server, http
 
 from .definitions import JOB, NAMESPACE, RULES, queries
-
-TIMEOUT_S = 30
 
 
 def pod_target(node):
@@ -30,13 +25,12 @@ def broker_jobs(cluster):
     return {JOB: [pod_target(node) for node in cluster.nodes.values()]}
 
 
-class Prometheus:
+class Prometheus(Server):
     """A context manager that scrapes `jobs`, which maps job names to static targets."""
 
     def __init__(self, programs, directory, jobs=None, interval_s=1):
-        self._program = programs / "prometheus"
-        self._directory = directory
-        self._config = {
+        super().__init__(directory / "prometheus")
+        config = {
             "global": {"scrape_interval": f"{interval_s}s", "evaluation_interval": "1s"},
             "rule_files": [str(RULES)],
             "scrape_configs": [
@@ -44,31 +38,19 @@ class Prometheus:
                 for job, targets in (jobs or {}).items()
             ],
         }
-
-    def __enter__(self):
-        self._ports = PortPool()
-        self._address = f"127.0.0.1:{self._ports.take()}"
         # JSON is a subset of YAML.
-        (self._directory / "prometheus.yml").write_text(json.dumps(self._config))
-        options = [
+        (self.directory / "prometheus.yml").write_text(json.dumps(config))
+        self._address = f"{self.host}:{self.ports.take()}"
+        self.command = [
+            programs / "prometheus",
             "--config.file=prometheus.yml",
-            "--storage.tsdb.path=prometheus-data",
+            "--storage.tsdb.path=data",
             f"--web.listen-address={self._address}",
         ]
-        self._process = subprocess.Popen(
-            [self._program, *options], cwd=self._directory, stdin=subprocess.DEVNULL
-        )
-        try:
-            wait_until("Prometheus has loaded the rules", self._has_rules, TIMEOUT_S)
-        except BaseException:
-            self.__exit__()
-            raise
-        return self
 
-    def __exit__(self, *_):
-        self._process.kill()
-        self._process.wait(TIMEOUT_S)
-        self._ports.close()
+    def probe(self):
+        if not self.rules():
+            raise OSError("Prometheus has not loaded the rules")
 
     def query(self, query):
         try:
@@ -95,15 +77,6 @@ class Prometheus:
         """Returns one pending or firing alert for each alert name."""
         return {alert["labels"]["alertname"]: alert for alert in self._get("alerts")["alerts"]}
 
-    def _has_rules(self):
-        if (code := self._process.poll()) is not None:
-            raise RuntimeError(f"Prometheus exited with {code}")
-        try:
-            return self.rules()
-        except OSError:
-            return False
-
     def _get(self, path, **parameters):
         url = f"http://{self._address}/api/v1/{path}?{urlencode(parameters)}"
-        with build_opener(ProxyHandler({})).open(url, timeout=TIMEOUT_S) as response:
-            return json.load(response)["data"]
+        return json.loads(http(url))["data"]

@@ -5,6 +5,7 @@ from contextlib import suppress
 import pytest
 from harness import wait_until
 from harness.clients import create_topic
+from harness.faults import BROKER_DOWN
 from harness.security import SecuredCluster
 
 from .definitions import DASHBOARDS, JOB, NAMESPACE
@@ -52,6 +53,7 @@ def test_every_query_of_the_broker_dashboards_returns_data(start_cluster, progra
         assert [rule for rule in prometheus.rules() if rule["health"] != "ok"] == []
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_broker_failures_raise_alerts(start_cluster, programs, tmp_path):
     cluster = start_cluster(nodes=3)
     create_topic(cluster, "orders", partitions=6)

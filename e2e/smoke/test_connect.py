@@ -1,16 +1,21 @@
 """Kafka's quickstart for Connect, on the native runtime. e2e/connect has the full suite."""
 
+import pytest
 from harness import wait_until
 from harness.clients import read_from_start
 from harness.installed import REPOSITORY
 from harness.server import Server, http
 from harness.systems import Millrace
 
+pytestmark = pytest.mark.quick
+
 CONFIG = REPOSITORY / "config"
 
 
 class QuickstartWorker(Server):
     """Runs the quickstart's command, with only the two addresses changed."""
+
+    is_log_checked = True
 
     def __init__(self, cluster, directory):
         super().__init__(directory)

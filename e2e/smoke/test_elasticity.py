@@ -3,11 +3,15 @@
 import pytest
 from harness.admin import FAST_BALANCER, Admin
 from harness.clients import create_topic, verified_writes
+from harness.faults import BROKER_DECOMMISSIONED
+
+pytestmark = pytest.mark.quick
 
 PARTITIONS = 12
 
 
 @pytest.mark.millrace_only("Apache Kafka has no balancer")
+@pytest.mark.expect_warnings(*BROKER_DECOMMISSIONED)
 def test_broker_is_added_and_decommissioned_without_a_failed_write(start_cluster):
     cluster = start_cluster(nodes=3, settings=FAST_BALANCER)
     admin = Admin(cluster)

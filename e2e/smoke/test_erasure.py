@@ -3,7 +3,10 @@
 import pytest
 from harness import erasure, wait_until
 
-pytestmark = pytest.mark.millrace_only("Apache Kafka has no millrace.erase.delay.ms")
+pytestmark = [
+    pytest.mark.quick,
+    pytest.mark.millrace_only("Apache Kafka has no millrace.erase.delay.ms"),
+]
 
 
 def test_removed_records_leave_all_files(start_cluster):

@@ -3,9 +3,12 @@
 import json
 import re
 
+import pytest
 from harness import wait_until
 from harness.clients import create_topic, produce, read_from_start
 from harness.gateway import Gateway
+
+pytestmark = pytest.mark.quick
 
 JSON_V2 = "application/vnd.kafka.json.v2+json"
 

@@ -9,10 +9,11 @@ from confluent_kafka import KafkaError, KafkaException
 from confluent_kafka.admin import AdminClient, AlterConfigOpType, ConfigEntry, ConfigResource
 from harness.clients import TIMEOUT_S, create_topic, produce
 
+pytestmark = pytest.mark.quick
 
-def test_broker_survives_idle_probe_connections_and_a_lockout_attempt(system, start_cluster):
-    if system.name != "millrace":
-        pytest.skip("Apache Kafka has no HTTP probes and accepts max.connections=0")
+
+@pytest.mark.millrace_only("Apache Kafka has no HTTP probes and accepts max.connections=0")
+def test_broker_survives_idle_probe_connections_and_a_lockout_attempt(start_cluster):
     cluster = start_cluster()
     http_address = cluster.nodes[1].settings["millrace.metrics.listener"]
     host, port = http_address.split(":")

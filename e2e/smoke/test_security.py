@@ -2,9 +2,12 @@
 
 from contextlib import closing
 
+import pytest
 from confluent_kafka import Consumer, KafkaError, Producer
 from harness.clients import TIMEOUT_S, consume, create_topic, produce
 from harness.security import SecuredCluster, acl, create_acls, sasl_login, wait_for_audit_event
+
+pytestmark = pytest.mark.quick
 
 
 def test_only_the_authorized_user_can_write_over_sasl_ssl(system, start_cluster):

@@ -5,6 +5,9 @@ from contextlib import closing
 import pytest
 from confluent_kafka import Consumer
 from harness.clients import consume, create_topic, partition_leader, produce
+from harness.faults import BROKER_DOWN
+
+pytestmark = pytest.mark.quick
 
 
 def numbered(start, end):
@@ -45,6 +48,7 @@ def test_group_resumes_from_committed_offsets_after_restart(start_cluster, proto
     assert by_key(read_and_commit(cluster, 100, protocol)) == by_key(numbered(500, 600))
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_acknowledged_records_survive_loss_of_the_leader(start_cluster):
     cluster = start_cluster(nodes=3, settings={"auto.create.topics.enable": "false"})
     create_topic(cluster, "orders")

@@ -8,6 +8,9 @@ import pytest
 from confluent_kafka import Consumer, KafkaError, KafkaException, Producer, TopicPartition
 from harness import wait_until
 from harness.clients import TIMEOUT_S, consume, create_topic, produce
+from harness.faults import BROKER_DOWN, ignored_settings
+
+pytestmark = pytest.mark.quick
 
 FIND_COORDINATOR_KEY = 10
 TRANSACTION_KEY_TYPE = 1
@@ -88,6 +91,9 @@ def transform(records):
     return [(key, value.upper()) for key, value in records]
 
 
+@pytest.mark.expect_warnings(
+    *BROKER_DOWN, ignored_settings("broker.session.timeout.ms", "broker.heartbeat.interval.ms")
+)
 def test_each_record_is_processed_once_despite_aborts_and_coordinator_loss(start_cluster):
     # The short session lets Apache Kafka fail over in three seconds instead of nine.
     settings = {"broker.session.timeout.ms": 3_000, "broker.heartbeat.interval.ms": 500}

@@ -79,7 +79,8 @@ def main():
         pending = [
             suite
             for suite in selected
-            if options.force or status(record.get(suite.name, length), digests[suite.name]) != PASSED
+            if options.force
+            or status(record.get(suite.name, length), digests[suite.name]) != PASSED
         ]
         run(runner, pending, options)
 

@@ -69,7 +69,8 @@ class Runner:
         """Returns the suite's exit code, or None after an interruption or a timeout."""
         is_long = self._length == "long"
         if suite.tests:
-            command = [sys.executable, "-m", "pytest", "--color=no", "--durations=10", *suite.tests]
+            command = [sys.executable, "-m", "pytest", "--color=no", "--durations=10"]
+            command += [*suite.options.split(), *suite.tests]
         else:
             command = ["bash", "-ec", (is_long and suite.long_command) or suite.command]
         with log_path.open("w") as log:

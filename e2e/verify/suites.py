@@ -26,6 +26,7 @@ class Suite:
     long_command: str = ""
     programs: list = field(default_factory=list)
     inputs: list = field(default_factory=list)
+    options: str = ""
     alone: bool = False
 
     @property
@@ -71,7 +72,8 @@ class Suites:
     def digest(self, suite):
         parameters = {name: os.environ[name] for name in os.environ if name.startswith(PARAMETERS)}
         parameters.pop("MILLRACE_CACHE_DIR", None)
-        parts = [suite.tests, suite.command, suite.long_command, sorted(parameters.items())]
+        parts = [suite.tests, suite.options, suite.command, suite.long_command]
+        parts += sorted(parameters.items())
         parts += [(path, _fingerprint(self.root / path)) for path in self.files(suite)]
         if programs := os.environ.get("PROGRAMS"):
             # These binaries may not have been built from the sources, so their results must not

@@ -47,7 +47,9 @@ def test_every_path_in_the_table_exists(suites):
 
 def test_files_that_a_suite_uses_are_among_its_inputs(suites):
     def with_directories(files):
-        return {path.rsplit("/", depth)[0] for path in files for depth in range(path.count("/") + 1)}
+        return {
+            path.rsplit("/", depth)[0] for path in files for depth in range(path.count("/") + 1)
+        }
 
     existing, missing = with_directories(suites.list_files(["."])), {}
     for suite in suites.all:
