@@ -98,6 +98,12 @@ impl GroupCoordinator {
         settle: impl FnOnce(&mut GroupStateMachine, bool) + Send + 'static,
     ) -> oneshot::Receiver<AppendResult> {
         let (sender, appended) = oneshot::channel();
+        // Another coordinator may have replaced this one in the same term, and would not see the
+        // append. This state machine is discarded, so there is nothing to settle.
+        if self.has_failed() {
+            let _ = sender.send(Err(RaftError::Stopped.into()));
+            return appended;
+        }
         let ack = self.ack();
         self.handle
             .append_from(origin, guard, batches, clock::now_ms(), ack, |result| {

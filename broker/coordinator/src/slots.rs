@@ -280,11 +280,11 @@ impl<M: CoordinatorMachine> CoordinatorLoader<M> {
                 .wait_past(FetchIsolation::HighWatermark, last);
             if let Err(error) = moved.await {
                 tracing::warn!(
-                                    topic = M::TOPIC,
-                partition = self.partition,
-                                    %error,
-                                    "failed to load a coordinator: the high watermark did not reach the log end"
-                                );
+                    topic = M::TOPIC,
+                    partition = self.partition,
+                    %error,
+                    "failed to load a coordinator: the high watermark did not reach the log end"
+                );
                 return None;
             }
         }
@@ -296,31 +296,31 @@ impl<M: CoordinatorMachine> CoordinatorLoader<M> {
             Ok(Ok(loaded)) => loaded,
             Ok(Err(error)) => {
                 tracing::error!(
-                                    topic = M::TOPIC,
-                partition = self.partition,
-                                    %error,
-                                    "failed to load a coordinator"
-                                );
+                    topic = M::TOPIC,
+                    partition = self.partition,
+                    %error,
+                    "failed to load a coordinator"
+                );
                 return None;
             }
             Err(error) => {
                 tracing::error!(
-                                    topic = M::TOPIC,
-                partition = self.partition,
-                                    %error,
-                                    "panic while loading a coordinator"
-                                );
+                    topic = M::TOPIC,
+                    partition = self.partition,
+                    %error,
+                    "panic while loading a coordinator"
+                );
                 return None;
             }
         };
         if records > 0 {
             tracing::info!(
-                            topic = M::TOPIC,
-            partition = self.partition,
-                            records,
-                            after = ?started_at.elapsed(),
-                            "loaded a coordinator"
-                        );
+                topic = M::TOPIC,
+                partition = self.partition,
+                records,
+                after = ?started_at.elapsed(),
+                "loaded a coordinator"
+            );
         }
         // A replica that was away while the leader compacted its log can lack a commit marker.
         // Abort markers are never removed, so a transaction that the partition has closed committed.
@@ -346,3 +346,6 @@ impl<M: CoordinatorMachine> CoordinatorLoader<M> {
         }))
     }
 }
+
+#[cfg(test)]
+mod tests;
