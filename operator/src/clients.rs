@@ -3,6 +3,7 @@
 
 use crate::api::KafkaCluster;
 use crate::api::security::AuthorityRole;
+use crate::api_client::FencedError;
 use crate::lease::Fence;
 use crate::object_key::ObjectKey;
 use crate::objects::names;
@@ -14,7 +15,7 @@ use millrace_client::address::Address;
 use millrace_client::security::Security;
 use millrace_client::{Client, ClientConfig, Error, TopicSelection};
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio_util::task::LocalPoolHandle;
 
@@ -22,11 +23,28 @@ use tokio_util::task::LocalPoolHandle;
 /// operation that times out.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// One Kafka client per cluster. All operations run on one dedicated thread, because their futures
-/// are not `Send`.
+/// The means by which Kafka requests reach the brokers.
+#[derive(Clone)]
+pub struct KafkaTransport {
+    /// The thread that runs all operations, whose futures are not `Send`.
+    pub thread: LocalPoolHandle,
+    /// Creates a client. Tests redirect it, because a Service's name resolves only in Kubernetes.
+    pub new_client: Arc<dyn Fn(ClientConfig) -> Client + Send + Sync>,
+}
+
+impl Default for KafkaTransport {
+    fn default() -> KafkaTransport {
+        KafkaTransport {
+            thread: LocalPoolHandle::new(1),
+            new_client: Arc::new(Client::new),
+        }
+    }
+}
+
+/// One Kafka client per cluster.
 pub struct KafkaClients {
     clients: Mutex<HashMap<ObjectKey, (ClusterEndpoint, Client)>>,
-    thread: LocalPoolHandle,
+    transport: KafkaTransport,
     fence: Fence,
     kubernetes: kube::Client,
 }
@@ -73,10 +91,10 @@ impl ClusterEndpoint {
 }
 
 impl KafkaClients {
-    pub fn new(fence: Fence, kubernetes: kube::Client) -> KafkaClients {
+    pub fn new(transport: KafkaTransport, fence: Fence, kubernetes: kube::Client) -> KafkaClients {
         KafkaClients {
             clients: Mutex::default(),
-            thread: LocalPoolHandle::new(1),
+            transport,
             fence,
             kubernetes,
         }
@@ -93,10 +111,17 @@ impl KafkaClients {
         Fut: Future<Output = Result<T, Error>> + 'static,
     {
         if !self.fence.is_open() {
-            return Err(Error::Closed);
+            // The error must be retriable, or callers would take it for a rejection by the brokers.
+            return Err(Error::Connect {
+                address: cluster.address().to_string(),
+                reason: FencedError.to_string(),
+            });
         }
         let client = self.client(cluster).await?;
-        let task = self.thread.spawn_pinned(move || operation(client));
+        let task = self
+            .transport
+            .thread
+            .spawn_pinned(move || operation(client));
         match task.await.unwrap_or(Err(Error::Closed)) {
             // After the internal CA was lost, the brokers need a moment to load the new one.
             Err(Error::Tls { address, reason }) => Err(Error::Connect { address, reason }),
@@ -127,7 +152,7 @@ impl KafkaClients {
         config.request_timeout = OPERATION_TIMEOUT;
         config.api_timeout = OPERATION_TIMEOUT;
         config.connect_timeout = OPERATION_TIMEOUT / 2;
-        let client = Client::new(config);
+        let client = (self.transport.new_client)(config);
         self.lock()
             .insert(cluster.key.clone(), (cluster.clone(), client.clone()));
         Ok(client)

@@ -21,10 +21,11 @@ use kube::runtime::reflector::{ObjectRef, reflector};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
+use std::collections::HashMap;
 use std::convert::Infallible;
 use std::fmt::Debug;
 use std::pin::pin;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The maximum number of different objects that are reconciled concurrently.
@@ -69,6 +70,8 @@ struct Controller<P> {
     reporter: StatusReporter,
     runtime: ControllerRuntime,
     retries: RetryBackoff,
+    /// The UID of the object that was last reconciled under each name.
+    uids: Mutex<HashMap<ObjectKey, Option<String>>>,
 }
 
 /// Runs the controller until shutdown, and then waits for running reconciles to finish. `triggers`
@@ -107,15 +110,16 @@ pub async fn run_controller<K, P>(
         .debounce(DEBOUNCE_INTERVAL)
         .concurrency(MAX_CONCURRENT_RECONCILES);
     let controller = Arc::new(Controller {
-        reconciler: reconciler.clone(),
+        reconciler,
         reporter: runtime.reporter.clone(),
         runtime,
         retries: RetryBackoff::default(),
+        uids: Mutex::default(),
     });
     let mut results = pin!(applier(
         reconcile_with_timeout,
         error_policy,
-        controller,
+        controller.clone(),
         store,
         queue,
         config
@@ -124,10 +128,14 @@ pub async fn run_controller<K, P>(
         match results.try_next().await {
             Ok(None) => return,
             Ok(Some(_)) | Err(controller::Error::ReconcilerFailed(..)) => {}
-            Err(controller::Error::ObjectNotFound(deleted)) => reconciler.forget(&ObjectKey {
-                namespace: deleted.namespace.clone().unwrap_or_default(),
-                name: deleted.name.clone(),
-            }),
+            Err(controller::Error::ObjectNotFound(deleted)) => {
+                let key = ObjectKey {
+                    namespace: deleted.namespace.clone().unwrap_or_default(),
+                    name: deleted.name.clone(),
+                };
+                controller.uids().remove(&key);
+                controller.reconciler.forget(&key);
+            }
             Err(error) => {
                 tracing::error!(kind = %K::kind(&()), %error, "controller error")
             }
@@ -202,11 +210,22 @@ where
 }
 
 impl<P> Controller<P> {
+    fn uids(&self) -> MutexGuard<'_, HashMap<ObjectKey, Option<String>>> {
+        self.uids.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     async fn reconcile_if_parsed<K>(&self, object: &DeserializeGuard<K>) -> Result<Action, P::Error>
     where
         K: Resource<DynamicType = ()> + Sync,
         P: Reconciler<K>,
     {
+        // If an object is deleted and recreated quickly, no reconcile finds it missing. The new
+        // object must not inherit the state of the old one, such as the result of its validation.
+        let key = ObjectKey::of(object);
+        let previous_uid = self.uids().insert(key.clone(), object.uid());
+        if previous_uid.is_some_and(|uid| uid != object.uid()) {
+            self.reconciler.forget(&key);
+        }
         let invalid = match &object.0 {
             Ok(object) => return self.reconciler.reconcile(object).await,
             Err(invalid) => invalid,

@@ -18,6 +18,7 @@
 
 pub mod admin;
 pub mod api;
+pub mod api_client;
 pub mod clients;
 pub mod cluster;
 pub mod connect;

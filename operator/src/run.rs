@@ -2,24 +2,21 @@
 
 use crate::admin::AdminServer;
 use crate::api::{KafkaConnector, KafkaStream, KafkaTopic, KafkaUser};
-use crate::clients::KafkaClients;
+use crate::clients::{KafkaClients, KafkaTransport};
 use crate::cluster::{self, DependentTriggers};
 use crate::dependent::release;
 use crate::events::EventPublisher;
 use crate::lease::{Candidate, Fence, LeaderElector};
-use crate::metrics::Metrics;
 use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
 use crate::scope::WatchScope;
 use crate::settings::{CommonSettings, Settings};
 use crate::workload::WorkloadContext;
-use crate::{connect, connector, gateway, stream, topic, user};
+use crate::{api_client, connect, connector, gateway, stream, topic, user};
 use anyhow::{Context as _, bail};
-use axum::http::{Method, Request};
 use futures_util::future::try_join4;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::Api;
-use kube::client::{Body, ClientBuilder};
 use kube::runtime::reflector;
 use kube::{Client, Config};
 use millrace_client::uuid;
@@ -28,8 +25,6 @@ use std::time::Duration;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-use tower::BoxError;
-use tower::filter::FilterLayer;
 
 /// How long running reconciles get to finish during shutdown.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(5);
@@ -40,11 +35,6 @@ const RELEASE_LEASE_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The delay between attempts to reach the API server.
 const CONNECT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
-
-/// The error for a write attempted while another operator may be the leader.
-#[derive(Debug, thiserror::Error)]
-#[error("write blocked: this operator does not hold the lease")]
-struct FencedError;
 
 /// Runs the operator until SIGTERM or Ctrl-C. Fails if another operator takes over the lease.
 pub async fn run(settings: Settings) -> anyhow::Result<()> {
@@ -64,17 +54,28 @@ pub async fn run(settings: Settings) -> anyhow::Result<()> {
     let address = settings.admin_listener;
     let server = admin.clone().serve(address).await;
     let _server = server.with_context(|| format!("listen on {address}"))?;
-    lead(&settings, &admin, &stop).await
+    let transport = infer_transport().await?;
+    lead(
+        &settings,
+        transport,
+        KafkaTransport::default(),
+        &admin,
+        &stop,
+    )
+    .await
 }
 
-async fn lead(
+/// Waits for the lease, and then runs the controllers until `stop` is canceled. `transport` sends
+/// the requests to the API server.
+pub async fn lead(
     settings: &Settings,
+    transport: Client,
+    kafka: KafkaTransport,
     admin: &AdminServer,
     stop: &CancellationToken,
 ) -> anyhow::Result<()> {
-    let config = Config::infer().await.context("find the API server")?;
     let fence = Fence::closed();
-    let mut elector = new_elector(&settings.common, &config, fence.clone())?;
+    let mut elector = new_elector(&settings.common, &transport, fence.clone());
     tokio::select! {
         () = stop.cancelled() => return Ok(()),
         () = wait_for_api_server(&elector) => admin.set_ready(),
@@ -88,14 +89,14 @@ async fn lead(
         "acquired the lease; this operator is the leader"
     );
     admin.metrics.set_leader(true);
-    let operator_namespace = config.default_namespace.clone();
-    let client = fenced_client(config, fence.clone(), admin.metrics.clone())?;
+    let operator_namespace = transport.default_namespace().to_owned();
+    let client = api_client::fenced(transport, fence.clone(), admin.metrics.clone());
     let events = EventPublisher::new(client.clone(), elector.identity());
     let tasks = TaskTracker::new();
     let controllers_stop = stop.child_token();
     let runtime = ControllerRuntime {
         reporter: StatusReporter::new(client.clone(), events),
-        clients: Arc::new(KafkaClients::new(fence, client.clone())),
+        clients: Arc::new(KafkaClients::new(kafka, fence, client.clone())),
         scope: WatchScope {
             client,
             namespace: settings.common.namespace.clone(),
@@ -147,9 +148,9 @@ async fn lead(
 /// Cleans up after an uninstall: waits for the operator to stop, and then removes its finalizers
 /// from all resources.
 pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
-    let config = Config::infer().await.context("find the API server")?;
+    let transport = infer_transport().await?;
     let fence = Fence::closed();
-    let mut elector = new_elector(&common, &config, fence.clone())?;
+    let mut elector = new_elector(&common, &transport, fence.clone());
     if tokio::time::timeout(RELEASE_LEASE_TIMEOUT, elector.acquire())
         .await
         .is_err()
@@ -159,7 +160,7 @@ pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
         );
     }
     let scope = WatchScope {
-        client: fenced_client(config, fence, Arc::default())?,
+        client: api_client::fenced(transport, fence, Arc::default()),
         namespace: common.namespace,
     };
     let release_all = try_join4(
@@ -184,23 +185,18 @@ pub async fn release(common: CommonSettings) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// Creates the leader elector. It has its own client, because lease writes must bypass the fence.
-fn new_elector(
-    common: &CommonSettings,
-    config: &Config,
-    fence: Fence,
-) -> anyhow::Result<LeaderElector> {
+/// Creates the leader elector. Its requests bypass the fence, and it retries them itself.
+fn new_elector(common: &CommonSettings, transport: &Client, fence: Fence) -> LeaderElector {
     let namespace = common.lease_namespace.as_deref();
-    let namespace = namespace.unwrap_or(&config.default_namespace);
-    let client = Client::try_from(config.clone()).context("connect to the API server")?;
+    let namespace = namespace.unwrap_or(transport.default_namespace());
     let identity = common.identity.clone();
     let candidate = Candidate {
         name: common.lease_name.clone(),
         identity: identity
             .unwrap_or_else(|| format!("millrace-operator-{}", uuid::to_text(uuid::random()))),
     };
-    let leases: Api<Lease> = Api::namespaced(client, namespace);
-    Ok(LeaderElector::new(leases, candidate, fence))
+    let leases: Api<Lease> = Api::namespaced(transport.clone(), namespace);
+    LeaderElector::new(leases, candidate, fence)
 }
 
 async fn wait_for_api_server(elector: &LeaderElector) {
@@ -210,18 +206,8 @@ async fn wait_for_api_server(elector: &LeaderElector) {
     }
 }
 
-/// Creates a client that rejects writes unless this operator holds the lease.
-fn fenced_client(config: Config, fence: Fence, metrics: Arc<Metrics>) -> anyhow::Result<Client> {
-    let allow = move |request: Request<Body>| -> Result<Request<Body>, BoxError> {
-        if request.method() == Method::GET {
-            return Ok(request);
-        }
-        if !fence.is_open() {
-            return Err(FencedError.into());
-        }
-        metrics.record_write(request.method().as_str());
-        Ok(request)
-    };
-    let builder = ClientBuilder::try_from(config).context("connect to the API server")?;
-    Ok(builder.with_layer(&FilterLayer::new(allow)).build())
+/// Creates a client for the API server that the kubeconfig or the pod's environment names.
+async fn infer_transport() -> anyhow::Result<Client> {
+    let config = Config::infer().await.context("find the API server")?;
+    api_client::transport(&config).context("connect to the API server")
 }

@@ -18,7 +18,8 @@ use kube::{Client, Resource as _, ResourceExt as _};
 use sha2::{Digest as _, Sha256};
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// An object's namespace, kind and name.
 type ObjectId = (String, Kind, String);
@@ -39,6 +40,8 @@ struct LastApplied {
     /// The object as the watch showed it before the write.
     before: Option<ObservedObject>,
     after: ObservedObject,
+    /// Whether the watch has shown the result of the write.
+    is_observed: bool,
 }
 
 impl LastApplied {
@@ -48,8 +51,11 @@ impl LastApplied {
         observed: Option<&ObservedObject>,
         now: Instant,
     ) -> bool {
-        let is_watch_lagging =
-            || now.duration_since(self.applied_at) < WATCH_LAG && observed == self.before.as_ref();
+        let is_watch_lagging = || {
+            !self.is_observed
+                && now.duration_since(self.applied_at) < WATCH_LAG
+                && observed == self.before.as_ref()
+        };
         self.manifest_hash == manifest_hash && (observed == Some(&self.after) || is_watch_lagging())
     }
 }
@@ -77,11 +83,12 @@ impl Applier {
             let observed = snapshot.objects.get(&(*kind, name.clone()));
             let manifest_hash: [u8; 32] = Sha256::digest(body.to_string()).into();
             let key = (namespace.to_owned(), *kind, name.clone());
-            let before = self.lock().get(&key).cloned();
-            if before
-                .is_some_and(|before| before.is_up_to_date(manifest_hash, observed, Instant::now()))
-            {
-                continue;
+            if let Some(applied) = self.lock().get_mut(&key) {
+                // Once the watch has shown the write, an object that is missing has been deleted.
+                applied.is_observed |= observed == Some(&applied.after);
+                if applied.is_up_to_date(manifest_hash, observed, Instant::now()) {
+                    continue;
+                }
             }
             let written = match self.write(namespace, owner, manifest, observed).await {
                 // The Prometheus Operator and its CRDs have been uninstalled.
@@ -98,6 +105,7 @@ impl Applier {
                 applied_at: Instant::now(),
                 before: observed.cloned(),
                 after: ObservedObject::new(*kind, &written.metadata),
+                is_observed: false,
             };
             self.lock().insert(key, applied);
             has_written = true;

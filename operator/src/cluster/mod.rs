@@ -41,13 +41,30 @@ use kube::api::{Api, ListParams};
 use kube::core::{DeserializeGuard, DynamicObject, PartialObjectMeta};
 use kube::runtime::reflector::store::Writer;
 use std::sync::Arc;
+use std::time::Duration;
+
+/// The delay between attempts to find out whether the PodMonitor kind exists.
+const DISCOVERY_RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// After this many failures the operator starts without PodMonitors, so that a broken installation
+/// of Prometheus does not keep it from managing the brokers.
+const DISCOVERY_ATTEMPTS: u32 = 10;
 
 /// Returns whether the PodMonitor kind exists. This is checked only at startup, so a Prometheus
 /// Operator installed later is detected after the next restart.
 pub async fn has_pod_monitors(runtime: &ControllerRuntime) -> bool {
     let monitors: Api<PartialObjectMeta<DynamicObject>> =
         runtime.scope.api_with(&Kind::PodMonitor.resource());
-    monitors.list(&ListParams::default().limit(1)).await.is_ok()
+    for _ in 0..DISCOVERY_ATTEMPTS {
+        match monitors.list(&ListParams::default().limit(1)).await {
+            Ok(_) => return true,
+            // The response for an unknown kind has a status code, but no reason.
+            Err(kube::Error::Api(status)) if matches!(status.code, 403 | 404) => return false,
+            Err(error) => tracing::warn!(%error, "cannot check whether the PodMonitor kind exists"),
+        }
+        tokio::time::sleep(DISCOVERY_RETRY_INTERVAL).await;
+    }
+    false
 }
 
 /// A KafkaCluster that may have failed to deserialize. One malformed object must not break the

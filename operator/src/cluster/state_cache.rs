@@ -9,7 +9,8 @@ use crate::object_key::ObjectKey;
 use crate::observed::{ClusterSnapshot, ObservedPod};
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 /// How often to reapply the dynamic settings, which reverts manual changes.
 const CONFIG_RESYNC_INTERVAL: Duration = Duration::from_secs(590);

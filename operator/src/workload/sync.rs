@@ -12,7 +12,8 @@ use kube::api::{Api, DeleteParams, ListParams, Patch, PatchParams, ValidationDir
 use kube::core::{DynamicObject, PartialObjectMeta};
 use std::collections::HashMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
+use tokio::time::Instant;
 
 const HASH_ANNOTATION: &str = "millrace.dev/manifest-hash";
 /// While the manifests are unchanged, a deleted or edited object is restored within this time.

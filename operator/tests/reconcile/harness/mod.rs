@@ -1,0 +1,232 @@
+//! Starts operators against the fake API server, drives their clock, and checks their log.
+
+mod api_server;
+mod broker;
+mod objects;
+mod store;
+
+pub use api_server::{Fault, SERVER_ERROR};
+pub use objects::{CLUSTER, STATEFUL_SET};
+
+use api_server::FakeApiServer;
+use broker::Broker;
+use clap::{Args as _, FromArgMatches as _};
+use millrace_client::address::Address;
+use millrace_client::{Client, ClientConfig};
+use millrace_operator::admin::AdminServer;
+use millrace_operator::clients::KafkaTransport;
+use millrace_operator::run;
+use millrace_operator::settings::Settings;
+use serde_json::Value;
+use std::sync::Arc;
+use std::time::Duration;
+use tempfile::NamedTempFile;
+use tokio::task::JoinHandle;
+use tokio::time::Instant;
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::LocalPoolHandle;
+use tracing::subscriber::DefaultGuard;
+
+/// The step by which the paused clock advances.
+const TICK: Duration = Duration::from_millis(25);
+
+/// The limit for a wait, on the paused clock. It is shorter than the periodic resync of clusters,
+/// topics and users, so that a resync cannot hide a missing trigger.
+const WAIT_TIMEOUT: Duration = Duration::from_secs(100);
+
+pub struct Harness {
+    pub api: FakeApiServer,
+    operator: Option<JoinHandle<anyhow::Result<()>>>,
+    stop: CancellationToken,
+    broker: Option<Broker>,
+    kafka_thread: LocalPoolHandle,
+    allowed_warnings: Vec<&'static str>,
+    log: NamedTempFile,
+    _subscriber: DefaultGuard,
+}
+
+impl Harness {
+    /// Starts an operator whose Kafka connections are refused.
+    pub fn without_broker() -> Harness {
+        Harness::new(None)
+    }
+
+    /// Starts an operator whose Kafka connections go to a real broker.
+    pub fn with_broker() -> Harness {
+        Harness::new(Some(Broker::start()))
+    }
+
+    fn new(broker: Option<Broker>) -> Harness {
+        let log = NamedTempFile::new().expect("a temporary file");
+        let subscriber = tracing_subscriber::fmt()
+            .with_ansi(false)
+            .with_writer(log.reopen().expect("the log opens"));
+        let mut harness = Harness {
+            api: FakeApiServer::default(),
+            operator: None,
+            stop: CancellationToken::new(),
+            broker,
+            kafka_thread: LocalPoolHandle::new(1),
+            allowed_warnings: Vec::new(),
+            log,
+            _subscriber: tracing::subscriber::set_default(subscriber.finish()),
+        };
+        harness.start_operator(harness.broker.is_some());
+        harness
+    }
+
+    /// Allows warnings that contain this text. Any other warning fails the test.
+    pub fn allow_warning(&mut self, text: &'static str) {
+        self.allowed_warnings.push(text);
+    }
+
+    fn start_operator(&mut self, reaches_broker: bool) {
+        let config = if reaches_broker {
+            self.client_config()
+        } else {
+            self.allow_warning("cannot finalize millrace.version");
+            let mut config = ClientConfig::new(vec![Address::new("127.0.0.1", 1)]);
+            config.api_timeout = Duration::ZERO;
+            config
+        };
+        let kafka = KafkaTransport {
+            thread: self.kafka_thread.clone(),
+            new_client: Arc::new(move |_| Client::new(config.clone())),
+        };
+        let command = Settings::augment_args(clap::Command::new("operator"));
+        let settings = Settings::from_arg_matches(&command.get_matches_from(["operator"]))
+            .expect("the default settings");
+        self.stop = CancellationToken::new();
+        let (client, stop) = (self.api.client(), self.stop.clone());
+        self.operator = Some(tokio::spawn(async move {
+            run::lead(&settings, client, kafka, &AdminServer::default(), &stop).await
+        }));
+    }
+
+    pub async fn stop_operator(&mut self) -> anyhow::Result<()> {
+        self.stop.cancel();
+        let operator = self.operator.take().expect("an operator");
+        self.wait_until("the shutdown", || operator.is_finished())
+            .await;
+        operator.await?
+    }
+
+    /// Replaces the operator with one that reaches the broker, if there is one.
+    pub async fn restart_operator(&mut self) {
+        self.stop_operator().await.expect("a clean shutdown");
+        self.start_operator(self.broker.is_some());
+    }
+
+    /// Replaces the operator with one whose Kafka connections are refused.
+    pub async fn restart_operator_without_broker(&mut self) {
+        self.stop_operator().await.expect("a clean shutdown");
+        self.start_operator(false);
+    }
+
+    fn client_config(&self) -> ClientConfig {
+        let broker = self.broker.as_ref().expect("a broker");
+        ClientConfig::new(vec![broker.address.clone()])
+    }
+
+    /// Runs an operation on the broker, as an administrator would.
+    pub async fn kafka<T: Send + 'static>(
+        &self,
+        operation: impl AsyncFnOnce(Client) -> Result<T, millrace_client::Error> + Send + 'static,
+    ) -> T {
+        let client = Client::new(self.client_config());
+        let task = self
+            .kafka_thread
+            .spawn_pinned(move || async move { operation(client).await });
+        while !task.is_finished() {
+            pass_real_time().await;
+        }
+        task.await.expect("no panic").expect("a Kafka response")
+    }
+
+    /// Advances the clock by one step. The clock stands still during Kafka requests, which take
+    /// real time, so that a slow machine causes no timeouts.
+    async fn tick(&self) {
+        tokio::time::sleep(TICK).await;
+        while self.kafka_thread.get_task_loads_for_each_worker() != [0] {
+            pass_real_time().await;
+        }
+    }
+
+    pub async fn run_for_secs(&self, seconds: u64) {
+        let end = Instant::now() + Duration::from_secs(seconds);
+        while Instant::now() < end {
+            self.tick().await;
+        }
+    }
+
+    pub async fn wait_until(&self, what: &str, is_done: impl Fn() -> bool) {
+        let deadline = Instant::now() + WAIT_TIMEOUT;
+        while !is_done() {
+            assert!(Instant::now() < deadline, "timed out waiting for {what}");
+            self.tick().await;
+        }
+    }
+
+    pub async fn wait_for_object(&self, path: &str) {
+        self.wait_until(path, || self.exists(path)).await;
+    }
+
+    pub async fn wait_for_deletion(&self, path: &str) {
+        let what = format!("the deletion of {path}");
+        self.wait_until(&what, || !self.exists(path)).await;
+    }
+
+    /// Waits until the `Ready` condition has this reason for the current spec, and returns its
+    /// message. Checks that the condition is true only for the reason `Ready`.
+    pub async fn wait_for_reason(&self, path: &str, reason: &str) -> String {
+        let has_reason = || {
+            let object = self.get(path);
+            let ready = ready_condition(&object["status"]);
+            ready["reason"] == reason
+                && ready["observedGeneration"] == object["metadata"]["generation"]
+        };
+        self.wait_until(&format!("{path} to be {reason}"), has_reason)
+            .await;
+        let ready = ready_condition(&self.get(path)["status"]);
+        assert_eq!(ready["status"] == "True", reason == "Ready", "{ready}");
+        ready["message"].as_str().expect("a message").to_owned()
+    }
+
+    /// Checks that the operator attempts no write during the next seconds.
+    pub async fn assert_no_writes_for_secs(&self, seconds: u64) {
+        self.api.take_writes();
+        self.run_for_secs(seconds).await;
+        assert_eq!(self.api.take_writes(), [""; 0]);
+    }
+}
+
+impl Drop for Harness {
+    fn drop(&mut self) {
+        let log = std::fs::read_to_string(self.log.path()).expect("the log is readable");
+        println!("{log}");
+        if std::thread::panicking() {
+            return;
+        }
+        assert!(!log.is_empty(), "the operator logged nothing");
+        for line in log.lines() {
+            let is_warning = line.contains(" WARN ") || line.contains(" ERROR ");
+            let is_allowed = self.allowed_warnings.iter().any(|text| line.contains(text));
+            assert!(!is_warning || is_allowed, "unexpected warning: {line}");
+        }
+    }
+}
+
+/// Lets other threads and tasks run. The paused clock does not advance while a task is runnable.
+async fn pass_real_time() {
+    std::thread::sleep(Duration::from_micros(200));
+    tokio::task::yield_now().await;
+}
+
+/// Returns the `Ready` condition of a status, or `null`.
+pub fn ready_condition(status: &Value) -> Value {
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    conditions
+        .find(|condition| condition["type"] == "Ready")
+        .cloned()
+        .unwrap_or_default()
+}

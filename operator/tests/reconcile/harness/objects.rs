@@ -1,0 +1,129 @@
+//! Reads and edits objects as a user or one of Kubernetes' own controllers would. An object is
+//! named by a path such as `pods/events-broker-0`, or `shop:kafkatopics/orders` with a namespace.
+
+use super::Harness;
+use super::store::Key;
+use serde_json::{Value, json};
+
+pub const CLUSTER: &str = "kafkaclusters/events";
+pub const STATEFUL_SET: &str = "statefulsets/events-broker";
+
+/// A TCP connection to the broadcast address fails at once, without sending a packet.
+const UNREACHABLE_IP: &str = "255.255.255.255";
+
+impl Harness {
+    /// Returns the object, or `null` if it does not exist.
+    pub fn get(&self, path: &str) -> Value {
+        self.api
+            .lock()
+            .store
+            .get(&Key::parse(path))
+            .unwrap_or_default()
+    }
+
+    pub fn exists(&self, path: &str) -> bool {
+        !self.get(path).is_null()
+    }
+
+    /// Returns the paths of the objects that Kubernetes would delete together with `owner`.
+    pub fn owned_by(&self, owner: &str) -> Vec<String> {
+        let uid = &self.get(owner)["metadata"]["uid"];
+        self.find(|_, object| object["metadata"]["ownerReferences"][0]["uid"] == *uid)
+    }
+
+    /// Returns the paths of all objects of a kind.
+    pub fn list(&self, resource: &str) -> Vec<String> {
+        self.find(|key, _| key.resource == resource)
+    }
+
+    fn find(&self, is_match: impl Fn(&Key, &Value) -> bool) -> Vec<String> {
+        let state = self.api.lock();
+        let found = state
+            .store
+            .objects
+            .iter()
+            .filter(|(key, object)| is_match(key, object));
+        found.map(|(key, _)| key.path()).collect()
+    }
+
+    pub fn create_object(&self, path: &str, object: Value) {
+        let created = self.api.lock().store.create(&Key::parse(path), object);
+        created.expect("the name is free");
+    }
+
+    pub fn create(&self, path: &str, spec: Value) {
+        self.create_object(path, json!({ "spec": spec }));
+    }
+
+    /// Creates a resource whose `clusterRef` names `CLUSTER`.
+    pub fn create_dependent(&self, path: &str, mut spec: Value) {
+        let cluster = Key::parse(CLUSTER);
+        spec["clusterRef"] = json!({ "name": cluster.name, "namespace": cluster.namespace });
+        self.create(path, spec);
+    }
+
+    pub fn patch(&self, path: &str, patch: Value) {
+        let patched = self.api.lock().store.patch(&Key::parse(path), &patch);
+        patched.expect("the object exists");
+    }
+
+    pub fn patch_spec(&self, path: &str, spec: Value) {
+        self.patch(path, json!({ "spec": spec }));
+    }
+
+    pub fn delete(&self, path: &str) {
+        let deleted = self
+            .api
+            .lock()
+            .store
+            .delete(&Key::parse(path), &Value::Null);
+        deleted.expect("the object exists");
+    }
+
+    /// Creates `CLUSTER`, starts its pods, and waits until it is ready.
+    pub async fn create_ready_cluster(&self, spec: Value) {
+        self.create(CLUSTER, spec);
+        self.wait_for_object(STATEFUL_SET).await;
+        self.sync_stateful_set();
+        self.wait_for_reason(CLUSTER, "Ready").await;
+    }
+
+    /// Acts as the StatefulSet controller: creates the missing pods and volume claims.
+    pub fn sync_stateful_set(&self) {
+        let set = self.get(STATEFUL_SET);
+        for id in 0..set["spec"]["replicas"].as_i64().expect("a number") {
+            let claim = format!("persistentvolumeclaims/data-events-broker-{id}");
+            if !self.exists(&claim) {
+                self.create_object(&claim, set["spec"]["volumeClaimTemplates"][0].clone());
+            }
+            let pod = format!("pods/events-broker-{id}");
+            if !self.exists(&pod) {
+                self.start_pod(&pod, STATEFUL_SET);
+            }
+        }
+        let status = json!({ "observedGeneration": set["metadata"]["generation"] });
+        self.patch(STATEFUL_SET, json!({ "status": status }));
+    }
+
+    /// Creates a ready pod from the template of a StatefulSet, a Deployment or a Job.
+    pub fn start_pod(&self, path: &str, owner: &str) {
+        let mut pod = self.get(owner)["spec"]["template"].take();
+        let status = json!({
+            "podIP": UNREACHABLE_IP,
+            "conditions": [{ "type": "Ready", "status": "True" }],
+            "containerStatuses": [{
+                "name": pod["spec"]["containers"][0]["name"],
+                "ready": true,
+                "state": { "running": {} },
+            }],
+        });
+        pod["status"] = status;
+        self.create_object(path, pod);
+    }
+
+    /// Marks a pod as not ready, with no container running.
+    pub fn crash_pod(&self, path: &str) {
+        let status = json!({ "conditions": [], "containerStatuses": [] });
+        self.patch(path, json!({ "status": status }));
+    }
+}

@@ -1,0 +1,172 @@
+//! The objects of the fake API server, with resource versions, generations, finalizers and
+//! server-side apply. There is no validation, defaulting or garbage collection.
+
+use axum::http::StatusCode;
+use jiff::Timestamp;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use tokio::sync::watch;
+
+/// The namespace of an object whose path names none.
+pub const NAMESPACE: &str = "kafka";
+
+/// Identifies an object, or a collection if the name is empty.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct Key {
+    pub namespace: String,
+    /// The plural name of the kind, as in a URL.
+    pub resource: String,
+    pub name: String,
+}
+
+impl Key {
+    pub fn new(namespace: &str, resource: &str, name: &str) -> Key {
+        Key {
+            namespace: namespace.to_owned(),
+            resource: resource.to_owned(),
+            name: name.to_owned(),
+        }
+    }
+
+    /// Parses `[namespace:]resource/name`.
+    pub fn parse(path: &str) -> Key {
+        let (namespace, path) = path.split_once(':').unwrap_or((NAMESPACE, path));
+        let (resource, name) = path.split_once('/').expect("a resource and a name");
+        Key::new(namespace, resource, name)
+    }
+
+    pub fn path(&self) -> String {
+        format!("{}/{}", self.resource, self.name)
+    }
+}
+
+pub type ApiResult = Result<Value, StatusCode>;
+
+#[derive(Default)]
+pub struct Store {
+    pub objects: BTreeMap<Key, Value>,
+    /// All watch events. The current resource version is their number.
+    pub events: watch::Sender<Vec<(Key, Value)>>,
+    /// The last patch that each field manager applied to each object.
+    applied: BTreeMap<(Key, String), Value>,
+}
+
+impl Store {
+    pub fn version(&self) -> usize {
+        self.events.borrow().len()
+    }
+
+    pub fn get(&self, key: &Key) -> ApiResult {
+        self.objects.get(key).cloned().ok_or(StatusCode::NOT_FOUND)
+    }
+
+    pub fn create(&mut self, key: &Key, mut object: Value) -> ApiResult {
+        if self.objects.contains_key(key) {
+            return Err(StatusCode::CONFLICT);
+        }
+        let metadata = json!({
+            "namespace": key.namespace,
+            "name": key.name,
+            "uid": format!("uid-{:06}", self.version()),
+            "generation": 1,
+        });
+        merge(&mut object["metadata"], &metadata);
+        Ok(self.publish(key, "ADDED", object))
+    }
+
+    pub fn replace(&mut self, key: &Key, mut object: Value) -> ApiResult {
+        let current = self.get(key)?;
+        check_preconditions(&current, &object["metadata"])?;
+        if object == current {
+            return Ok(current);
+        }
+        if object["spec"] != current["spec"] {
+            let generation = current["metadata"]["generation"].as_i64();
+            object["metadata"]["generation"] = json!(generation.unwrap_or(0) + 1);
+        }
+        let metadata = &object["metadata"];
+        let is_gone =
+            metadata["deletionTimestamp"].is_string() && metadata["finalizers"][0].is_null();
+        Ok(self.publish(key, if is_gone { "DELETED" } else { "MODIFIED" }, object))
+    }
+
+    pub fn patch(&mut self, key: &Key, patch: &Value) -> ApiResult {
+        let mut object = self.get(key)?;
+        merge(&mut object, patch);
+        self.replace(key, object)
+    }
+
+    /// Creates or patches an object, and removes the fields that `manager` no longer sets.
+    pub fn apply(&mut self, key: &Key, manager: String, mut patch: Value) -> ApiResult {
+        let owner = (key.clone(), manager);
+        let written = match self.get(key) {
+            Ok(mut object) => {
+                if let Some(previous) = self.applied.get(&owner) {
+                    remove_fields(&mut object, previous);
+                }
+                merge(&mut object, &patch);
+                self.replace(key, object)?
+            }
+            Err(_) => self.create(key, patch.clone())?,
+        };
+        merge(&mut patch["metadata"], &json!({ "resourceVersion": null }));
+        self.applied.insert(owner, patch);
+        Ok(written)
+    }
+
+    pub fn delete(&mut self, key: &Key, preconditions: &Value) -> ApiResult {
+        check_preconditions(&self.get(key)?, preconditions)?;
+        let now = Timestamp::now().to_string();
+        self.patch(key, &json!({ "metadata": { "deletionTimestamp": now } }))
+    }
+
+    fn publish(&mut self, key: &Key, event_type: &str, mut object: Value) -> Value {
+        object["metadata"]["resourceVersion"] = json!((self.version() + 1).to_string());
+        if event_type == "DELETED" {
+            self.objects.remove(key);
+            self.applied.retain(|(other, _), _| other != key);
+        } else {
+            self.objects.insert(key.clone(), object.clone());
+        }
+        let event = json!({ "type": event_type, "object": object });
+        self.events
+            .send_modify(|events| events.push((key.clone(), event)));
+        object
+    }
+}
+
+fn check_preconditions(current: &Value, expected: &Value) -> Result<(), StatusCode> {
+    for field in ["uid", "resourceVersion"] {
+        if !expected[field].is_null() && expected[field] != current["metadata"][field] {
+            return Err(StatusCode::CONFLICT);
+        }
+    }
+    Ok(())
+}
+
+/// Applies a JSON merge patch (RFC 7386).
+fn merge(target: &mut Value, patch: &Value) {
+    let (Some(fields), Some(changes)) = (target.as_object_mut(), patch.as_object()) else {
+        return target.clone_from(patch);
+    };
+    for (name, change) in changes {
+        if change.is_null() {
+            fields.remove(name);
+        } else {
+            merge(fields.entry(name).or_insert(json!({})), change);
+        }
+    }
+}
+
+/// Removes the fields that `owned` has. Returns whether nothing remains of `target`.
+fn remove_fields(target: &mut Value, owned: &Value) -> bool {
+    let Some(fields) = target.as_object_mut() else {
+        return true;
+    };
+    fields.retain(|name, value| {
+        !owned
+            .get(name)
+            .is_some_and(|owned| remove_fields(value, owned))
+    });
+    fields.is_empty()
+}

@@ -1,0 +1,87 @@
+//! An operator writes only while it holds the lease.
+
+use crate::harness::{CLUSTER, Fault, Harness, SERVER_ERROR, STATEFUL_SET};
+use crate::topic::{TOPIC, partitions};
+use axum::http::StatusCode;
+use millrace_operator::lease::LEASE_DURATION;
+use serde_json::json;
+
+const LEASE: &str = "leases/millrace-operator";
+
+/// Fails all renewals, and waits until the lease has expired. Other writes get `write_fault`.
+async fn expire_lease(harness: &mut Harness, write_fault: Option<Fault>) {
+    harness.allow_warning("the lease was not renewed in time");
+    harness.allow_warning("this operator does not hold the lease");
+    harness.api.inject(move |request| {
+        if request.is_for_lease() {
+            Some(SERVER_ERROR)
+        } else {
+            write_fault.filter(|_| request.is_controller_write())
+        }
+    });
+    harness.run_for_secs(LEASE_DURATION.as_secs()).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn standby_waits_for_the_lease_and_releases_it_at_shutdown() {
+    let mut harness = Harness::without_broker();
+    let spec = json!({ "holderIdentity": "other", "leaseDurationSeconds": 30 });
+    harness.create(LEASE, spec);
+    harness.create(CLUSTER, json!({}));
+    harness.assert_no_writes_for_secs(30).await;
+    harness.wait_for_object(STATEFUL_SET).await;
+    harness.stop_operator().await.expect("a clean shutdown");
+    assert!(harness.get(LEASE)["spec"]["holderIdentity"].is_null());
+}
+
+#[tokio::test(start_paused = true)]
+async fn operator_exits_when_another_takes_the_lease() {
+    let mut harness = Harness::without_broker();
+    harness.allow_warning("lost the lease to another operator");
+    harness.wait_for_object(LEASE).await;
+    harness.patch_spec(LEASE, json!({ "holderIdentity": "other" }));
+    harness.run_for_secs(2).await;
+    assert!(harness.stop_operator().await.is_err());
+    assert_eq!(harness.get(LEASE)["spec"]["holderIdentity"], "other");
+}
+
+#[tokio::test(start_paused = true)]
+async fn expired_lease_suspends_writes_to_kubernetes_and_kafka() {
+    let mut harness = Harness::with_broker();
+    harness.create_ready_cluster(json!({ "replicas": 1 })).await;
+    harness.create_dependent(TOPIC, json!({ "partitions": 1 }));
+    harness.wait_for_reason(TOPIC, "Ready").await;
+    expire_lease(&mut harness, None).await;
+    harness.patch_spec(TOPIC, json!({ "partitions": 2 }));
+    harness.delete("services/events-bootstrap");
+    harness.assert_no_writes_for_secs(10).await;
+    assert_eq!(partitions(&harness).await, Some(1));
+
+    harness.api.clear_faults();
+    harness.wait_for_object("services/events-bootstrap").await;
+    harness.wait_for_reason(TOPIC, "Ready").await;
+    assert_eq!(partitions(&harness).await, Some(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn throttled_write_is_not_retried_after_the_lease_has_expired() {
+    let mut harness = Harness::without_broker();
+    harness.wait_for_object(LEASE).await;
+    harness.create_dependent(TOPIC, json!({}));
+    let throttled = Fault::Reject(StatusCode::TOO_MANY_REQUESTS);
+    expire_lease(&mut harness, Some(throttled)).await;
+    assert!(harness.api.take_writes().len() > 1, "no retries");
+    harness.assert_no_writes_for_secs(10).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn expired_lease_is_not_reported_as_a_rejection_by_the_brokers() {
+    let mut harness = Harness::without_broker();
+    harness.create_ready_cluster(json!({})).await;
+    let status = harness.get(CLUSTER)["status"].take();
+    expire_lease(&mut harness, None).await;
+    harness.run_for_secs(3).await;
+    harness.api.clear_faults();
+    harness.run_for_secs(10).await;
+    assert_eq!(harness.get(CLUSTER)["status"], status);
+}

@@ -1,0 +1,129 @@
+//! KafkaTopics, and the topics that result on a real broker.
+
+use crate::harness::{CLUSTER, Harness};
+use millrace_client::TopicSelection;
+use serde_json::json;
+
+pub const TOPIC: &str = "kafkatopics/orders";
+
+/// Returns the number of partitions of the topic `orders` on the broker, if it exists.
+pub async fn partitions(harness: &Harness) -> Option<usize> {
+    let topics = harness
+        .kafka(async |client| client.topics(TopicSelection::All).await)
+        .await;
+    let topic = topics.iter().find(|topic| topic.name == "orders")?;
+    Some(topic.partitions.len())
+}
+
+async fn with_ready_topic(deletion_policy: &str) -> Harness {
+    let harness = Harness::with_broker();
+    harness.create_ready_cluster(json!({ "replicas": 1 })).await;
+    let spec = json!({ "partitions": 2, "deletionPolicy": deletion_policy });
+    harness.create_dependent(TOPIC, spec);
+    harness.wait_for_reason(TOPIC, "Ready").await;
+    harness
+}
+
+#[tokio::test(start_paused = true)]
+async fn topic_grows_but_never_shrinks() {
+    let mut harness = with_ready_topic("Retain").await;
+    assert_eq!(partitions(&harness).await, Some(2));
+    harness.patch_spec(TOPIC, json!({ "partitions": 3 }));
+    harness.wait_for_reason(TOPIC, "Ready").await;
+    assert_eq!(harness.get(TOPIC)["status"]["partitions"], 3);
+
+    harness.api.take_writes();
+    harness.restart_operator().await;
+    harness.run_for_secs(2).await;
+    assert!(
+        !harness
+            .api
+            .take_writes()
+            .contains(&format!("PATCH {TOPIC}"))
+    );
+
+    harness.patch_spec(TOPIC, json!({ "partitions": 1 }));
+    harness.wait_for_reason(TOPIC, "Refused").await;
+    assert_eq!(partitions(&harness).await, Some(3));
+}
+
+#[tokio::test(start_paused = true)]
+async fn status_names_what_the_topic_is_waiting_for() {
+    let harness = Harness::without_broker();
+    harness.create_dependent(TOPIC, json!({ "partitions": 0 }));
+    harness.wait_for_reason(TOPIC, "Invalid").await;
+    harness.patch_spec(TOPIC, json!({ "partitions": 1 }));
+    harness.wait_for_reason(TOPIC, "NoCluster").await;
+    harness.create(CLUSTER, json!({}));
+    harness.wait_for_reason(TOPIC, "ClusterNotReady").await;
+    harness.run_for_secs(1).await;
+    harness.sync_stateful_set();
+    harness.wait_for_reason(TOPIC, "ClusterDoesNotAnswer").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletion_waits_until_the_brokers_have_deleted_the_topic() {
+    let mut harness = with_ready_topic("Delete").await;
+    harness.restart_operator_without_broker().await;
+    harness.delete(TOPIC);
+    let message = harness.wait_for_reason(TOPIC, "ClusterDoesNotAnswer").await;
+    assert!(message.contains("deletionPolicy: Retain"), "{message}");
+    harness.restart_operator().await;
+    harness.wait_for_deletion(TOPIC).await;
+    assert_eq!(partitions(&harness).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn retained_topic_and_other_finalizers_survive_a_deletion() {
+    let harness = with_ready_topic("Delete").await;
+    let finalizers = json!(["millrace.dev/topic", "example.com/backup"]);
+    harness.patch(TOPIC, json!({ "metadata": { "finalizers": finalizers } }));
+    harness.patch_spec(TOPIC, json!({ "deletionPolicy": "Retain" }));
+    harness.delete(TOPIC);
+    harness.run_for_secs(1).await;
+    assert_eq!(
+        harness.get(TOPIC)["metadata"]["finalizers"],
+        json!(["example.com/backup"])
+    );
+    assert_eq!(partitions(&harness).await, Some(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn duplicate_neither_changes_nor_deletes_the_topic() {
+    const DUPLICATE: &str = "kafkatopics/duplicate";
+    let harness = with_ready_topic("Delete").await;
+    let spec = json!({ "topicName": "orders", "partitions": 5, "deletionPolicy": "Delete" });
+    harness.create_dependent(DUPLICATE, spec);
+    harness.wait_for_reason(DUPLICATE, "Taken").await;
+    harness.delete(DUPLICATE);
+    harness.wait_for_deletion(DUPLICATE).await;
+    assert_eq!(partitions(&harness).await, Some(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn another_namespace_needs_a_grant_to_adopt_a_topic() {
+    const FOREIGN: &str = "shop:kafkatopics/orders";
+    let harness = with_ready_topic("Retain").await;
+    harness.delete(TOPIC);
+    harness.create_dependent(FOREIGN, json!({ "partitions": 5 }));
+    harness.wait_for_reason(FOREIGN, "NotAllowed").await;
+    for (adopts, reason, count) in [(false, "AdoptionNotAllowed", 2), (true, "Ready", 5)] {
+        let grant = json!({ "namespace": "shop", "prefixes": ["ord"], "adoptExisting": adopts });
+        harness.patch_spec(CLUSTER, json!({ "grants": [grant] }));
+        harness.wait_for_reason(FOREIGN, reason).await;
+        assert_eq!(partitions(&harness).await, Some(count));
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn forged_status_does_not_delete_the_topic_of_another_namespace() {
+    const FOREIGN: &str = "shop:kafkatopics/carts";
+    let harness = with_ready_topic("Retain").await;
+    harness.patch_spec(CLUSTER, json!({ "allowedNamespaces": ["shop"] }));
+    harness.create_dependent(FOREIGN, json!({ "deletionPolicy": "Delete" }));
+    harness.wait_for_reason(FOREIGN, "Ready").await;
+    harness.patch(FOREIGN, json!({ "status": harness.get(TOPIC)["status"] }));
+    harness.delete(FOREIGN);
+    harness.wait_for_deletion(FOREIGN).await;
+    assert_eq!(partitions(&harness).await, Some(2));
+}
