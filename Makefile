@@ -137,53 +137,17 @@ verify: ## Run every suite that has not passed on these sources (SUITES='gateway
 
 ##@ Benchmarks (need Java and Maven; see docs/benchmark.md)
 
+# `bench/run.sh --help` lists the benchmarks.
+BENCH ?= broker
+
 .PHONY: bench
-bench: build-dist ## Compare one broker with Apache Kafka and update docs/performance (15 minutes)
-	$(DIST_BUILD) OUT=docs/performance bench/kafka/run.sh
+bench: build-dist ## Run a benchmark, by default one broker against Apache Kafka (BENCH=..., ARGS=...)
+	$(DIST_BUILD) bench/run.sh $(BENCH) $(ARGS)
 
 .PHONY: bench-quick
 bench-quick: tools ## Run three cases and report regressions against docs/performance (3 minutes)
-	$(RELEASE_BUILD) ROUNDS=2 CASES="produce-rust consume-rust produce-one" bench/kafka/run.sh
-
-.PHONY: bench-groups
-bench-groups: build-dist ## Compare rebalance times and the cost of 10,000 consumer groups
-	$(DIST_BUILD) bench/kafka/groups.sh
-
-.PHONY: bench-transactions
-bench-transactions: build-dist ## Compare commit rate, commit latency and coordinator failover (6 minutes)
-	$(DIST_BUILD) bench/transactions/run.sh
-
-.PHONY: bench-security
-bench-security: build-dist ## Compare throughput over TLS and the cost of 10,000 ACLs (9 minutes)
-	$(DIST_BUILD) bench/security/run.sh
-
-.PHONY: bench-sql
-bench-sql: build-dist sql-deps ## Compare the throughput of the same SQL job (4 minutes)
-	$(DIST_BUILD) bench/sql/run.sh
-
-.PHONY: bench-connect
-bench-connect: build-dist ## Compare the PostgreSQL sink with Debezium's JDBC sink (3 minutes)
-	$(DIST_BUILD) bench/connect/run.sh
-
-.PHONY: bench-gateway
-bench-gateway: build-dist ## Measure the REST API, record search and the schema registry
-	$(DIST_BUILD) bench/gateway/run.sh
-
-.PHONY: bench-move
-bench-move: build-dist ## Move 2 GB to an empty broker, and measure a producer's latency (3 minutes)
-	$(DIST_BUILD) bench/move/run.sh
-
-.PHONY: bench-partitions
-bench-partitions: build-dist ## Measure 50,000 partitions on three brokers (3 minutes)
-	$(DIST_BUILD) TOPICS=500 IDLE_S=30 FAILURES=0 bench/scale/run.sh
+	$(RELEASE_BUILD) bench/run.sh broker --rounds 2 --cases produce-rust consume-rust produce-one
 
 .PHONY: bench-engine
-bench-engine: deps ## Compare the replica engine, in process, with a plain file (BENCH=--help)
-	cargo bench $(WORKSPACE) --bench engine -- $(BENCH)
-
-.PHONY: bench-cluster
-bench-cluster: build-dist ## Compare three-broker clusters: throughput, failover, scale (hours)
-	$(DIST_BUILD) OUT=docs/performance/cluster bench/replicated/run.sh
-	$(DIST_BUILD) bench/failover/run.sh | tee docs/performance/cluster/failover.md
-	python3 bench/kafka/report.py docs/performance/cluster
-	$(DIST_BUILD) bench/scale/run.sh
+bench-engine: deps ## Compare the replica engine, in process, with a plain file (ARGS=--help)
+	cargo bench $(WORKSPACE) --bench engine -- $(ARGS)

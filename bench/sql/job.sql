@@ -6,7 +6,7 @@ CREATE TABLE bids (
     WATERMARK FOR ts AS ts - INTERVAL '5' SECOND
 );
 
--- measure.py follows the end offsets of this topic, so it must get one record for each event.
+-- sql.py follows the end offsets of this topic, so it must get one record for each event.
 CREATE TABLE converted (auction INT, bidder INT, cents BIGINT, url STRING);
 INSERT INTO converted SELECT auction, bidder, price * 100, url FROM bids;
 

@@ -1,0 +1,1 @@
+"""Options, clusters, results and tables: the code that all benchmarks share."""

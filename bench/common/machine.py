@@ -1,0 +1,96 @@
+"""Statistics of processes and disks, and waits that keep measurements independent."""
+
+import os
+import re
+import subprocess
+import tempfile
+import time
+from contextlib import suppress
+from pathlib import Path
+
+from harness import wait_until
+
+from .run import log
+
+# The machine is quiet if the limits below hold for one window.
+WINDOW_S = 0.5
+# Two clock ticks are allowed for each process, and the remainder absorbs rounding errors.
+MAX_IDLE_CPU_S = 0.021
+MAX_SYNC_S = 0.005
+
+
+def load_average():
+    return round(os.getloadavg()[0], 2)
+
+
+def cpu_s(*pids):
+    """Returns the total user and system time of the processes."""
+    ticks = 0
+    for pid in pids:
+        fields = Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split()
+        ticks += int(fields[11]) + int(fields[12])
+    return ticks / os.sysconf("SC_CLK_TCK")
+
+
+def memory_mib(pid, field="VmRSS"):
+    return int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) / 1024
+
+
+def device_written_bytes(directory):
+    """Returns the bytes written to a directory's block device, or None if it has no such device.
+
+    The per-process counter is unsuitable: it counts whole dirty pages, however little has changed.
+    """
+    device = directory.stat().st_dev
+    path = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}/stat")
+    return int(path.read_text().split()[6]) * 512 if path.exists() else None
+
+
+def sync(directory):
+    subprocess.run(["sync", "--file-system", directory], check=True)
+
+
+def drop_page_cache(directory):
+    """Evicts a directory's files. Dropping the whole cache would also evict the binaries."""
+    for parent, _, names in os.walk(directory):
+        for name in names:
+            # A broker may rename or delete files meanwhile.
+            with suppress(FileNotFoundError), Path(parent, name).open("rb") as file:
+                os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+
+def wait_at_most(timeout_s, description, condition, interval_s=0):
+    """Like `wait_until`, but a timeout is only logged, and the benchmark continues."""
+    try:
+        wait_until(description, condition, timeout_s, interval_s)
+    except TimeoutError as error:
+        log(error)
+
+
+def wait_until_idle(directory, pids):
+    """Waits until all writes are on disk and the processes are idle."""
+
+    def is_idle():
+        before_s = cpu_s(*pids)
+        # Without this sync, a broker that only waits for the disk would look idle.
+        sync(directory)
+        time.sleep(WINDOW_S)
+        return cpu_s(*pids) - before_s <= MAX_IDLE_CPU_S * len(pids)
+
+    sync(directory)
+    wait_at_most(10, f"the processes {pids} are idle", is_idle)
+
+
+def wait_for_fast_syncs(directory):
+    """Waits out the seconds for which some disks are slow after gigabytes are deleted."""
+
+    def is_fast():
+        slowest_s, window_end = 0, time.monotonic() + WINDOW_S
+        while (started := time.monotonic()) < window_end:
+            os.pwrite(file.fileno(), os.urandom(4096), 0)
+            os.fdatasync(file)
+            slowest_s = max(slowest_s, time.monotonic() - started)
+        return slowest_s < MAX_SYNC_S
+
+    with tempfile.NamedTemporaryFile(dir=directory) as file:
+        wait_at_most(30, "the disk syncs quickly", is_fast)

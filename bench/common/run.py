@@ -1,0 +1,100 @@
+"""One run of a benchmark: its options, work directory, clusters and results."""
+
+import itertools
+import shutil
+import sys
+import time
+from collections import defaultdict
+from contextlib import ExitStack, contextmanager
+from statistics import median
+
+from harness import Cluster
+from harness.network import Namespaces
+from harness.systems import Kafka, Millrace
+
+# Kafka runs without a metrics exporter and without authentication between brokers, so Millrace
+# does too. The brokers are reachable only from this machine.
+MILLRACE_SETTINGS = {
+    "millrace.metrics.listener": "",
+    "millrace.control.listener": "",
+    "millrace.peer.secret.files": "",
+    "millrace.peer.allow.unauthenticated": "true",
+}
+
+
+def log(text):
+    print(time.strftime("%T"), text, file=sys.stderr, flush=True)
+
+
+def alternate(items, round_number):
+    """Reverses the order in even rounds, because running first or second affects the results."""
+    return list(items)[:: 1 if round_number % 2 else -1]
+
+
+class Run:
+    def __init__(self, options, directory):
+        self.options, self.directory = options, directory
+        # The round that `record` files its values under. Round 0 is a warm-up.
+        self.round = 1
+        # Maps (case, system, measure) to {round: values}.
+        self.samples = defaultdict(dict)
+        self._cluster_numbers = itertools.count(1)
+
+    def rounds(self, items):
+        """Yields each item once in each round, in alternating order."""
+        for number in range(1, self.options.rounds + 1):
+            self.round = number
+            yield from alternate(items, number)
+
+    @contextmanager
+    def cluster(self, system_name, nodes=1, settings=None, node_settings=None, kind=Cluster):
+        """Starts a cluster. At the end of the block, it is killed and its data is deleted."""
+        if system_name == "kafka":
+            # As in kafka-server-start.sh: a fixed heap, the G1 collector and both JIT compilers.
+            heap = [f"-Xmx{self.options.kafka_heap}", f"-Xms{self.options.kafka_heap}"]
+            system = Kafka(server_options=[*heap, "-XX:+UseG1GC", "-Djava.awt.headless=true"])
+        else:
+            system, settings = Millrace(), MILLRACE_SETTINGS | (settings or {})
+        directory = self.directory / f"{next(self._cluster_numbers)}-{system_name}"
+        node_settings = node_settings or (_multi_broker_settings if nodes > 1 else None)
+        arguments = {"nodes": nodes, "settings": settings, "node_settings": node_settings}
+        with ExitStack() as cleanup:
+            if self.options.namespaces:
+                arguments["network"] = cleanup.enter_context(Namespaces(range(1, nodes + 1)))
+            cluster = kind(system, directory, **arguments)
+            for node in cluster.nodes.values():
+                cleanup.callback(shutil.rmtree, node.settings["log.dirs"], ignore_errors=True)
+            cleanup.enter_context(cluster)
+            log(f"{system_name} listens on {cluster.bootstrap} and has the PIDs {pids(cluster)}")
+            yield cluster
+
+    def record(self, case, system, measures):
+        """Logs {measure: value}. Except in a warm-up, also adds it to the results."""
+        text = ", ".join(f"{measure} {value:g}" for measure, value in measures.items())
+        log(f"round {self.round}, {system}, {case}: {text}")
+        if self.round == 0:
+            return
+        with (self.directory / "results.tsv").open("a") as file:
+            for measure, value in measures.items():
+                self.samples[case, system, measure].setdefault(self.round, []).append(value)
+                print(self.round, system, case, measure, value, sep="\t", file=file)
+
+    def values(self, case, system, measure):
+        return list(itertools.chain(*self.by_round(case, system, measure, list).values()))
+
+    def by_round(self, case, system, measure, combine=median):
+        """Returns {round: value}, where `combine` reduces the values of a round to one."""
+        rounds = self.samples.get((case, system, measure), {})
+        return {number: combine(values) for number, values in rounds.items()}
+
+
+def pids(*clusters):
+    return [node.process.pid for cluster in clusters for node in cluster.nodes.values()]
+
+
+def _multi_broker_settings(node):
+    return {
+        "broker.rack": f"rack-{node.id}",
+        "replica.selector.class": "org.apache.kafka.common.replica.RackAwareReplicaSelector",
+        "auto.create.topics.enable": "false",
+    }

@@ -1,0 +1,57 @@
+"""Topic administration that works on both Apache Kafka and Millrace."""
+
+from contextlib import suppress
+
+from confluent_kafka import KafkaException, TopicPartition
+from confluent_kafka.admin import AdminClient, OffsetSpec
+from harness import wait_until
+from harness.clients import create_topic
+from harness.wire_admin import WireAdmin
+
+REQUEST_TIMEOUT_S, IN_SYNC_TIMEOUT_S = 10, 600
+# The system name in the results of Kafka topics that sync each write before they acknowledge it.
+SYNCED_KAFKA = "kafka-synced"
+SYNC_EACH_WRITE = {"flush.messages": "1"}
+UNLIMITED_RETENTION = {"retention.ms": "-1"}
+
+
+class Topics:
+    def __init__(self, cluster):
+        self._cluster, self.admin = cluster, WireAdmin(cluster)
+        self.client = AdminClient(cluster.client_config() | {"log_level": 0})
+
+    def create(self, name, partitions, config=None):
+        """Returns when every partition serves requests. Kafka reports leaders before that."""
+
+        def is_serving():
+            with suppress(KafkaException):
+                return self.record_count(name, partitions) == 0
+
+        create_topic(self._cluster, name, partitions, config)
+        wait_until(f"{name} serves requests", is_serving, IN_SYNC_TIMEOUT_S, interval_s=0.2)
+        self.wait_until_in_sync(name)
+
+    def delete(self, name):
+        self.client.delete_topics([name])[name].result()
+
+    def record_count(self, name, partitions):
+        """Sums the end offsets, which include uncommitted records and transaction markers."""
+        latest = {TopicPartition(name, number): OffsetSpec.latest() for number in range(partitions)}
+        futures = self.client.list_offsets(latest, request_timeout=REQUEST_TIMEOUT_S)
+        return sum(future.result().offset for future in futures.values())
+
+    def wait_until_in_sync(self, *names):
+        self.admin.wait_until_in_sync(names, IN_SYNC_TIMEOUT_S)
+
+    def restore_preferred_leaders(self, *names):
+        """Waits until the topics are in sync and their preferred leaders have been elected."""
+
+        def elect():
+            self.wait_until_in_sync(*names)
+            # The request fails while there is no active controller.
+            with suppress(OSError):
+                errors = self.admin.elect_preferred()
+                states = self.admin.partitions(names).values()
+                return not errors and all(state.leader == state.replicas[0] for state in states)
+
+        wait_until("the preferred leaders are elected", elect, IN_SYNC_TIMEOUT_S, interval_s=1)

@@ -1,0 +1,1 @@
+"""Generates the pages and charts in docs/performance."""

@@ -1,0 +1,88 @@
+"""The titles and the order of the systems, cases and sections on the pages."""
+
+SYSTEMS = {"kafka": "Kafka", "kafka-synced": "Kafka, synced", "millrace": "Millrace"}
+CASES = {
+    # One broker (broker.py).
+    "produce-java": "Java client, 1 KiB, 100 partitions",
+    "produce-rust": "our client, 1 KiB, 100 partitions",
+    "produce-one": "our client, 1 KiB, 1 partition, default batches",
+    "produce-small": "our client, 100 B, 100 partitions",
+    "consume-java": "Java client, 100 partitions, just written",
+    "consume-rust": "our client, 100 partitions, just written",
+    "consume-one": "our client, 1 partition, just written",
+    "consume-old": "our client, 100 partitions, old records",
+    "consume-disk": "our client, 100 partitions, old records from disk",
+    "latency-ack": "until acknowledged, 5,000 records/s",
+    "latency-e2e": "until consumed, one record at a time",
+    "start": "empty directory",
+    "memory-fresh": "after the first record",
+    "memory-peak": "peak while producing and consuming",
+    # Three brokers (replicated.py).
+    "produce-1KiB-1": "1 KiB, 1 partition",
+    "produce-1KiB-100": "1 KiB, 100 partitions",
+    "produce-1KiB-1000": "1 KiB, 1,000 partitions",
+    "produce-100B-1": "100 B, 1 partition",
+    "produce-keyed-100": "100 B with keys, in batches of 1 KiB, 100 partitions",
+    "produce-acks1-100": "1 KiB, 100 partitions, acks=1",
+    "produce-gzip": "1 KiB, 100 partitions, gzip",
+    "produce-snappy": "1 KiB, 100 partitions, snappy",
+    "produce-lz4": "1 KiB, 100 partitions, lz4",
+    "produce-zstd": "1 KiB, 100 partitions, zstd",
+    "producers-10": "10 producers, 1 KiB, 100 partitions",
+    "producers-100": "100 producers, 1 KiB, 100 partitions",
+    "latency-5000": "1 KiB, 5,000 records/s, until acknowledged",
+    "latency-peak-25": "1 KiB, 100 partitions, at 25 % of the peak",
+    "latency-peak-50": "at 50 %",
+    "latency-peak-75": "at 75 %",
+    "latency-alone": "1 KiB, 1 partition, 5,000 records/s",
+    "latency-beside": "the same, while a consumer reads another topic from disk",
+    "consume-100": "1 KiB, 100 partitions, just written",
+    "consume-100-cold": "1 KiB, 100 partitions, from disk",
+    "consume-20": "20 consumers of the same records",
+    **{
+        f"rebalance-{protocol}-{step}": f"{protocol}: {text}"
+        for protocol in ("range", "consumer")
+        for step, text in (
+            ("start", "all start together"),
+            ("leave", "one leaves"),
+            ("join", "one joins"),
+        )
+    },
+    "away": "after missing 300 MB on 100 partitions",
+}
+# Each section is (case name prefix, measure, title).
+SECTIONS = (
+    ("produce", "mib", "Producing, MiB/s"),
+    ("produce", "cpu", "Broker CPU while producing, seconds per GB"),
+    ("produce", "written", "Written to the device, bytes per byte acknowledged"),
+    ("latency", "mean-us", "Latency, mean, µs"),
+    ("latency", "p50-us", "Latency, median, µs"),
+    ("latency", "p99-us", "Latency, 99th percentile, µs"),
+    ("latency", "p999-us", "Latency, 99.9th percentile, µs"),
+    ("latency", "mean", "Latency, mean, ms"),
+    ("latency", "p99", "Latency, 99th percentile, ms"),
+    ("consume", "mib", "Consuming, MiB/s"),
+    ("consume", "cpu", "Broker CPU while consuming, seconds per GB"),
+    ("rebalance", "ms", "Rebalance time for ten consumers and 900 partitions, ms"),
+    ("start", "ms", "Startup time until the first acknowledged record, ms"),
+    ("away", "ms", "Time for a restarted broker to get back in sync, ms"),
+    ("memory", "rss", "Broker memory (RSS), MiB"),
+)
+# The sections of the one-broker page with a chart. On the cluster page, every comparison has one.
+ONE_BROKER_CHARTS = {"produce-mib", "produce-cpu", "consume-mib", "consume-cpu", "latency-p99-us"}
+# The rows of the table of ratios by round, as (case, measure, label).
+JAVA_RATIOS = (
+    ("produce-java", "mib", "produce throughput"),
+    ("produce-java", "cpu", "broker CPU for producing"),
+    ("consume-java", "mib", "consume throughput"),
+    ("consume-java", "cpu", "broker CPU for consuming"),
+)
+# Maps each directory in docs/performance to (title, the benchmark's command, the cluster setup).
+PAGES = {
+    "": ("Comparison with Apache Kafka", "make bench", "one broker each in the steady state"),
+    "cluster": (
+        "Three-broker clusters compared with Apache Kafka",
+        "make bench BENCH=replicated",
+        "three brokers each (three replicas, `acks=all`; CPU is the total of all three)",
+    ),
+}

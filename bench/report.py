@@ -1,0 +1,11 @@
+"""Regenerates a page and its charts from results.json, without measuring."""
+
+from pathlib import Path
+
+from .pages.page import write_page
+
+OPTIONS = [("directory", {"type": Path, "help": "for example docs/performance"})]
+
+
+def main(run):
+    write_page(run.options.directory)
