@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
+# Usage: image-root.sh [CONTEXT]
+#
 # Builds target/image/{broker,operator,gateway,connect}, the root file systems of the container
 # images. They contain the stripped binaries from `make build` (target/release, or the PROGRAMS
 # directory), their shared libraries, symlinks for the tools, the config, and this machine's CA
-# certificates.
+# certificates. CONTEXT is the absolute path of the Docker build context, by default the repository.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
@@ -11,9 +13,10 @@ if [[ $(uname) != Linux ]]; then
     exit 1
 fi
 release=${PROGRAMS:-${CARGO_TARGET_DIR:-target}/release}
+roots=${1:-.}/target/image
 
 build_root() { # image program...: sets `root` and `bin`
-    root=target/image/$1 bin=target/image/$1/opt/millrace/bin
+    root=$roots/$1 bin=$roots/$1/opt/millrace/bin
     shift
     mkdir -p "$bin" "$root/etc"
     local program library
@@ -33,7 +36,7 @@ build_root() { # image program...: sets `root` and `bin`
     echo 'millrace:x:10001:' >"$root/etc/group"
 }
 
-rm -rf target/image
+rm -rf "$roots"
 build_root operator millrace-operator
 build_root gateway millrace-gateway
 install -D -m 644 config/image/gateway.properties "$root/etc/millrace/gateway.properties"
@@ -57,6 +60,6 @@ if [[ ! -s $bundle ]]; then
     exit 1
 fi
 for image in broker gateway connect; do
-    install -D -m 644 "$bundle" "target/image/$image/etc/ssl/certs/ca-certificates.crt"
+    install -D -m 644 "$bundle" "$roots/$image/etc/ssl/certs/ca-certificates.crt"
 done
-du -sm target/image/*
+du -sm "$roots"/*

@@ -2,75 +2,65 @@
 
 import collections
 import re
-import tomllib
 
-# Maps a field to (normalizer, reason it may differ). The normalizer replaces the value with a
-# placeholder but preserves whether it is set.
-ALLOWED = {
-    "ClusterId": (lambda v: v and "<cluster id>", "each cluster has its own id"),
-    "Host": (lambda v: v and "<host>", "each broker has its own address"),
-    "Port": (lambda v: "<port>" if v > 0 else v, "each broker has its own address"),
-    "TopicId": (lambda v: v if set(v) <= set("0-") else "<topic id>", "ids are random"),
-    "SessionId": (lambda v: "<session>" if v else 0, "ids are random"),
-    "ClientInstanceId": (
-        lambda v: v if set(v) <= set("0-") else "<client instance id>",
-        "ids are random",
-    ),
-    "SubscriptionId": (lambda v: v and "<subscription>", "the value is implementation-specific"),
-    "ProducerId": (
-        lambda v: "<producer id>" if v >= 0 else v,
-        "ids are sequential and depend on earlier requests",
-    ),
-    "LogAppendTimeMs": (lambda v: "<time>" if v >= 0 else v, "it depends on the current time"),
-    "LastTimestamp": (lambda v: "<time>" if v > 0 else v, "it depends on the current time"),
-    "TransactionStartTimeMs": (
-        lambda v: "<time>" if v > 0 else v,
-        "it depends on the current time",
-    ),
-    "LogDir": (lambda v: v and "<log dir>", "each broker has its own directory"),
-    "TotalBytes": (lambda v: "<bytes>" if v > 0 else v, "it depends on the disk"),
-    "UsableBytes": (lambda v: "<bytes>" if v > 0 else v, "it depends on the disk"),
-    "PartitionSize": (
-        lambda v: "<bytes>" if v > 0 else v,
-        "the size on disk is implementation-specific",
-    ),
-    "ErrorMessage": (
-        lambda v: v if not v else "<text>",
-        "the wording may differ; only its presence is compared",
-    ),
-    "BatchIndexErrorMessage": (
-        lambda v: v if not v else "<text>",
-        "the wording may differ; only its presence is compared",
-    ),
-    "Documentation": (
-        lambda v: v and "<text>",
-        "the wording may differ; only its presence is compared",
-    ),
-    "FinalizedFeaturesEpoch": (
-        lambda v: "<epoch>" if v >= 0 else v,
-        "it depends on the number of metadata changes",
-    ),
+from harness.protocol import CLOSED, NO_RESPONSE
+
+from .errors import error_codes
+
+
+def _if_set(placeholder):
+    return lambda value: value and placeholder
+
+
+def _if_at_least(minimum, placeholder):
+    return lambda value: placeholder if value >= minimum else value
+
+
+def _if_not_nil(placeholder):
+    return lambda uuid: uuid if set(uuid) <= set("0-") else placeholder
+
+
+# The fields that differ between any two brokers. Only whether they are set is compared.
+PLACEHOLDERS = {
+    # Each broker has its own address and disk, and each implementation its own file format.
+    "Host": _if_set("<host>"),
+    "Port": _if_at_least(1, "<port>"),
+    "LogDir": _if_set("<log dir>"),
+    "TotalBytes": _if_at_least(1, "<bytes>"),
+    "UsableBytes": _if_at_least(1, "<bytes>"),
+    "PartitionSize": _if_at_least(1, "<bytes>"),
+    # These values are random, or depend on earlier requests.
+    "ClusterId": _if_set("<cluster id>"),
+    "TopicId": _if_not_nil("<topic id>"),
+    "SessionId": _if_set("<session>"),
+    "ClientInstanceId": _if_not_nil("<client instance id>"),
+    "SubscriptionId": _if_set("<subscription>"),
+    "ProducerId": _if_at_least(0, "<producer id>"),
+    "FinalizedFeaturesEpoch": _if_at_least(0, "<epoch>"),
+    # These values come from the clock.
+    "LogAppendTimeMs": _if_at_least(0, "<time>"),
+    "LastTimestamp": _if_at_least(1, "<time>"),
+    "TransactionStartTimeMs": _if_at_least(1, "<time>"),
+    # Millrace has its own wording.
+    "ErrorMessage": _if_set("<text>"),
+    "BatchIndexErrorMessage": _if_set("<text>"),
+    "Documentation": _if_set("<text>"),
 }
-
-# Reasons why ApiVersions responses may differ.
-FEATURES = "features are advertised once implemented, and have their own tests"
-NEEDS_PLUGIN = (
-    "Kafka advertises the client telemetry APIs only with a receiver plugin; Millrace has a "
-    "built-in receiver"
-)
-CONTROLLER_ONLY = (
-    "Kafka serves this API only on controller listeners; any Millrace broker can be a controller"
-)
-EXTRA_APIS = {71: NEEDS_PLUGIN, 72: NEEDS_PLUGIN, 82: CONTROLLER_ONLY}
-MISSING_APIS = "APIs that are not implemented yet are not advertised"
+# Kafka advertises the client telemetry APIs (71, 72) only with a receiver plugin, and
+# UpdateRaftVoter (82) only on controller listeners. Every Millrace broker serves them.
+EXTRA_API_KEYS = {71, 72, 82}
 
 
-class ByPrincipal(dict):
-    """The responses to one request, by principal. `allowed` lists those that were not denied."""
-
-    def __init__(self, responses, allowed):
-        super().__init__(responses)
-        self.allowed = allowed
+def compare(kafka, other):
+    """Returns the differences between the responses of Apache Kafka and the broker under test."""
+    kafka, other = normalize(kafka), normalize(other)
+    # Where Kafka never responds, the other broker may fail the request, but not accept it.
+    if kafka == NO_RESPONSE and (other == CLOSED or error_codes(other)):
+        return []
+    if all(isinstance(response, dict) and "ApiKeys" in response for response in (kafka, other)):
+        keep_common_apis(kafka, other)
+    drop_unknown_server_errors(kafka, other)
+    return differences(kafka, other)
 
 
 def merge_principals(found):
@@ -85,75 +75,43 @@ def merge_principals(found):
     ]
 
 
-def normalize(value, tag, name=None):
-    """Replaces the ALLOWED fields with placeholders, and removes this side's tag from names."""
-    if name in ALLOWED and value is not None:
-        return ALLOWED[name][0](value)
+def normalize(value, field=None):
+    """Returns a copy of a response with PLACEHOLDERS, and with bytes in hexadecimal."""
+    if field in PLACEHOLDERS and value is not None:
+        return PLACEHOLDERS[field](value)
     if isinstance(value, dict):
-        return {k: normalize(v, tag, k) for k, v in value.items()}
+        return {key: normalize(inner, key) for key, inner in value.items()}
     if isinstance(value, list):
-        return [normalize(v, tag, name) for v in value]
-    if isinstance(value, str):
-        return value.replace(f"-{tag}-", "-*-")
-    if isinstance(value, bytes):
-        return value.hex()
-    return value
+        return [normalize(inner, field) for inner in value]
+    return value.hex() if isinstance(value, bytes) else value
 
 
-def api_versions(kafka, other):
+def keep_common_apis(kafka, other):
     """Removes the allowed differences from two ApiVersions responses.
 
-    Returns both responses and the reasons for what was removed.
+    The other broker may omit the APIs that it does not implement. Features have their own tests.
     """
-    explained = []
-    if not isinstance(kafka, dict) or not isinstance(other, dict):
-        return kafka, other, explained
-    kafka, other = dict(kafka), dict(other)
-    for field in ("SupportedFeatures", "FinalizedFeatures", "FinalizedFeaturesEpoch"):
-        if kafka.pop(field, None) != other.pop(field, None):
-            explained.append(f"{field}: {FEATURES}")
-    kafka_items = {a["ApiKey"]: a for a in kafka["ApiKeys"]}
-    other_items = {a["ApiKey"]: a for a in other["ApiKeys"]}
-    extra = sorted(set(other_items) - set(kafka_items))
-    if extra and set(extra) <= set(EXTRA_APIS):
-        explained.extend(f"api key {key}: {EXTRA_APIS[key]}" for key in extra)
-        other_items = {k: a for k, a in other_items.items() if k not in extra}
-        other["ApiKeys"] = list(other_items.values())
-    missing = sorted(set(kafka_items) - set(other_items))
-    if missing and set(other_items) < set(kafka_items):
-        explained.append(f"api keys {missing}: {MISSING_APIS}")
-        kafka["ApiKeys"] = [a for a in kafka["ApiKeys"] if a["ApiKey"] in other_items]
-    kafka["ApiKeys"] = sorted(kafka["ApiKeys"], key=lambda a: a["ApiKey"])
-    other["ApiKeys"] = sorted(other["ApiKeys"], key=lambda a: a["ApiKey"])
-    return kafka, other, explained
-
-
-SPECIFIC_ERROR = (
-    "Kafka returns UNKNOWN_SERVER_ERROR; the other broker may return a more specific error, but "
-    "not success"
-)
-KAFKA_NEVER_RESPONDS = (
-    "Kafka never responds to this request; the other broker may return an error or close the "
-    "connection"
-)
+    kafka_keys, other_keys = ({api["ApiKey"] for api in each["ApiKeys"]} for each in (kafka, other))
+    compared = other_keys - (EXTRA_API_KEYS - kafka_keys)
+    for response in (kafka, other):
+        apis = [api for api in response["ApiKeys"] if api["ApiKey"] in compared]
+        response["ApiKeys"] = sorted(apis, key=lambda api: api["ApiKey"])
+        for field in ("SupportedFeatures", "FinalizedFeatures", "FinalizedFeaturesEpoch"):
+            response.pop(field, None)
 
 
 def drop_unknown_server_errors(kafka, other):
-    """Removes errors where Kafka has UNKNOWN_SERVER_ERROR and the other broker a specific code.
-
-    Returns the number of errors removed.
-    """
+    """Removes errors where Kafka has UNKNOWN_SERVER_ERROR and the other broker a specific code."""
     if isinstance(kafka, list) and isinstance(other, list) and len(kafka) == len(other):
-        return sum(drop_unknown_server_errors(a, b) for a, b in zip(kafka, other))
-    if not isinstance(kafka, dict) or not isinstance(other, dict):
-        return 0
-    count = sum(drop_unknown_server_errors(kafka[key], other.get(key)) for key in kafka)
-    if kafka.get("ErrorCode") == -1 and other.get("ErrorCode") not in (0, -1, None):
-        for field in ("ErrorCode", "ErrorMessage"):
-            kafka.pop(field, None)
-            other.pop(field, None)
-        count += 1
-    return count
+        for pair in zip(kafka, other):
+            drop_unknown_server_errors(*pair)
+    elif isinstance(kafka, dict) and isinstance(other, dict):
+        for key in kafka:
+            drop_unknown_server_errors(kafka[key], other.get(key))
+        if kafka.get("ErrorCode") == -1 and other.get("ErrorCode") not in (0, -1, None):
+            for field in ("ErrorCode", "ErrorMessage"):
+                kafka.pop(field, None)
+                other.pop(field, None)
 
 
 def differences(kafka, other, path=""):
@@ -212,57 +170,6 @@ def describe_difference(kafka, other):
     return f"kafka {abbreviate(kafka)}, other {abbreviate(other)}"
 
 
-class KnownDifferences:
-    """The known differences in explained.toml. Counts matches in order to detect unused entries."""
-
-    def __init__(self, path):
-        with open(path, "rb") as file:
-            entries = tomllib.load(file)["explained"]
-        self.entries = [
-            (re.compile(e["case"]), re.compile(e["difference"]), e["reason"]) for e in entries
-        ]
-        self.counts = collections.Counter()
-
-    def split(self, case, found):
-        """Returns the unexplained differences, and the reasons for the explained ones."""
-        unexplained, reasons = [], []
-        for difference in found:
-            for i, (case_pattern, difference_pattern, reason) in enumerate(self.entries):
-                if case_pattern.fullmatch(case) and difference_pattern.fullmatch(difference):
-                    self.counts[i] += 1
-                    reasons.append(reason)
-                    break
-            else:
-                unexplained.append(difference)
-        return unexplained, reasons
-
-    def unused(self):
-        """Returns the entries that matched no difference."""
-        return [
-            f"{case.pattern} | {difference.pattern}"
-            for i, (case, difference, _) in enumerate(self.entries)
-            if not self.counts[i]
-        ]
-
-
 def abbreviate(value):
     text = re.sub(r"\s+", " ", repr(value))
     return text if len(text) <= 160 else f"{text[:160]}... ({len(text)} characters)"
-
-
-def error_codes(response):
-    """Returns the distinct nonzero error codes of a response, in order of appearance."""
-    found = []
-
-    def walk(value):
-        if isinstance(value, dict):
-            for key, inner in value.items():
-                if key in ("ErrorCode", "PartitionErrorCode") and inner and inner not in found:
-                    found.append(inner)
-                walk(inner)
-        elif isinstance(value, list):
-            for inner in value:
-                walk(inner)
-
-    walk(response)
-    return found

@@ -4,11 +4,15 @@ import base64
 import hashlib
 import hmac
 
-from protocol import CLOSED, Connection
-from side import RESPONSE_TIMEOUT_S
+from harness.protocol import CLOSED
 
-from .fixture import plain_token
+from ..errors import codes
+from .sandbox import plain_token
 
+# The last request of a conversation is denied if an ordinary user has logged in.
+AUTHENTICATED = codes("CLUSTER_AUTHORIZATION_FAILED")
+FAILED, ILLEGAL_STATE = codes("SASL_AUTHENTICATION_FAILED"), codes("ILLEGAL_SASL_STATE")
+UNSUPPORTED = codes("UNSUPPORTED_SASL_MECHANISM")
 SCRAM_HASHES = {"SCRAM-SHA-256": "sha256", "SCRAM-SHA-512": "sha512"}
 
 
@@ -19,8 +23,8 @@ def salted_password(mechanism, password, salt, iterations):
 class Conversation:
     """Each step returns the conversation, and does nothing once the connection is closed."""
 
-    def __init__(self, side, address):
-        self.protocol, self.connection = side.protocol, Connection(address, RESPONSE_TIMEOUT_S)
+    def __init__(self, broker, listener="CLIENT"):
+        self.protocol, self.connection = broker.protocol, broker.open_connection(listener)
         self.steps, self.last = {}, None
 
     def exchange(self, name, frame, decode):

@@ -4,11 +4,12 @@ A principal such as `Group:Read+Topic:Describe` has these rights on all resource
 with `granted`. Only the super user has rights on the `hidden` ones.
 """
 
-from compare import ByPrincipal, error_codes
-from data_cases import codes
+import functools
 
+from ..cases import ByPrincipal, Case
+from ..errors import codes, error_codes
 from .acls import CLUSTER_NAME, LITERAL, OPERATIONS, PREFIXED, acl
-from .fixture import Client, Fixture
+from .sandbox import Client, Sandbox
 
 SUPER_USER, NO_RIGHTS = "super user", "no rights"
 TYPES = ("Topic", "Group", "TransactionalId", "Cluster")
@@ -51,8 +52,6 @@ DENIALS = codes(
 ANYONE = ""
 ONE = ("granted",)
 MIXED = ("hidden", "granted", "hidden-missing", "granted-missing")
-# The APIs that a matrix has sent in this run.
-SENT_APIS = set()
 
 
 def has_right(principal, right):
@@ -80,14 +79,14 @@ def is_not_denied(response):
     return not denials(response)
 
 
-class Matrix(Fixture):
-    def __init__(self, side, scope, prefix=None):
+class Matrix(Sandbox):
+    def __init__(self, broker, prefix=None):
         """With `prefix`, the principals have their rights on the real names that start with it."""
-        super().__init__(side, scope)
+        super().__init__(broker)
         self.clients, acls = {}, []
         for index, principal in enumerate(PRINCIPALS):
             user = "admin" if principal == SUPER_USER else f"user{index}"
-            self.clients[principal] = Client(side, user, index)
+            self.clients[principal] = Client(broker, user, index)
             for grant in principal.split("+") if ":" in principal else ():
                 pattern = (prefix or self.name("granted"), PREFIXED)
                 if "Cluster:" in grant:
@@ -102,8 +101,7 @@ class Matrix(Fixture):
         reduces a response to the part that is compared. Kafka must allow exactly the principals
         that satisfy `needs`, unless that is None. `allowed` reads that decision from a response.
         """
-        SENT_APIS.add(api)
-        versions = self.side.versions(api)
+        versions = self.broker.versions(api)
         for version in only or sorted({versions[0], versions[-1], *also}):
             responses = {}
             for principal, client in self.clients.items():
@@ -129,8 +127,27 @@ class Matrix(Fixture):
             p for p, response in responses.items() if is_decoded(response) and allowed(response)
         ]
         expected = None if needs is None else [p for p in responses if satisfies(p, needs)]
-        return name, ByPrincipal(responses, actual), expected
+        return Case(name, ByPrincipal(responses, actual), expected)
 
 
 def is_decoded(response):
     return not isinstance(response, str)
+
+
+def covers(*apis):
+    """Declares and checks that a test sends these APIs as every principal. See test_coverage.py."""
+
+    def decorate(generate_cases):
+        @functools.wraps(generate_cases)
+        def checked(broker):
+            missing = set(apis)
+            for case in generate_cases(broker):
+                if set(case.response) == set(PRINCIPALS):
+                    missing.discard(case.name.split()[0])
+                yield case
+            assert not missing, f"the test did not send {sorted(missing)} as every principal"
+
+        checked.covered_apis = apis
+        return checked
+
+    return decorate

@@ -1,28 +1,29 @@
-"""The SASL state machine, SASL/PLAIN, and session lifetimes (KIP-368).
-
-A conversation of alice ends with CLUSTER_AUTHORIZATION_FAILED if she is authenticated.
-"""
+"""The SASL state machine, SASL/PLAIN, and session lifetimes (KIP-368)."""
 
 import time
 
-from data_cases import codes
+from ..cases import Case, closes_connections, differential
+from ..errors import codes
+from .conversation import (
+    AUTHENTICATED,
+    FAILED,
+    ILLEGAL_STATE,
+    UNSUPPORTED,
+    Conversation,
+    salted_password,
+)
+from .sandbox import Sandbox, plain_token
+from .settings import SESSION_LIFETIME_S
 
-from .conversation import Conversation, salted_password
-from .fixture import Fixture, plain_token
-
-AUTHENTICATED = codes("CLUSTER_AUTHORIZATION_FAILED")
-FAILED, ILLEGAL_STATE = codes("SASL_AUTHENTICATION_FAILED"), codes("ILLEGAL_SASL_STATE")
-UNSUPPORTED = codes("UNSUPPORTED_SASL_MECHANISM")
 ALICE = plain_token("alice")
-# connections.max.reauth.ms of the EXPIRING listener.
-SESSION_LIFETIME_S = 3
 
 
-def sasl_states(side):
-    Fixture(side, "sasl")
+@differential
+def test_sasl_states(broker):
+    Sandbox(broker)
 
     def new():
-        return Conversation(side, side.sasl_addresses[0])
+        return Conversation(broker)
 
     def versions(conversation, name="differential"):
         return conversation.request(
@@ -30,34 +31,36 @@ def sasl_states(side):
         )
 
     def case(name, conversation, expected):
-        return f"SASL: {name}", conversation.finish(), expected
+        return Case(f"SASL: {name}", conversation.finish(), expected)
 
-    for v in side.versions("SaslAuthenticate"):
-        yield case(f"PLAIN with SaslAuthenticate v{v}", new().plain(version=v), AUTHENTICATED)
+    for version in broker.versions("SaslAuthenticate"):
+        yield case(
+            f"PLAIN with SaslAuthenticate v{version}", new().plain(version=version), AUTHENTICATED
+        )
     yield case("a super user", new().plain("admin"), [])
     yield case("ApiVersions first", versions(new()).plain(), AUTHENTICATED)
     yield case("ApiVersions twice", versions(versions(new())).plain(), [])
     expected = codes("INVALID_REQUEST") + AUTHENTICATED
     yield case("ApiVersions after an invalid one", versions(versions(new(), "?")).plain(), expected)
-    future = side.protocol.header(18, 99, flexible=True) + b"\1\1\0"
+    future = broker.protocol.header(18, 99, flexible=True) + b"\1\1\0"
     conversation = new().exchange(
-        "ApiVersions", future, lambda data: side.protocol.decode_response("ApiVersions", 0, data)
+        "ApiVersions", future, lambda data: broker.protocol.decode_response("ApiVersions", 0, data)
     )
     expected = codes("UNSUPPORTED_VERSION") + AUTHENTICATED
     yield case("ApiVersions after a future version", versions(conversation).plain(), expected)
 
     steps = {}
-    for api in side.protocol.keys:
-        is_removed = side.protocol.messages[api + "Request"]["validVersions"] == "none"
-        if not is_removed and api not in ("ApiVersions", "SaslHandshake") and side.versions(api):
-            steps[api] = new().request(api, side.versions(api)[-1]).finish()
-    yield "SASL: every other API before the handshake", steps, []
+    for api in broker.protocol.keys:
+        is_removed = broker.protocol.messages[api + "Request"]["validVersions"] == "none"
+        if not is_removed and api not in ("ApiVersions", "SaslHandshake") and broker.versions(api):
+            steps[api] = new().request(api, broker.versions(api)[-1]).finish()
+    yield Case("SASL: every other API before the handshake", steps, [])
     yield case("a token without a handshake", new().raw(ALICE), [])
 
     for mechanism in ("NO-SUCH", "", "plain", "GSSAPI", "OAUTHBEARER"):
         yield case(f"mechanism '{mechanism}'", new().handshake(mechanism).plain(), UNSUPPORTED)
     yield case("an unknown mechanism in v0", new().handshake("NO-SUCH", 0), UNSUPPORTED)
-    conversation = Conversation(side, side.sasl_addresses[1]).handshake("SCRAM-SHA-512")
+    conversation = Conversation(broker, "EXPIRING").handshake("SCRAM-SHA-512")
     yield case("a mechanism of another listener", conversation, UNSUPPORTED)
     yield case("a second handshake", new().handshake().handshake(), ILLEGAL_STATE)
     yield case("ApiVersions after the handshake", versions(new().handshake()), ILLEGAL_STATE)
@@ -95,23 +98,25 @@ def sasl_states(side):
     yield case(
         "a second login without a session lifetime", conversation, ILLEGAL_STATE + AUTHENTICATED
     )
-    conversation = Conversation(side, side.address).plain()
+    conversation = Conversation(broker, "PLAINTEXT").plain()
     yield case("a login on a PLAINTEXT listener", conversation, ILLEGAL_STATE)
 
 
-def sasl_sessions(side):
-    f = Fixture(side, "lifetime")
+@closes_connections("authentication has failed|session has expired|during a SASL exchange")
+@differential
+def test_sasl_sessions(broker):
+    sandbox = Sandbox(broker)
     salted = salted_password("SCRAM-SHA-256", "alice-password", b"salt", 4096)
     alice = {"Name": "alice", "Mechanism": 1}
     credential = {**alice, "Iterations": 4096, "Salt": b"salt", "SaltedPassword": salted}
-    f.prepare("AlterUserScramCredentials", 0, {"Upsertions": [credential]})
-    f.barrier()
+    sandbox.prepare("AlterUserScramCredentials", 0, {"Upsertions": [credential]})
+    sandbox.admin.wait_for_metadata()
 
     def new():
-        return Conversation(side, side.sasl_addresses[1])
+        return Conversation(broker, "EXPIRING")
 
     def case(name, conversation, expected):
-        return f"SASL, with a session lifetime: {name}", conversation.finish(), expected
+        return Case(f"SASL, with a session lifetime: {name}", conversation.finish(), expected)
 
     yield case("a login", new().plain(), AUTHENTICATED)
     yield case("re-authentication", new().plain().plain(), AUTHENTICATED)
@@ -120,7 +125,7 @@ def sasl_sessions(side):
     yield case("re-authentication with a wrong password", conversation, FAILED)
     conversation = new().plain().scram("SCRAM-SHA-256", "alice", "alice-password")
     yield case("re-authentication with another mechanism", conversation, [])
-    f.prepare("AlterUserScramCredentials", 0, {"Deletions": [alice]})
+    sandbox.prepare("AlterUserScramCredentials", 0, {"Deletions": [alice]})
     conversation = new().plain().handshake("NO-SUCH")
     yield case("re-authentication with an unknown mechanism", conversation, [])
     conversation = new().plain().handshake().request("ListGroups", 0)

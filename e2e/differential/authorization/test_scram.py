@@ -1,11 +1,17 @@
 """The SCRAM credential APIs, and logins with the credentials that they store."""
 
-from data_cases import codes
-
-from .conversation import SCRAM_HASHES, Conversation, salted_password
-from .fixture import Fixture
-from .matrix import Matrix
-from .sasl_cases import AUTHENTICATED, FAILED, UNSUPPORTED
+from ..cases import Case, differential
+from ..errors import codes
+from .conversation import (
+    AUTHENTICATED,
+    FAILED,
+    SCRAM_HASHES,
+    UNSUPPORTED,
+    Conversation,
+    salted_password,
+)
+from .matrix import Matrix, covers
+from .sandbox import Sandbox
 
 ALTER, DESCRIBE = "AlterUserScramCredentials", "DescribeUserScramCredentials"
 SHA256, SHA512 = 1, 2
@@ -28,25 +34,28 @@ def users(*names):
     return {"Users": [{"Name": name} for name in names]}
 
 
-def scram_rights(side):
-    m = Matrix(side, "scram")
-    m.prepare(ALTER, 0, {"Upsertions": [upsertion(m.name("existing"))]})
+@differential
+@covers("AlterUserScramCredentials", "DescribeUserScramCredentials")
+def test_scram_rights(broker):
+    matrix = Matrix(broker)
+    matrix.prepare(ALTER, 0, {"Upsertions": [upsertion(matrix.name("existing"))]})
 
     def alter(_, client):
-        new = upsertion(m.name(f"user{client.index}"))
-        return {"Upsertions": [new], "Deletions": [deletion(m.name("missing"))]}
+        new = upsertion(matrix.name(f"user{client.index}"))
+        return {"Upsertions": [new], "Deletions": [deletion(matrix.name("missing"))]}
 
-    yield from m.cases(ALTER, "an upsertion and a deletion", alter, "Cluster:Alter")
-    m.barrier()
-    body = users(m.name("existing"), m.name("missing"))
-    yield from m.cases(DESCRIBE, "an existing and a missing user", body, "Cluster:Describe")
-    yield from m.cases(DESCRIBE, "all users", users(), "Cluster:Describe")
+    yield from matrix.cases(ALTER, "an upsertion and a deletion", alter, "Cluster:Alter")
+    matrix.admin.wait_for_metadata()
+    body = users(matrix.name("existing"), matrix.name("missing"))
+    yield from matrix.cases(DESCRIBE, "an existing and a missing user", body, "Cluster:Describe")
+    yield from matrix.cases(DESCRIBE, "all users", users(), "Cluster:Describe")
 
 
-def scram_credentials(side):
-    f = Fixture(side, "credentials")
-    user, other, escaped = f.name("user"), f.name("other"), f.name("a=b,c")
-    valid, both = upsertion(user), f.name("both")
+@differential
+def test_scram_credentials(broker):
+    sandbox = Sandbox(broker)
+    user, other, escaped = sandbox.name("user"), sandbox.name("other"), sandbox.name("a=b,c")
+    valid, both = upsertion(user), sandbox.name("both")
 
     for name, upsertions, deletions, expected in (
         ("an empty request", [], [], []),
@@ -76,24 +85,26 @@ def scram_credentials(side):
         ("a short salted password", [upsertion(other) | {"SaltedPassword": b"x"}], [], []),
     ):
         body = {"Upsertions": upsertions, "Deletions": deletions}
-        yield f"{ALTER} v0: {name}", f.compared(f.admin, ALTER, 0, body), expected
-        yield f.state(f"{ALTER} v0: {name}, the user afterwards", DESCRIBE, 0, users(user))
+        yield Case(f"{ALTER} v0: {name}", sandbox.compared(sandbox.admin, ALTER, 0, body), expected)
+        yield sandbox.state(f"{ALTER} v0: {name}, the user afterwards", DESCRIBE, 0, users(user))
 
-    f.send(f.admin, ALTER, 0, {"Deletions": [deletion(both)]})
-    f.send(f.admin, ALTER, 0, {"Deletions": [deletion(both, SHA512)]})
-    f.prepare(ALTER, 0, {"Upsertions": [upsertion(other)]})
-    f.barrier()
+    sandbox.send(sandbox.admin, ALTER, 0, {"Deletions": [deletion(both)]})
+    sandbox.send(sandbox.admin, ALTER, 0, {"Deletions": [deletion(both, SHA512)]})
+    sandbox.prepare(ALTER, 0, {"Upsertions": [upsertion(other)]})
+    sandbox.admin.wait_for_metadata()
     for name, body, expected in (
         ("a null list", {"Users": None}, []),
         ("a duplicate", users(user, user, other), DUPLICATE),
         ("an empty name", users(""), NOT_FOUND),
     ):
-        yield f"{DESCRIBE} v0: {name}", f.compared(f.admin, DESCRIBE, 0, body), expected
+        yield Case(
+            f"{DESCRIBE} v0: {name}", sandbox.compared(sandbox.admin, DESCRIBE, 0, body), expected
+        )
 
     def login(name, expected, mechanism=SHA256, user=user, password="password", **options):
-        conversation = Conversation(side, side.sasl_addresses[0])
+        conversation = Conversation(broker)
         conversation.scram(MECHANISMS[mechanism], user, password, **options)
-        return f"{MECHANISMS[mechanism]}: {name}", conversation.finish(), expected
+        return Case(f"{MECHANISMS[mechanism]}: {name}", conversation.finish(), expected)
 
     for mechanism in MECHANISMS:
         yield login("a login", AUTHENTICATED, mechanism)
@@ -101,12 +112,12 @@ def scram_credentials(side):
     yield login("raw tokens", AUTHENTICATED, raw=True)
     yield login("a name with escaped characters", AUTHENTICATED, user=escaped)
     yield login("another nonce", FAILED, nonce="clientnonceother")
-    yield login("an unknown user", FAILED, user=f.name("missing"))
+    yield login("an unknown user", FAILED, user=sandbox.name("missing"))
     yield login("a user of another mechanism", FAILED, SHA512, other)
-    f.prepare(
+    sandbox.prepare(
         ALTER, 0, {"Upsertions": [upsertion(user, password="new")], "Deletions": [deletion(other)]}
     )
-    f.barrier()
+    sandbox.admin.wait_for_metadata()
     yield login("a changed password", AUTHENTICATED, password="new")
     yield login("the previous password", FAILED)
     yield login("an unknown user, after its deletion", FAILED, user=other)

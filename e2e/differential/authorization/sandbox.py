@@ -1,18 +1,18 @@
-"""The clients and resources of one case group, and the form in which responses are compared.
+"""The clients and resources of one test, and the form in which responses are compared.
 
 Resources are identified by labels. A resource's real name is its label with a prefix that is
-unique to the broker, the run and the case group. Responses are compared with the labels.
+unique to the test. Responses are compared with the labels.
 """
 
 import hashlib
-import itertools
 import uuid
 
-from compare import error_codes
-from protocol import NO_RESPONSE, batch
-from side import READY_TIMEOUT_S, Side
-from transaction_client import RETRIABLE, await_coordinators, poll, succeeded
+from harness.protocol import NO_RESPONSE, batch
 
+from ..broker import NAME_PREFIX, BrokerClient
+from ..cases import Case
+from ..errors import succeeded
+from ..transactions import wait_for_coordinators
 from .acls import MATCH_ALL
 
 # The first of these fields that is set identifies a list item.
@@ -22,22 +22,21 @@ KEY_FIELDS = (
 )
 ACL_FIELDS = ("ResourceType", "ResourceName", "PatternType")
 ACL_FIELDS += ("Principal", "Host", "Operation", "PermissionType")
-BARRIER_VALUES = itertools.count(1_000_000_000)
 
 
 def plain_token(user):
     return f"\0{user}\0{user}-password".encode()
 
 
-class Client(Side):
-    """A connection that is authenticated with SASL/PLAIN. `index` is unique in its case group."""
+class Client(BrokerClient):
+    """A connection that is authenticated with SASL/PLAIN. `index` is unique in its test."""
 
-    def __init__(self, side, user, index=0):
-        super().__init__(side.protocol, side.sasl_addresses[0], side.tag, side.run_id)
+    def __init__(self, broker, user, index=0):
         self.user, self.index = user, index
-        self.log_in()
+        super().__init__(broker.node, broker.scope, broker.cleanup, "CLIENT")
 
-    def log_in(self):
+    def connect(self):
+        super().connect()
         for api, body in (
             ("SaslHandshake", {"Mechanism": "PLAIN"}),
             ("SaslAuthenticate", {"AuthBytes": plain_token(self.user)}),
@@ -47,30 +46,22 @@ class Client(Side):
             response = (
                 data if isinstance(data, str) else self.protocol.decode_response(api, 1, data)
             )
-            assert succeeded(response), f"{self.address} rejected {self.user}: {response}"
-
-    def reconnect(self):
-        super().reconnect()
-        self.log_in()
+            assert succeeded(response), f"{self} rejected {self.user}: {response}"
 
 
-class Fixture:
-    """Starts a case group without any ACL. `admin` is a super user."""
+class Sandbox:
+    """Starts a test without any ACL. `admin` is a super user."""
 
-    def __init__(self, side, scope):
-        self.side, self.admin = side, Client(side, "admin")
-        self.admin.run_id += f"-{scope}"
+    def __init__(self, broker):
+        self.broker, self.admin = broker, Client(broker, "admin")
         self.name = self.admin.name
-        await_coordinators(self.admin)
+        wait_for_coordinators(self.admin)
         self.set_acls([])
 
     def send(self, client, api, version, body):
         """Sends a request, retries it while a coordinator is busy, and returns the response."""
-        response = poll(
-            lambda: client.request(api, version, body),
-            lambda response: not set(error_codes(response)) & set(RETRIABLE),
-        )
-        assert response != NO_RESPONSE, f"{client.address} did not respond to {api} v{version}"
+        response = client.request_with_retries(api, version, body)
+        assert response != NO_RESPONSE, f"{client} did not respond to {api} v{version}"
         return response
 
     def prepare(self, api, version, body):
@@ -79,7 +70,7 @@ class Fixture:
 
     def prepare_as(self, client, api, version, body):
         response = self.send(client, api, version, body)
-        assert succeeded(response), f"{client.address} rejected {api}: {response}"
+        assert succeeded(response), f"{client} rejected {api}: {response}"
         return response
 
     def compared(self, client, api, version, body):
@@ -87,34 +78,14 @@ class Fixture:
 
     def state(self, name, api, version, body, view=lambda response: response):
         """Returns a case with what the super user sees, which shows the effects of requests."""
-        self.barrier()
-        return name, view(self.compared(self.admin, api, version, body)), None
-
-    def barrier(self):
-        """Waits until the broker has applied all metadata changes, by changing a client quota.
-
-        Kafka publishes the ACLs of a metadata update after its quotas. The first change is
-        therefore completely applied only when the second one is visible.
-        """
-        entity = [{"EntityType": "client-id", "EntityName": "barrier"}]
-        query = {"Components": [{"EntityType": "client-id", "MatchType": 0, "Match": "barrier"}]}
-        for value in itertools.islice(BARRIER_VALUES, 2):
-            quota = {"Key": "producer_byte_rate", "Value": value}
-            self.prepare("AlterClientQuotas", 1, {"Entries": [{"Entity": entity, "Ops": [quota]}]})
-
-            def is_visible(response, quota=quota):
-                return any(quota in entry["Values"] for entry in response["Entries"])
-
-            response = poll(
-                lambda: self.prepare("DescribeClientQuotas", 1, query), is_visible, READY_TIMEOUT_S
-            )
-            assert is_visible(response), f"{self.admin.address} did not apply a metadata change"
+        self.admin.wait_for_metadata()
+        return Case(name, view(self.compared(self.admin, api, version, body)))
 
     def set_acls(self, acls):
         self.prepare("DeleteAcls", 3, {"Filters": [MATCH_ALL]})
         if acls:
             self.prepare("CreateAcls", 3, {"Creations": acls})
-        self.barrier()
+        self.admin.wait_for_metadata()
 
     def create_topics(self, *labels, partitions=1, records=0):
         for label in labels:
@@ -139,13 +110,13 @@ class Fixture:
     def comparable(self, value):
         """Replaces names and topic ids with labels, and lists with maps, since their order varies.
 
-        Error messages are removed, and so are the listed resources of other case groups.
+        Error messages are removed, and so are the listed resources of other tests.
         """
         if isinstance(value, str):
             return value.replace(self.name(""), "")
         if isinstance(value, list):
             items = [self.comparable(item) for item in value]
-            items = [item for item in items if not str(key_of(item)).startswith("diff-")]
+            items = [item for item in items if not str(key_of(item)).startswith(NAME_PREFIX)]
             by_key = {key_of(item): item for item in items}
             return items if None in by_key or len(by_key) < len(items) else by_key
         if not isinstance(value, dict):
@@ -170,7 +141,7 @@ def key_of(item):
         return None
     if "ResourceName" in item or "Principal" in item:
         name = item.get("ResourceName", "")
-        if name.startswith("diff-"):
+        if name.startswith(NAME_PREFIX):
             return name
         return "/".join(str(item[field]) for field in ACL_FIELDS if field in item)
     return next((str(item[f]) for f in KEY_FIELDS if item.get(f) not in (None, "")), None)

@@ -1,22 +1,44 @@
 """Authorization of the requests that concern the whole cluster, and of those that need no right."""
 
-from cluster_cases import CLUSTER_METADATA, UNKNOWN_BROKER
-
-from .matrix import ANYONE, MIXED, SENT_APIS, Matrix, denials
+from ..broker import CLIENT_INFO, CLUSTER_METADATA, UNKNOWN_BROKER
+from ..cases import differential
+from .matrix import ANYONE, MIXED, Matrix, covers, denials
 
 DESCRIBE, ALTER = "Cluster:Describe", "Cluster:Alter"
 
 
-def cluster(side):
-    m = Matrix(side, "cluster")
-    m.create_topics("granted", "hidden")
+@differential
+@covers(
+    "DescribeCluster",
+    "AlterClientQuotas",
+    "DescribeClientQuotas",
+    "ElectLeaders",
+    "AlterPartitionReassignments",
+    "ListPartitionReassignments",
+    "AlterReplicaLogDirs",
+    "UpdateFeatures",
+    "UnregisterBroker",
+    "DescribeLogDirs",
+    "DescribeQuorum",
+    "AddRaftVoter",
+    "RemoveRaftVoter",
+    "UpdateRaftVoter",
+    "ApiVersions",
+    "GetTelemetrySubscriptions",
+    "PushTelemetry",
+    "SaslHandshake",
+    "SaslAuthenticate",
+)
+def test_cluster(broker):
+    matrix = Matrix(broker)
+    matrix.create_topics("granted", "hidden")
     user = [{"EntityType": "user", "EntityName": "quota-user"}]
     quota = {"Entity": user, "Ops": [{"Key": "producer_byte_rate", "Value": 1e9}]}
     quotas = {"Components": [{"EntityType": "user", "MatchType": 0, "Match": "quota-user"}]}
-    partitions = m.topics(MIXED, "Topic", Partitions=[0])
+    partitions = matrix.topics(MIXED, "Topic", Partitions=[0])
     feature = {"Feature": "group.version", "MaxVersionLevel": 1}
-    reassignments = m.topics(MIXED, Partitions=[{"PartitionIndex": 0, "Replicas": [1]}])
-    moves = [{"Path": "/no/such", "Topics": m.topics(MIXED, Partitions=[0])}]
+    reassignments = matrix.topics(MIXED, Partitions=[{"PartitionIndex": 0, "Replicas": [1]}])
+    moves = [{"Path": "/no/such", "Topics": matrix.topics(MIXED, Partitions=[0])}]
     for api, body, needs, also in (
         ("DescribeCluster", {"IncludeClusterAuthorizedOperations": True}, ANYONE, []),
         (
@@ -30,7 +52,7 @@ def cluster(side):
         ("AlterPartitionReassignments", {"Topics": reassignments}, ALTER, []),
         (
             "ListPartitionReassignments",
-            {"Topics": m.topics(MIXED, PartitionIndexes=[0])},
+            {"Topics": matrix.topics(MIXED, PartitionIndexes=[0])},
             DESCRIBE,
             [],
         ),
@@ -38,8 +60,8 @@ def cluster(side):
         ("UpdateFeatures", {"FeatureUpdates": [feature]}, ALTER, [1]),
         ("UnregisterBroker", {"BrokerId": UNKNOWN_BROKER}, ALTER, []),
     ):
-        yield from m.cases(api, "a valid request", body, needs, also)
-    yield from m.cases(
+        yield from matrix.cases(api, "a valid request", body, needs, also)
+    yield from matrix.cases(
         "DescribeLogDirs",
         "a valid request",
         {"Topics": partitions},
@@ -52,7 +74,9 @@ def cluster(side):
         return {"ErrorCode": response["ErrorCode"], "Topics": list(response["Topics"])}
 
     body = {"Topics": [{"TopicName": CLUSTER_METADATA, "Partitions": [{"PartitionIndex": 0}]}]}
-    yield from m.cases("DescribeQuorum", "a valid request", body, DESCRIBE, view=quorum_summary)
+    yield from matrix.cases(
+        "DescribeQuorum", "a valid request", body, DESCRIBE, view=quorum_summary
+    )
 
     # The voter requests are invalid, so that they change nothing. Kafka serves UpdateRaftVoter only
     # on its controller listener, so explained.toml specifies the other broker's decisions.
@@ -62,21 +86,13 @@ def cluster(side):
         ("RemoveRaftVoter", ALTER),
         ("UpdateRaftVoter", None),
     ):
-        yield from m.cases(api, "another cluster's voter", voter, needs, view=denials)
+        yield from matrix.cases(api, "another cluster's voter", voter, needs, view=denials)
 
-    client_info = {"ClientSoftwareName": "differential", "ClientSoftwareVersion": "1"}
     for api, body in (
-        ("ApiVersions", client_info),
+        ("ApiVersions", CLIENT_INFO),
         ("GetTelemetrySubscriptions", {}),
         ("PushTelemetry", {"ClientInstanceId": b"unknown-instance"}),
     ):
-        yield from m.cases(api, "no right is needed", body, ANYONE, view=denials)
+        yield from matrix.cases(api, "no right is needed", body, ANYONE, view=denials)
     for api, body in (("SaslHandshake", {"Mechanism": "PLAIN"}), ("SaslAuthenticate", {})):
-        yield from m.cases(api, "after authentication", body, ANYONE)
-
-
-def coverage(side):
-    """Lists the advertised APIs that the earlier groups did not send to all principals."""
-    advertised = {api["ApiKey"] for api in side.request("ApiVersions", 0, {})["ApiKeys"]}
-    untested = advertised - {side.protocol.keys[api] for api in SENT_APIS}
-    yield "every advertised API has a case", {"UntestedKeys": str(sorted(untested))}, None
+        yield from matrix.cases(api, "after authentication", body, ANYONE)

@@ -5,15 +5,18 @@ These cases mainly compare whether the broker closes the connection.
 
 import struct
 
-CLIENT_INFO = {"ClientSoftwareName": "differential", "ClientSoftwareVersion": "1"}
+from .broker import CLIENT_INFO
+from .cases import Case, closes_connections, differential
+
 TLS_HELLO = bytes.fromhex("16030100c8010000c40303") + bytes(194)
 
 
-def frames(side):
-    protocol = side.protocol
-    metadata = protocol.request(
-        "Metadata", 12, {"Topics": [{"Name": "x" * 20}], "AllowAutoTopicCreation": False}
-    )
+@closes_connections(".+")  # Each malformed frame has its own reason.
+@differential
+def test_malformed_frames(broker):
+    protocol = broker.protocol
+    body = {"Topics": [{"Name": "x" * 20}], "AllowAutoTopicCreation": False}
+    metadata = protocol.request("Metadata", 12, body)
     metadata_v1 = protocol.request("Metadata", 1, {"Topics": []})
     header_v12, header_v1 = protocol.header(3, 12, flexible=True), protocol.header(3, 1)
     malformed = (
@@ -38,25 +41,15 @@ def frames(side):
     )
     for name, frame in malformed:
         version = 12 if frame.startswith(header_v12) else 1
-        response = side.send_frame(frame, "Metadata", version)
+        response = broker.send_frame(frame, "Metadata", version)
         if isinstance(response, dict):
             response["Topics"] = len(response["Topics"])
-        yield f"frame: {name}", response, None
-    produce = protocol.request(
-        "Produce",
-        9,
-        {
-            "TransactionalId": None,
-            "Acks": -1,
-            "TimeoutMs": 1_000,
-            "TopicData": [{"Name": "x", "PartitionData": [{"Index": 0, "Records": b"y" * 40}]}],
-        },
-    )
-    yield (
-        "frame: Produce whose records are longer than the frame",
-        side.send_frame(produce[:-20], "Produce", 9),
-        None,
-    )
+        yield Case(f"frame: {name}", response)
+    topic_data = [{"Name": "x", "PartitionData": [{"Index": 0, "Records": b"y" * 40}]}]
+    body = {"TransactionalId": None, "Acks": -1, "TimeoutMs": 1_000, "TopicData": topic_data}
+    produce = protocol.request("Produce", 9, body)
+    response = broker.send_frame(produce[:-20], "Produce", 9)
+    yield Case("frame: Produce whose records are longer than the frame", response)
     for name, data in (
         ("length 0", struct.pack(">i", 0)),
         ("length -1", struct.pack(">i", -1)),
@@ -65,39 +58,27 @@ def frames(side):
         ("a TLS hello", TLS_HELLO),
         ("an HTTP GET", b"GET / HTTP/1.1\r\n\r\n"),
     ):
-        side.connection.raw(data)
-        yield f"frame: {name}", side.receive("Metadata", 1), None
+        broker.connection.raw(data)
+        yield Case(f"frame: {name}", broker.receive("Metadata", 1))
     tagged = (
         protocol.header(18, 3)
         + b"\x01\x63\x02ab"
         + protocol.encode("ApiVersionsRequest", 3, CLIENT_INFO)
     )
-    yield (
-        "header: an unknown tagged field is skipped",
-        only_error_code(side.send_frame(tagged, "ApiVersions", 3)),
-        [],
-    )
+    response = only_error_code(broker.send_frame(tagged, "ApiVersions", 3))
+    yield Case("header: an unknown tagged field is skipped", response, [])
     body = protocol.encode("MetadataRequest", 12, {"Topics": []})[:-1] + b"\x01\x63\x02ab"
-    yield (
-        "body: an unknown tagged field is skipped",
-        side.send_frame(header_v12 + body, "Metadata", 12),
-        None,
-    )
+    response = broker.send_frame(header_v12 + body, "Metadata", 12)
+    yield Case("body: an unknown tagged field is skipped", response)
     no_client_id = struct.pack(">hhih", 18, 0, 7, -1)
-    yield (
-        "header: no client id",
-        only_error_code(side.send_frame(no_client_id, "ApiVersions", 0)),
-        [],
-    )
+    response = only_error_code(broker.send_frame(no_client_id, "ApiVersions", 0))
+    yield Case("header: no client id", response, [])
     for n in range(1, 4):
-        side.connection.send(protocol.request("Metadata", 1, {"Topics": []}, correlation=n))
+        broker.connection.send(protocol.request("Metadata", 1, {"Topics": []}, correlation=n))
     for n in range(1, 4):
-        yield f"pipelined: response {n}", side.receive("Metadata", 1), None
-    yield (
-        "the broker still serves requests after the malformed frames",
-        only_error_code(side.request("ApiVersions", 0, {})),
-        [],
-    )
+        yield Case(f"pipelined: response {n}", broker.receive("Metadata", 1))
+    response = only_error_code(broker.request("ApiVersions", 0, {}))
+    yield Case("the broker still serves requests after the malformed frames", response, [])
 
 
 def only_error_code(response):

@@ -6,12 +6,11 @@ busy, and a request that ends a transaction returns only after the markers are w
 
 import dataclasses
 import struct
-import time
 
-from compare import error_codes
-from data_cases import codes, fetch
-from protocol import batch, crc32c
-from side import READY_TIMEOUT_S, Side
+from harness.protocol import batch, crc32c
+
+from .broker import READY_TIMEOUT_S, RETRY_TIMEOUT_S, BrokerClient, poll
+from .errors import succeeded
 
 OFFSETS_TOPIC, STATE_TOPIC = "__consumer_offsets", "__transaction_state"
 TRANSACTIONAL, CONTROL = 0x10, 0x20
@@ -20,14 +19,6 @@ COMMIT, ABORT = True, False
 OUTCOMES = {"commit": COMMIT, "abort": ABORT}
 # Long enough that no transaction times out during a run.
 TRANSACTION_TIMEOUT_MS = 600_000
-RETRY_TIMEOUT_S = 10
-RETRIABLE = codes(
-    "COORDINATOR_LOAD_IN_PROGRESS",
-    "COORDINATOR_NOT_AVAILABLE",
-    "NOT_COORDINATOR",
-    "NOT_ENOUGH_REPLICAS",
-    "CONCURRENT_TRANSACTIONS",
-)
 # Kafka returns most lists in hash order, so they are sorted by the first of these fields they have.
 SORT_FIELDS = ("Name", "Topic", "TransactionalId", "Key", "PartitionIndex", "Index", "Producer")
 
@@ -46,46 +37,18 @@ V1 = TransactionProtocol("V1", produce=11, offset_commit=4, end=4)
 V2 = TransactionProtocol("V2", produce=12, offset_commit=5, end=5)
 
 
-def cases_of(prefix):
-    """Returns a function that builds a case from a name, a response and Kafka's error names."""
-    return lambda name, response, *errors: (f"{prefix}: {name}", response, codes(*errors))
+def send(broker, api, version, body, timeout_s=RETRY_TIMEOUT_S):
+    return comparable(broker, broker.request_with_retries(api, version, body, timeout_s))
 
 
-def poll(request, is_done, timeout_s=RETRY_TIMEOUT_S):
-    """Repeats a request until `is_done` or the timeout, and returns the last response.
-
-    A timeout is not raised, because the last response then shows up as a difference.
-    """
-    deadline = time.monotonic() + timeout_s
-    while True:
-        response = request()
-        if not isinstance(response, dict) or is_done(response) or time.monotonic() > deadline:
-            return response
-        time.sleep(0.01)
-
-
-def succeeded(response):
-    return isinstance(response, dict) and not error_codes(response)
-
-
-def send(side, api, version, body, timeout_s=RETRY_TIMEOUT_S):
-    """Sends a request, retries it on RETRIABLE errors, and returns the comparable response."""
-    response = poll(
-        lambda: side.request(api, version, body),
-        lambda response: not set(error_codes(response)) & set(RETRIABLE),
-        timeout_s,
-    )
-    return comparable(side, response)
-
-
-def comparable(side, value, field=None):
+def comparable(broker, value, field=None):
     """Sorts unordered lists, and adds the label of each producer id, since the ids differ."""
     if isinstance(value, dict):
-        value = {key: comparable(side, inner, key) for key, inner in value.items()}
+        value = {key: comparable(broker, inner, key) for key, inner in value.items()}
         if value.get("ProducerId", -1) >= 0:
-            value["Producer"] = side.producer_labels.get(value["ProducerId"], "unknown")
+            value["Producer"] = broker.producer_labels.get(value["ProducerId"], "unknown")
     elif isinstance(value, list):
-        value = [comparable(side, inner) for inner in value]
+        value = [comparable(broker, inner) for inner in value]
         if field != "AbortedTransactions":
             value.sort(key=sort_key)
     return value
@@ -97,7 +60,7 @@ def sort_key(item):
     return next((item[field] for field in SORT_FIELDS if field in item), 0)
 
 
-def await_coordinators(side):
+def wait_for_coordinators(broker):
     """Makes the broker create both internal topics, and waits until it has loaded them."""
     for api, version, body in (
         ("FindCoordinator", 3, {"Key": "any", "KeyType": 0}),
@@ -106,28 +69,28 @@ def await_coordinators(side):
         ("ListTransactions", 0, {}),
         ("InitProducerId", 4, {"TransactionalId": None}),
     ):
-        response = send(side, api, version, body, READY_TIMEOUT_S)
-        assert succeeded(response), f"{side.address} rejected {api}: {response}"
+        response = send(broker, api, version, body, READY_TIMEOUT_S)
+        assert succeeded(response), f"{broker} rejected {api}: {response}"
 
 
-def create_topic(side, label, partitions=1):
+def create_topic(broker, label, partitions=1):
     """Creates a topic that keeps its records, in a single segment.
 
     The records have old timestamps and the markers current ones. By default, Kafka would roll a
     segment between them, and it returns only one segment per fetch.
     """
-    side.create(label, partitions, retention_ms=-1, segment_ms=2**62)
+    broker.create(label, partitions, retention_ms=-1, segment_ms=2**62)
 
 
-def topic_name(side, label):
-    return label if label in (OFFSETS_TOPIC, STATE_TOPIC) else side.name(label)
+def topic_name(broker, label):
+    return label if label in (OFFSETS_TOPIC, STATE_TOPIC) else broker.name(label)
 
 
-def offsets_partition(side, group):
+def offsets_partition(broker, group):
     """Returns a group's partition of the offsets topic, from Java's hash code of its id."""
-    response = side.request("Metadata", 12, {"Topics": [{"Name": OFFSETS_TOPIC}]})
+    response = broker.request("Metadata", 12, {"Topics": [{"Name": OFFSETS_TOPIC}]})
     hash_code = 0
-    for character in side.name(group):
+    for character in broker.name(group):
         hash_code = (31 * hash_code + ord(character) + 2**31) % 2**32 - 2**31
     return abs(hash_code) % len(response["Topics"][0]["Partitions"])
 
@@ -139,19 +102,19 @@ class Producer:
     A `partitions` argument maps topic labels to lists of partition indexes.
     """
 
-    side: Side
+    broker: BrokerClient
     transactional_id: str | None
     id: int = -1
     epoch: int = -1
     sequences: dict = dataclasses.field(default_factory=dict)
 
     @classmethod
-    def start(cls, side, label, epoch=0, timeout_ms=TRANSACTION_TIMEOUT_MS):
+    def start(cls, broker, label, epoch=0, timeout_ms=TRANSACTION_TIMEOUT_MS):
         """Initializes a new transactional id repeatedly, until it has the given epoch."""
-        producer = cls(side, side.name(label))
+        producer = cls(broker, broker.name(label))
         for _ in range(epoch + 1):
             response = producer.init(timeout_ms=timeout_ms)
-            assert succeeded(response), f"{side.address} failed to initialize {label}: {response}"
+            assert succeeded(response), f"{broker} failed to initialize {label}: {response}"
         return producer
 
     def copy(self, **changes):
@@ -168,18 +131,20 @@ class Producer:
         """Sends InitProducerId. With `resume`, it includes the producer's id and epoch."""
         body = self.identity() if resume else {"TransactionalId": self.transactional_id}
         body["TransactionTimeoutMs"] = timeout_ms
-        response = send(self.side, "InitProducerId", version, body, RETRY_TIMEOUT_S if retry else 0)
+        response = send(
+            self.broker, "InitProducerId", version, body, RETRY_TIMEOUT_S if retry else 0
+        )
         if succeeded(response):
-            if self.transactional_id not in self.side.producer_labels.values():
-                self.side.producer_labels[response["ProducerId"]] = self.transactional_id
+            if self.transactional_id not in self.broker.producer_labels.values():
+                self.broker.producer_labels[response["ProducerId"]] = self.transactional_id
             self.id, self.epoch = response["ProducerId"], response["ProducerEpoch"]
-        self.await_markers()
-        return comparable(self.side, response)
+        self.wait_for_markers()
+        return comparable(self.broker, response)
 
     def transaction(self, partitions, verify_only=False):
         """Returns an entry of a batched AddPartitionsToTxn request."""
         topics = [
-            {"Name": topic_name(self.side, label), "Partitions": indexes}
+            {"Name": topic_name(self.broker, label), "Partitions": indexes}
             for label, indexes in partitions.items()
         ]
         return {**self.identity(), "VerifyOnly": verify_only, "Topics": topics}
@@ -187,11 +152,11 @@ class Producer:
     def add_partitions(self, version, partitions, verify_only=False):
         entry = self.transaction(partitions, verify_only)
         body = {f"V3AndBelow{field}": entry[field] for field in (*self.identity(), "Topics")}
-        return send(self.side, "AddPartitionsToTxn", version, {**body, "Transactions": [entry]})
+        return send(self.broker, "AddPartitionsToTxn", version, {**body, "Transactions": [entry]})
 
     def add_offsets(self, version, group):
-        body = {**self.identity(), "GroupId": group and self.side.name(group)}
-        return send(self.side, "AddOffsetsToTxn", version, body)
+        body = {**self.identity(), "GroupId": group and self.broker.name(group)}
+        return send(self.broker, "AddOffsetsToTxn", version, body)
 
     def produce(self, version, topic, indexes=(0,), sequence=None, attributes=TRANSACTIONAL):
         """Sends two records to each partition, by default with the next sequence numbers."""
@@ -206,14 +171,14 @@ class Producer:
                 attributes=attributes,
             )
             data.append({"Index": index, "Records": records})
-        name = topic_name(self.side, topic)
+        name = topic_name(self.broker, topic)
         body = {
             "TransactionalId": self.transactional_id,
             "Acks": -1,
             "TimeoutMs": 30_000,
-            "TopicData": [self.side.topic(topic, version, 13, Name=name, PartitionData=data)],
+            "TopicData": [self.broker.topic(topic, Name=name, PartitionData=data)],
         }
-        response = send(self.side, "Produce", version, body)
+        response = send(self.broker, "Produce", version, body)
         if sequence is None and isinstance(response, dict):
             for result in (p for t in response["Responses"] for p in t["PartitionResponses"]):
                 key = (topic, result["Index"], self.epoch)
@@ -231,33 +196,33 @@ class Producer:
         item = {"CommittedOffset": offset, "CommittedLeaderEpoch": 0, "CommittedMetadata": metadata}
         topics = [
             {
-                "Name": self.side.name(label),
+                "Name": self.broker.name(label),
                 "Partitions": [{"PartitionIndex": index, **item} for index in indexes],
             }
             for label, indexes in partitions.items()
         ]
-        body = {**self.identity(), "GroupId": group and self.side.name(group), "Topics": topics}
-        return send(self.side, "TxnOffsetCommit", version, {**body, **member})
+        body = {**self.identity(), "GroupId": group and self.broker.name(group), "Topics": topics}
+        return send(self.broker, "TxnOffsetCommit", version, {**body, **member})
 
     def end(self, version, outcome):
         """Sends EndTxn, and adopts the id and epoch that version 5 returns."""
-        response = send(self.side, "EndTxn", version, {**self.identity(), "Committed": outcome})
+        response = send(self.broker, "EndTxn", version, {**self.identity(), "Committed": outcome})
         if succeeded(response) and version >= V2.end:
             self.id, self.epoch = response["ProducerId"], response["ProducerEpoch"]
-        self.await_markers()
+        self.wait_for_markers()
         return response
 
     def describe(self):
         body = {"TransactionalIds": [self.transactional_id]}
-        return send(self.side, "DescribeTransactions", 0, body)
+        return send(self.broker, "DescribeTransactions", 0, body)
 
-    def await_markers(self):
+    def wait_for_markers(self):
         poll(self.describe, lambda response: not state_of(response).startswith("Prepare"))
 
     def invalid_copies(self, fenced):
         """Returns (description, producer, error) for each way to misidentify this producer."""
         unmapped = "INVALID_PRODUCER_ID_MAPPING"
-        missing = self.side.name("missing")
+        missing = self.broker.name("missing")
         return (
             ("an unknown transactional id", self.copy(transactional_id=missing), unmapped),
             ("an empty transactional id", self.copy(transactional_id=""), "INVALID_REQUEST"),
@@ -277,12 +242,12 @@ def fenced_error(version, first_version):
     return "PRODUCER_FENCED" if version >= first_version else "INVALID_PRODUCER_EPOCH"
 
 
-def describe_producers(side, topic, indexes=(0,)):
-    body = {"Topics": [{"Name": side.name(topic), "PartitionIndexes": list(indexes)}]}
-    return send(side, "DescribeProducers", 0, body)
+def describe_producers(broker, topic, indexes=(0,)):
+    body = {"Topics": [{"Name": broker.name(topic), "PartitionIndexes": list(indexes)}]}
+    return send(broker, "DescribeProducers", 0, body)
 
 
-def read(side, topic, offset=0, version=12, isolation=READ_COMMITTED, **options):
+def read(broker, topic, offset=0, version=12, isolation=READ_COMMITTED, **options):
     """Fetches one partition, and replaces its records with a description of each batch.
 
     Kafka may also list aborted transactions that start after the last returned batch. Consumers
@@ -290,18 +255,20 @@ def read(side, topic, offset=0, version=12, isolation=READ_COMMITTED, **options)
     """
     fields = {"IsolationLevel": isolation}
     response = comparable(
-        side, fetch(side, version, topic, offset, request_fields=fields, **options)
+        broker, broker.fetch(version, topic, offset, request_fields=fields, **options)
     )
     for result in response["Responses"] if isinstance(response, dict) else ():
         for partition in result["Partitions"]:
-            batches = partition["Records"] = list(decode_batches(side, partition["Records"] or b""))
+            batches = partition["Records"] = list(
+                decode_batches(broker, partition["Records"] or b"")
+            )
             last_offset = batches[-1]["LastOffset"] if batches else -1
             if aborted := partition["AbortedTransactions"]:
                 aborted[:] = [a for a in aborted if a["FirstOffset"] <= last_offset]
     return response
 
 
-def decode_batches(side, data):
+def decode_batches(broker, data):
     header = struct.Struct(">qiibIhiqqqhii")
     while len(data) >= header.size:
         offset, length, leader_epoch, magic, crc, attributes, delta, *rest = header.unpack_from(
@@ -318,10 +285,28 @@ def decode_batches(side, data):
             "Attributes": attributes,
             # The broker sets a marker's timestamps from its clock.
             "Timestamps": [t > 0 if attributes & CONTROL else t for t in (first_time, max_time)],
-            "Producer": side.producer_labels.get(producer_id, min(producer_id, 0)),
+            "Producer": broker.producer_labels.get(producer_id, min(producer_id, 0)),
             "ProducerEpoch": epoch,
             "BaseSequence": sequence,
             "Count": count,
             "Records": data[header.size : end],
         }
         data = data[end:]
+
+
+def marker(producer, partitions, outcome=ABORT, coordinator_epoch=0, transaction_version=0):
+    return {
+        "ProducerId": producer.id,
+        "ProducerEpoch": producer.epoch,
+        "TransactionResult": outcome,
+        "Topics": [
+            {"Name": topic_name(producer.broker, label), "PartitionIndexes": indexes}
+            for label, indexes in partitions.items()
+        ],
+        "CoordinatorEpoch": coordinator_epoch,
+        "TransactionVersion": transaction_version,
+    }
+
+
+def write_markers(broker, version, *markers):
+    return send(broker, "WriteTxnMarkers", version, {"Markers": markers})

@@ -1,12 +1,10 @@
 """How the authorizer matches ACLs: patterns, principals, hosts, denials and implied operations."""
 
-from compare import ByPrincipal
-
+from ..cases import ByPrincipal, Case, differential
 from .acls import CLUSTER_NAME, OPERATIONS, PREFIXED, acl
-from .data_cases import fetch_request, produce_request
-from .fixture import Client, Fixture
 from .matrix import is_not_denied
-from .topic_cases import metadata_request
+from .requests import fetch_request, metadata_request, produce_request
+from .sandbox import Client, Sandbox
 
 LABELS = ("orders", "orders-eu", "order", "Orders", "other")
 BOTH = "alice bob"
@@ -80,34 +78,33 @@ def scenarios(name):
     )
 
 
-def decisions(side, allow_everyone):
-    f = Fixture(side, "patterns")
-    f.create_topics(*LABELS)
-    clients = {user: Client(side, user) for user in ("alice", "bob", "admin")}
-    groups = {"Groups": [f.name("orders")], "IncludeAuthorizedOperations": True}
+def decisions(broker, allow_everyone):
+    sandbox = Sandbox(broker)
+    sandbox.create_topics(*LABELS)
+    clients = {user: Client(broker, user) for user in ("alice", "bob", "admin")}
+    groups = {"Groups": [sandbox.name("orders")], "IncludeAuthorizedOperations": True}
     requests = (
-        ("Fetch", 12, fetch_request(f, LABELS)),
-        ("Produce", 12, produce_request(f, LABELS, [1])),
-        ("Metadata", 10, metadata_request(f.topics(LABELS))),
+        ("Fetch", 12, fetch_request(sandbox, LABELS)),
+        ("Produce", 12, produce_request(sandbox, LABELS, [1])),
+        ("Metadata", 10, metadata_request(sandbox.topics(LABELS))),
         ("DescribeGroups", 5, groups),
         ("InitProducerId", 4, {"TransactionalId": None}),
     )
-    for description, acls, *readers in scenarios(f.name):
-        f.set_acls(acls)
+    for description, acls, *readers in scenarios(sandbox.name):
+        sandbox.set_acls(acls)
         responses = {
-            user: {api: f.compared(client, api, version, body) for api, version, body in requests}
+            user: {
+                api: sandbox.compared(client, api, version, body) for api, version, body in requests
+            }
             for user, client in clients.items()
         }
         allowed = [
             u for u, r in responses.items() if is_not_denied(r["Fetch"]["Responses"]["orders"])
         ]
         expected = [*readers[allow_everyone].split(), "admin"]
-        yield f"ACLs: {description}", ByPrincipal(responses, allowed), expected
+        yield Case(f"ACLs: {description}", ByPrincipal(responses, allowed), expected)
 
 
-def patterns(side):
-    return decisions(side, allow_everyone=False)
-
-
-def patterns_allowing_everyone(side):
-    return decisions(side, allow_everyone=True)
+@differential
+def test_patterns(broker):
+    yield from decisions(broker, allow_everyone=False)

@@ -1,8 +1,9 @@
 """CreateAcls, DescribeAcls and DeleteAcls: the rights they need, their validation and filters."""
 
-from data_cases import codes
-from protocol import CLOSED
+from harness.protocol import CLOSED
 
+from ..cases import Case, differential
+from ..errors import codes
 from .acls import (
     ALLOW,
     ANY,
@@ -16,16 +17,18 @@ from .acls import (
     RESOURCE_TYPES,
     acl,
 )
-from .fixture import Fixture
-from .matrix import Matrix
+from .matrix import Matrix, covers
+from .sandbox import Sandbox
 
 INVALID, SERVER_ERROR = codes("INVALID_REQUEST"), codes("UNKNOWN_SERVER_ERROR")
 UNKNOWN, OUT_OF_RANGE = 0, 99
 VALID = acl("Topic:Read", "orders")
 
 
-def acl_rights(side):
-    m = Matrix(side, "acls")
+@differential
+@covers("CreateAcls", "DescribeAcls", "DeleteAcls")
+def test_acl_rights(broker):
+    matrix = Matrix(broker)
     of_alice = MATCH_ALL | {"PrincipalFilter": "User:alice"}
 
     def create(version, client):
@@ -33,20 +36,23 @@ def acl_rights(side):
 
     def delete(version, client):
         name = f"deleted-{version}-{client.index}"
-        m.prepare("CreateAcls", 3, {"Creations": [acl("Topic:Read", name)]})
+        matrix.prepare("CreateAcls", 3, {"Creations": [acl("Topic:Read", name)]})
         return {"Filters": [of_alice | {"ResourceNameFilter": name}]}
 
-    yield from m.cases("CreateAcls", "one ACL", create, "Cluster:Alter")
+    yield from matrix.cases("CreateAcls", "one ACL", create, "Cluster:Alter")
     body = {"Creations": [acl("Topic:Read", ""), acl("Cluster:Alter", "other")]}
-    yield from m.cases("CreateAcls", "invalid ACLs", body, "Cluster:Alter", only=[3])
-    m.barrier()
-    yield from m.cases("DescribeAcls", "one principal", of_alice, "Cluster:Describe")
-    yield from m.cases("DeleteAcls", "one ACL", delete, "Cluster:Alter")
-    yield m.state("CreateAcls and DeleteAcls: the ACLs afterwards", "DescribeAcls", 3, MATCH_ALL)
+    yield from matrix.cases("CreateAcls", "invalid ACLs", body, "Cluster:Alter", only=[3])
+    matrix.admin.wait_for_metadata()
+    yield from matrix.cases("DescribeAcls", "one principal", of_alice, "Cluster:Describe")
+    yield from matrix.cases("DeleteAcls", "one ACL", delete, "Cluster:Alter")
+    yield matrix.state(
+        "CreateAcls and DeleteAcls: the ACLs afterwards", "DescribeAcls", 3, MATCH_ALL
+    )
 
 
-def acl_validation(side):
-    f = Fixture(side, "validation")
+@differential
+def test_acl_validation(broker):
+    sandbox = Sandbox(broker)
     creations = [
         ("the same ACL twice", VALID, []),
         ("an empty name", VALID | {"ResourceName": ""}, INVALID),
@@ -73,20 +79,25 @@ def acl_validation(side):
             (f"{field} out of range", VALID | {field: OUT_OF_RANGE}, INVALID),
         ]
     for name, creation, expected in creations:
-        f.set_acls([])
-        response = f.compared(f.admin, "CreateAcls", 3, {"Creations": [creation, VALID]})
-        yield f"CreateAcls v3: {name}, and a valid ACL", response, expected
-        yield f.state(f"CreateAcls v3: {name}, the ACLs afterwards", "DescribeAcls", 3, MATCH_ALL)
+        sandbox.set_acls([])
+        response = sandbox.compared(
+            sandbox.admin, "CreateAcls", 3, {"Creations": [creation, VALID]}
+        )
+        yield Case(f"CreateAcls v3: {name}, and a valid ACL", response, expected)
+        yield sandbox.state(
+            f"CreateAcls v3: {name}, the ACLs afterwards", "DescribeAcls", 3, MATCH_ALL
+        )
     for name, entries in (("an existing ACL", [VALID]), ("no ACL", [])):
-        yield (
+        yield Case(
             f"CreateAcls v3: {name}",
-            f.compared(f.admin, "CreateAcls", 3, {"Creations": entries}),
+            sandbox.compared(sandbox.admin, "CreateAcls", 3, {"Creations": entries}),
             [],
         )
 
 
-def acl_filters(side):
-    f = Fixture(side, "filters")
+@differential
+def test_acl_filters(broker):
+    sandbox = Sandbox(broker)
     acls = [
         VALID,
         acl("!Topic:Read", "orders"),
@@ -115,26 +126,29 @@ def acl_filters(side):
         filters += [{field: UNKNOWN}, {field: OUT_OF_RANGE}]
 
     def delete(version, *filters):
-        response = f.compared(f.admin, "DeleteAcls", version, {"Filters": filters})
-        f.barrier()
-        return {"Response": response, "Left": f.compared(f.admin, "DescribeAcls", 3, MATCH_ALL)}
+        response = sandbox.compared(sandbox.admin, "DeleteAcls", version, {"Filters": filters})
+        sandbox.admin.wait_for_metadata()
+        return {
+            "Response": response,
+            "Left": sandbox.compared(sandbox.admin, "DescribeAcls", 3, MATCH_ALL),
+        }
 
     for index, fields in enumerate(filters):
-        f.set_acls(acls)
+        sandbox.set_acls(acls)
         version = 1 if index % 4 == 3 else 3
         name = ", ".join(f"{field} {value!r}" for field, value in fields.items()) or "all ACLs"
-        response = f.compared(f.admin, "DescribeAcls", version, MATCH_ALL | fields)
-        yield (
+        response = sandbox.compared(sandbox.admin, "DescribeAcls", version, MATCH_ALL | fields)
+        yield Case(
             f"DescribeAcls v{version}: {name}",
             response,
             CLOSED if UNKNOWN in fields.values() else [],
         )
-        yield f"DeleteAcls v{version}: {name}", delete(version, MATCH_ALL | fields), None
+        yield Case(f"DeleteAcls v{version}: {name}", delete(version, MATCH_ALL | fields))
     reads = MATCH_ALL | {"Operation": OPERATIONS["Read"]}
     for name, entries in (
         ("no filter", []),
         ("overlapping filters", [reads, MATCH_ALL]),
         ("an invalid and a valid filter", [MATCH_ALL | {"Operation": OUT_OF_RANGE}, reads]),
     ):
-        f.set_acls(acls)
-        yield f"DeleteAcls v3: {name}", delete(3, *entries), None
+        sandbox.set_acls(acls)
+        yield Case(f"DeleteAcls v3: {name}", delete(3, *entries))

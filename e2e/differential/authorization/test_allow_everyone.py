@@ -1,0 +1,19 @@
+"""The scenarios of test_patterns.py, on brokers that allow access to a resource without ACLs."""
+
+import pytest
+from harness.systems import Kafka
+
+from ..cases import differential
+from .settings import SaslCluster
+from .test_patterns import decisions
+
+
+@pytest.fixture
+def clusters(start_cluster, system):
+    settings = {"allow.everyone.if.no.acl.found": "true"}
+    return [start_cluster(SaslCluster, each, settings=settings) for each in (Kafka(), system)]
+
+
+@differential
+def test_patterns_allowing_everyone(broker):
+    yield from decisions(broker, allow_everyone=True)

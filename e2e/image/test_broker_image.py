@@ -1,0 +1,91 @@
+"""The contents of the broker image, the privileges of its process, and its life cycle."""
+
+import os
+import secrets
+import shutil
+import tempfile
+from pathlib import Path
+
+import pytest
+from harness.installed import E2E, REPOSITORY, execute
+from harness.systems import Millrace
+from harness.tools import run
+
+from .container import USER, BrokerContainer, inspect
+
+# A test build has less optimization and more assertions than the binaries of a release.
+MAX_RELEASE_BYTES, MAX_TEST_BUILD_BYTES = 60_000_000, 70_000_000
+RECORDS = sorted(str(number) for number in range(1000))
+
+
+@pytest.fixture(scope="module")
+def image():
+    execute(E2E / "kubernetes" / "docker.sh")
+    tag = f"millrace-image-test:{secrets.token_hex(4)}"
+    # A separate build context leaves target/image to `make image` and the Kubernetes suites.
+    with tempfile.TemporaryDirectory() as context:
+        for name in ("Dockerfile", ".dockerignore", "LICENSE"):
+            shutil.copy(REPOSITORY / name, context)
+        environment = os.environ | {"PROGRAMS": str(Millrace().programs)}
+        execute(REPOSITORY / "tools" / "image-root.sh", context, env=environment)
+        # Docker's legacy builder would also build the operator's stage, and leave it behind.
+        shutil.rmtree(Path(context, "target", "image", "operator"))
+        execute("docker", "build", "--quiet", "--target=broker-prebuilt", "--tag", tag, context)
+    yield tag
+    run(["docker", "image", "rm", tag])
+
+
+@pytest.fixture
+def broker(image, tmp_path):
+    with BrokerContainer(image, tmp_path, {"MILLRACE_NUM_PARTITIONS": 3}) as container:
+        yield container
+
+
+def process_file(broker, name):
+    """Returns the lines of one of the broker's files in /proc, split into words."""
+    pid = inspect("container", broker.name)["State"]["Pid"]
+    return [line.split() for line in Path(f"/proc/{pid}/{name}").read_text().splitlines()]
+
+
+def consume(broker):
+    options = ["--from-beginning", "--max-messages", len(RECORDS), "--timeout-ms", 20_000]
+    return sorted(broker.tool("kafka-console-consumer.sh", "--topic", "kept", *options).split())
+
+
+def test_image_is_small(image):
+    is_release = Millrace().programs.name in ("release", "dist")
+    limit = MAX_RELEASE_BYTES if is_release else MAX_TEST_BUILD_BYTES
+    assert inspect("image", image)["Size"] < limit
+
+
+def test_default_user_is_not_root(image):
+    assert inspect("image", image)["Config"]["User"] == USER
+
+
+def test_image_has_a_ca_bundle(broker, tmp_path):
+    run(["docker", "cp", f"{broker.name}:/etc/ssl/certs/ca-certificates.crt", tmp_path])
+    assert "BEGIN CERTIFICATE" in (tmp_path / "ca-certificates.crt").read_text()
+
+
+def test_broker_runs_as_pid_1_without_privileges(broker):
+    status = {name: values for name, *values in process_file(broker, "status")}
+    assert status["Uid:"] == ["10001"] * 4
+    assert status["CapEff:"] == ["0" * 16]
+    assert status["NSpid:"][-1] == "1"
+    mount_options = {path: options for _, path, _, options, *_ in process_file(broker, "mounts")}
+    assert "ro" in mount_options["/"].split(",")
+
+
+def test_setting_from_the_environment_takes_effect(broker):
+    broker.tool("kafka-topics.sh", "--create", "--topic", "new")
+    assert "PartitionCount: 3" in broker.tool("kafka-topics.sh", "--describe", "--topic", "new")
+
+
+def test_records_survive_a_clean_shutdown_in_the_volume(broker):
+    broker.tool("kafka-topics.sh", "--create", "--topic", "kept")
+    broker.tool("kafka-console-producer.sh", "--topic", "kept", stdin="\n".join(RECORDS) + "\n")
+    assert consume(broker) == RECORDS
+    assert broker.stop() == 0
+    broker.start()
+    assert consume(broker) == RECORDS
+    assert broker.stop() == 0
