@@ -59,8 +59,8 @@ final class Commits {
         producer.beginTransaction();
         producer.send(new ProducerRecord<>(topic, first, null, VALUE));
         producer.send(new ProducerRecord<>(topic, (first + 1) % partitions, null, VALUE));
-        // With many busy threads, the Java client occasionally sends EndTxn while its batches are
-        // still unsent, and the broker rejects the empty commit.
+        // A race in the Java client can otherwise send EndTxn before these records, and both Kafka
+        // and Millrace reject that empty commit. See e2e/exactly_once/test_commit_race.py.
         producer.flush();
         producer.commitTransaction();
         return System.nanoTime() - began;
