@@ -67,7 +67,8 @@ def rebalance_times(cluster, topic, partitions, members, protocol, times):
     command = java_program("groups/Rebalance.java", *arguments)
     output = output_of(command, timeout_s=3 * STEP_TIMEOUT_S * (times + 1))
     groups = []
-    for step, ms in re.findall(r"^(start|leave|join) (\w+)$", output, re.M):
+    # Any earlier lines are timeouts of the warm-up group.
+    for step, ms in re.findall(r"^(start|leave|join) (\w+)$", output, re.M)[-3 * times :]:
         if step == "start":
             groups.append({})
         if ms == "late":
