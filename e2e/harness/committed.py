@@ -31,6 +31,8 @@ class CommittedReader:
 
     def close(self):
         self.consumer.close()
+        # An admin client keeps reconnecting until its last reference is gone.
+        self.admin = None
 
     def count(self):
         """Reads the available records, and returns how many were read in total."""

@@ -8,6 +8,10 @@ import re
 # Every test accepts these reports of a latency, because speed is never an assertion in a test.
 SLOW_MACHINE = ('"message":"slow request"',)
 
+# Every test also accepts the alert with which Java closes a TLS connection (JDK-8323517). Only
+# debug builds of rustls log it.
+JAVA_TLS_CLOSE = ("TLS alert warning received.*UserCanceled",)
+
 # The brokers of a new cluster do not begin to listen at the same moment.
 CLUSTER_STARTING = (
     "cannot reach broker",

@@ -18,7 +18,7 @@ import re
 import threading
 from contextlib import contextmanager
 
-from .faults import SLOW_MACHINE
+from .faults import JAVA_TLS_CLOSE, SLOW_MACHINE
 
 # The plugin's state. Tests may start and stop processes from several threads.
 _lock = threading.RLock()
@@ -118,7 +118,7 @@ def _read_all(only):
 
 
 def _read(log):
-    expected = [*SLOW_MACHINE, *log.expected]
+    expected = [*SLOW_MACHINE, *JAVA_TLS_CLOSE, *log.expected]
     for patterns, only in _expected:
         if only is None or log in only:
             expected += patterns

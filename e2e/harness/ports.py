@@ -1,9 +1,15 @@
 """Ports for brokers that must know each other's addresses before they start."""
 
+import itertools
+import random
 import socket
 
 # Below the ephemeral range, so that an outgoing connection cannot take a stopped broker's port.
 PORTS = range(21_000, 31_000)
+# Ports are reused as late as possible. A client of a finished test reconnects until it is garbage
+# collected, and would cause warnings in the next server on its port. The random start keeps
+# concurrent test processes apart.
+_candidates = itertools.islice(itertools.cycle(PORTS), random.randrange(len(PORTS)), None)
 
 
 class PortPool:
@@ -17,7 +23,7 @@ class PortPool:
         self._reservations = []
 
     def take(self):
-        for port in PORTS:
+        for port in itertools.islice(_candidates, len(PORTS)):
             reservation = socket.socket(type=socket.SOCK_DGRAM)
             try:
                 reservation.bind(("127.0.0.1", port))
