@@ -8,6 +8,7 @@ from harness import wait_until
 from harness.clients import TIMEOUT_S
 
 DEAD_LETTERS = "dead-letters"
+ERROR_PREFIX = "__connect.errors."
 TOLERANT = {"errors.tolerance": "all", "errors.deadletterqueue.topic.name": DEAD_LETTERS}
 
 
@@ -54,10 +55,14 @@ def read_messages(cluster, topic, count):
 
 def read_dead_letters(cluster, count):
     """Returns the value and the error headers, without their prefix, of each dead letter."""
-    return [
-        (it.value(), {k.removeprefix("__connect.errors."): v.decode() for k, v in it.headers()})
-        for it in read_messages(cluster, DEAD_LETTERS, count)
-    ]
+
+    def headers(message):
+        return {
+            name.removeprefix(ERROR_PREFIX): value.decode() for name, value in message.headers()
+        }
+
+    messages = read_messages(cluster, DEAD_LETTERS, count)
+    return [(message.value(), headers(message)) for message in messages]
 
 
 def wait_for_commit(worker, connector, total):
@@ -66,6 +71,6 @@ def wait_for_commit(worker, connector, total):
     def is_committed():
         status, body = worker.request("GET", f"/connectors/{connector}/offsets")
         offsets = body["offsets"] if status == 200 else []
-        return sum(it["offset"]["kafka_offset"] for it in offsets) == total
+        return sum(entry["offset"]["kafka_offset"] for entry in offsets) == total
 
     worker.wait_until(f"{connector} has committed {total} records", is_committed)

@@ -8,8 +8,9 @@ from harness.artemis import PASSWORD, USER, ArtemisServer
 from harness.clients import create_topic
 from harness.connect import BYTES_CONVERTER, STRING_CONVERTER
 
-from .outages import BATCH_SIZE, PARTITIONS, assert_no_number_lost, run_with_kills
+from .outages import OUTAGE_WARNINGS, PARTITIONS
 from .records import open_reader, poll, read_messages, send
+from .task_warnings import task_failed
 
 
 @pytest.fixture(scope="module")
@@ -52,13 +53,11 @@ def connector(artemis, kind, name, settings=None):
     } | (settings or {})
 
 
-def test_sink_loses_no_record_when_processes_are_killed(
-    start_cluster, connect_worker, artemis, receive
-):
-    cluster = start_cluster(nodes=3)
-    create_topic(cluster, "outbound", PARTITIONS)
+@pytest.mark.expect_warnings(*OUTAGE_WARNINGS)
+def test_sink_loses_no_record_when_processes_are_killed(outages, artemis, receive):
+    cluster = outages.start_cluster("outbound")
     output = receive("outbound")
-    worker = connect_worker(cluster, [connector(artemis, "Sink", "outbound")])
+    outages.start_worker(connector(artemis, "Sink", "outbound"))
 
     def feed(numbers):
         texts = list(map(str, numbers))
@@ -67,15 +66,15 @@ def test_sink_loses_no_record_when_processes_are_killed(
     def received():
         return set(map(int, re.findall(r"^text (\d+) ", output(), re.M)))
 
-    run_with_kills(cluster, worker, "outbound", feed, lambda: len(received()), artemis)
-    assert_no_number_lost(received())
+    outages.run(feed, lambda: len(received()), artemis)
+    outages.assert_no_number_lost(received())
 
 
-def test_source_loses_no_message_when_processes_are_killed(start_cluster, connect_worker, artemis):
-    cluster = start_cluster(nodes=3)
-    create_topic(cluster, "inbound", PARTITIONS)
-    source = connector(artemis, "Source", "inbound", {"batch.size": BATCH_SIZE})
-    worker = connect_worker(cluster, [source])
+@pytest.mark.expect_warnings(*OUTAGE_WARNINGS)
+def test_source_loses_no_message_when_processes_are_killed(outages, artemis):
+    cluster = outages.start_cluster("inbound")
+    source = connector(artemis, "Source", "inbound", {"batch.size": outages.batch_size})
+    outages.start_worker(source)
     received = set()
 
     def feed(numbers):
@@ -87,8 +86,8 @@ def test_source_loses_no_message_when_processes_are_killed(start_cluster, connec
             received.update(int(message.value()) for message in poll(consumer))
             return len(received)
 
-        run_with_kills(cluster, worker, "inbound", feed, count, artemis, feeds_system=True)
-    assert_no_number_lost(received)
+        outages.run(feed, count, artemis, feeds_system=True)
+    outages.assert_no_number_lost(received)
 
 
 @pytest.mark.parametrize(
@@ -151,6 +150,7 @@ def test_topic_subscription_keeps_messages_while_the_worker_is_stopped(
         )
 
 
+@pytest.mark.expect_warnings(task_failed("amqp.password"))
 def test_wrong_password_fails_the_task(start_cluster, connect_worker, artemis):
     source = connector(artemis, "Source", "denied", {"amqp.password": "wrong"})
     worker = connect_worker(start_cluster(), [source])

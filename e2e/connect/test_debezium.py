@@ -3,7 +3,7 @@
 import pytest
 from harness import debezium
 from harness.clients import create_topic
-from harness.connect import JSON_CONVERTER, ConnectWorker
+from harness.connect import JSON_CONVERTER
 from harness.postgres import DATABASE, PASSWORD, USER, PostgresServer
 from harness.security import SecuredCluster
 
@@ -54,26 +54,36 @@ CHANGES = {
 }
 
 
-@pytest.mark.timeout(900)
-def test_copies_of_a_table_end_up_equal(start_cluster, tmp_path):
+@pytest.fixture
+def postgres(tmp_path):
+    """A server of its own, because Debezium leaves a replication slot and a publication behind."""
+    with PostgresServer(tmp_path / "postgres") as server:
+        yield server
+
+
+@pytest.fixture
+def plugin_path(jvm_runtime):
+    return debezium.plugin_path("postgres")
+
+
+def test_copies_of_a_table_end_up_equal(
+    postgres, start_cluster, connect_worker, plugin_path, tmp_path
+):
     cluster = start_cluster(SecuredCluster)
     create_topic(cluster, TOPIC, partitions=3)
-    settings = WITH_SCHEMAS | {"plugin.path": debezium.plugin_path("postgres")}
-    settings |= secret_provider(tmp_path / "secrets")
-    with PostgresServer(tmp_path / "postgres") as database:
-        database.execute(TABLES + INSERT.format(1, 100))
-        sinks = [sink_settings(database, table) for table in COPIES]
-        with (
-            ConnectWorker(cluster, tmp_path / "jvm", [], settings, runtime="distributed") as source,
-            ConnectWorker(cluster, tmp_path / "native", sinks, WITH_SCHEMAS) as sink,
-        ):
-            source.call("PUT", "/connectors/shop/config", source_settings(database))
-            source.wait_for_tasks("shop", timeout_s=120)
-            wait_until_equal("the snapshot", database, sink)
-            for description, statements in CHANGES.items():
-                database.execute(statements)
-                wait_until_equal(description, database, sink)
-            assert PASSWORD not in source.log() + str(source.call("GET", "/connectors/shop"))
+    postgres.execute(TABLES + INSERT.format(1, 100))
+    settings = WITH_SCHEMAS | {"plugin.path": plugin_path} | secret_provider(tmp_path / "secrets")
+    source = connect_worker(cluster, [], settings, runtime="distributed")
+    sinks = [sink_settings(postgres, table) for table in COPIES]
+    sink = connect_worker(cluster, sinks, WITH_SCHEMAS)
+
+    source.call("PUT", "/connectors/shop/config", source_settings(postgres))
+    source.wait_for_tasks("shop", timeout_s=120)
+    wait_until_equal("the snapshot", postgres, sink)
+    for description, statements in CHANGES.items():
+        postgres.execute(statements)
+        wait_until_equal(description, postgres, sink)
+    assert PASSWORD not in source.log() + str(source.call("GET", "/connectors/shop"))
 
 
 def secret_provider(directory):
@@ -97,6 +107,7 @@ def source_settings(database):
         "database.dbname": DATABASE,
         "database.user": USER,
         "database.password": "${secret:7:password}",
+        "poll.interval.ms": "50",
         "topic.prefix": "shop",
         "table.include.list": "public.orders",
         "publication.autocreate.mode": "filtered",

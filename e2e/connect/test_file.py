@@ -2,25 +2,30 @@
 
 import re
 
-from harness.clients import create_topic
+import pytest
 from harness.connect import STRING_CONVERTER
 
-from .outages import BATCH_SIZE, PARTITIONS, assert_no_number_lost, run_with_kills
+from .outages import OUTAGE_WARNINGS
 
 
-def test_no_line_is_lost_when_processes_are_killed(start_cluster, connect_worker, tmp_path):
-    cluster = start_cluster(nodes=3)
-    create_topic(cluster, "lines", PARTITIONS)
+@pytest.mark.expect_warnings(*OUTAGE_WARNINGS)
+@pytest.mark.quick
+def test_no_line_is_lost_when_processes_are_killed(outages, tmp_path):
+    outages.start_cluster("lines")
     original, copy = tmp_path / "original.txt", tmp_path / "copy.txt"
     original.touch()
     copy.touch()
-    source = {"connector.class": "FileStreamSource", "topic": "lines", "batch.size": BATCH_SIZE}
+    source = {
+        "connector.class": "FileStreamSource",
+        "topic": "lines",
+        "batch.size": outages.batch_size,
+    }
     sink = {"connector.class": "FileStreamSink", "topics": "lines"}
-    connectors = [
-        source | {"name": "source", "file": original},
-        sink | {"name": "sink", "file": copy},
-    ]
-    worker = connect_worker(cluster, connectors, {"value.converter": STRING_CONVERTER})
+    converter = {"value.converter": STRING_CONVERTER}
+    outages.start_worker(
+        source | converter | {"name": "source", "file": original},
+        sink | converter | {"name": "sink", "file": copy},
+    )
 
     def feed(numbers):
         with original.open("a") as file:
@@ -30,5 +35,5 @@ def test_no_line_is_lost_when_processes_are_killed(start_cluster, connect_worker
         # A kill may cut a line short. Such a line lacks the final dot.
         return set(map(int, re.findall(r"^line (\d+)\.$", copy.read_text(), re.M)))
 
-    run_with_kills(cluster, worker, "lines", feed, lambda: len(copied()))
-    assert_no_number_lost(copied())
+    outages.run(feed, lambda: len(copied()))
+    outages.assert_no_number_lost(copied())

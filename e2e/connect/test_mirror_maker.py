@@ -5,7 +5,7 @@ from contextlib import closing
 import pytest
 from confluent_kafka import Consumer, TopicPartition
 from confluent_kafka.admin import AdminClient
-from harness import Cluster, wait_until
+from harness import wait_until
 from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from_start
 from harness.cluster import write_properties
 from harness.installed import REPOSITORY
@@ -16,19 +16,16 @@ TOPIC, GROUP = "orders", "billing"
 # Deleting the first records makes the clusters' offsets differ, so they need translation.
 DELETED, CONSUMED, TOTAL = 300, 600, 1000
 RECORDS = [(b"key-%d" % number, b"%d" % number) for number in range(TOTAL)]
-MIRROR_TIMEOUT_S = 300
+MIRROR_TIMEOUT_S = 240
 
 
 @pytest.fixture
-def kafka(tmp_path):
-    with closing(Cluster(Kafka(), tmp_path / "kafka")) as cluster:
-        cluster.start()
-        yield cluster
-        cluster.print_logs()
+def kafka(start_cluster):
+    return start_cluster(system=Kafka())
 
 
 @pytest.fixture
-def start_mirror_maker(tmp_path):
+def start_mirror_maker(jvm_runtime, tmp_path):
     programs = []
 
     def start(source, target):
@@ -43,7 +40,6 @@ def start_mirror_maker(tmp_path):
         print(f"--- {program.log_path}\n{program.log_path.read_text()[-4000:]}")
 
 
-@pytest.mark.timeout(900)
 def test_consumer_continues_without_skipping_a_record(kafka, start_cluster, start_mirror_maker):
     target = start_cluster()
     create_topic(kafka, TOPIC)
@@ -96,6 +92,8 @@ def mirror_settings(source, target):
         # Heartbeats would start a second worker, for the opposite direction.
         "emit.heartbeats.enabled": "false",
         "replication.policy.class": "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
+        # The default also scans every class for plugins, which is slow.
+        "plugin.discovery": "service_load",
         "offset.lag.max": 0,
         "replication.factor": 1,
         "offset.storage.partitions": 1,

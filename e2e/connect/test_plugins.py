@@ -8,16 +8,14 @@ import zipfile
 from http.server import BaseHTTPRequestHandler, HTTPServer
 
 import pytest
-from harness.installed import REPOSITORY
+from harness.installed import service_class_path
 from harness.tools import run
-
-SERVICE = REPOSITORY / "services" / "connect-jvm"
 
 
 @pytest.fixture
 def install(tmp_path):
     """Returns a function that serves files through a redirect and installs them as one plugin."""
-    served = {}
+    served, classes = {}, service_class_path("connect-jvm")
 
     class Handler(BaseHTTPRequestHandler):
         def do_GET(self):
@@ -29,9 +27,7 @@ def install(tmp_path):
 
     def run_plugins(files, sha256=None):
         served.update(files)
-        installer = REPOSITORY / "services" / "java" / "install.sh"
-        class_path = run([installer, "Apache Kafka Connect", SERVICE]).stdout.strip()
-        command = ["java", f"@{class_path}", "dev.millrace.connect.Plugins", tmp_path / "plugins"]
+        command = ["java", "-cp", classes, "dev.millrace.connect.Plugins", tmp_path / "plugins"]
         for name, content in files.items():
             url = f"http://127.0.0.1:{server.server_port}/{name}"
             command += ["example", url, sha256 or hashlib.sha256(content).hexdigest()]
@@ -60,7 +56,8 @@ def zip_with(name, mode=0o100644):
 
 
 def files_in(directory):
-    return sorted(str(it.relative_to(directory)) for it in directory.rglob("*") if it.is_file())
+    files = [path for path in directory.rglob("*") if path.is_file()]
+    return sorted(str(path.relative_to(directory)) for path in files)
 
 
 def test_artifacts_share_a_directory_and_installation_is_repeatable(install, tmp_path):

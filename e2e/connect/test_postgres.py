@@ -9,16 +9,11 @@ from harness.clients import TIMEOUT_S, create_topic
 from harness.postgres import PASSWORD, USER, PostgresServer
 from harness.security import SecuredCluster, acl, create_acls, sasl_login
 
-from .outages import BATCH_SIZE, PARTITIONS, RECORDS, assert_each_number_once, run_with_kills
+from .outages import OUTAGE_WARNINGS
 from .records import TOLERANT, read_dead_letters, send, send_numbers, wait_for_commit
+from .task_warnings import RECORD_SKIPPED, task_failed, task_reconnects
 
 UPSERT = {"insert.mode": "upsert", "pk.mode": "record_key", "pk.fields": "id"}
-
-
-@pytest.fixture
-def postgres(tmp_path):
-    with PostgresServer(tmp_path / "postgres") as server:
-        yield server
 
 
 @pytest.fixture
@@ -43,24 +38,22 @@ def ids(postgres):
     return list(map(int, postgres.execute("SELECT id FROM orders ORDER BY id").split()))
 
 
-def test_each_record_is_inserted_once_when_processes_are_killed(
-    start_cluster, connect_worker, postgres
-):
+@pytest.mark.expect_warnings(*OUTAGE_WARNINGS)
+def test_each_record_is_inserted_once_when_processes_are_killed(outages, postgres):
     """The table has no primary key, and the worker has only the ACLs that a sink needs."""
-    cluster = start_cluster(SecuredCluster, nodes=3, users=["connect"])
-    create_topic(cluster, "orders", PARTITIONS)
+    cluster = outages.start_cluster("orders", SecuredCluster, users=["connect"])
     needed = [("TOPIC", "orders"), ("GROUP", "connect-sink")]
     create_acls(cluster, *(acl("connect", *resource, "READ") for resource in needed))
-    connector = sink(postgres, {"tasks.max": 2, "batch.size": BATCH_SIZE})
+    connector = sink(postgres, {"tasks.max": 2, "batch.size": outages.batch_size})
     config = cluster.client_config(sasl_login("connect"))
-    worker = connect_worker(cluster, [connector], config=config)
+    worker = outages.start_worker(connector, config=config)
 
     def feed(numbers):
         send_numbers(cluster, "orders", numbers)
 
-    run_with_kills(cluster, worker, "orders", feed, lambda: postgres.count("orders"), postgres)
-    wait_for_commit(worker, "sink", RECORDS)
-    assert_each_number_once(ids(postgres))
+    outages.run(feed, lambda: postgres.count("orders"), postgres)
+    wait_for_commit(worker, "sink", outages.records)
+    outages.assert_each_number_once(ids(postgres))
 
 
 def test_offsets_in_the_database_take_precedence_over_the_group(cluster, connect_worker, postgres):
@@ -111,6 +104,7 @@ def test_table_may_have_the_name_of_a_built_in_type(cluster, connect_worker, pos
     assert postgres.rows("SELECT * FROM line") == [{"id": 7}]
 
 
+@pytest.mark.expect_warnings(task_failed("bad record"))
 def test_bad_record_fails_the_task_with_its_position(cluster, connect_worker, postgres):
     send(cluster, "orders", [{"id": 0}, {"id": 1}, "not JSON"])
     worker = connect_worker(cluster, [sink(postgres)])
@@ -118,6 +112,7 @@ def test_bad_record_fails_the_task_with_its_position(cluster, connect_worker, po
     assert worker.metric("task_failed", "sink") == 1
 
 
+@pytest.mark.expect_warnings(RECORD_SKIPPED)
 def test_dead_letter_has_the_origin_and_the_reason_in_headers(cluster, connect_worker, postgres):
     send(cluster, "orders", [{"id": 0}, "not JSON", {"id": 2}], headers={"trace": "t1"})
     worker = connect_worker(cluster, [sink(postgres, TOLERANT)])
@@ -131,6 +126,7 @@ def test_dead_letter_has_the_origin_and_the_reason_in_headers(cluster, connect_w
     assert worker.metric("records_rejected_total", "sink") == 1
 
 
+@pytest.mark.expect_warnings(RECORD_SKIPPED)
 def test_only_the_records_that_violate_a_constraint_are_rejected(cluster, connect_worker, postgres):
     postgres.execute("CREATE TABLE orders (id integer CHECK (id NOT IN (13, 77)))")
     send_numbers(cluster, "orders", range(100))
@@ -153,12 +149,14 @@ def test_offset_reset_reads_the_topic_again(cluster, connect_worker, postgres):
     assert ids(postgres) == [0, 0, 1, 1]
 
 
+@pytest.mark.expect_warnings(task_failed("password authentication"))
 def test_wrong_password_fails_the_task_and_is_not_logged(cluster, connect_worker, postgres):
     worker = connect_worker(cluster, [sink(postgres, {"connection.password": "wrong-9d2c"})])
     assert "password authentication failed" in worker.wait_for_failure("sink")
     assert "wrong-9d2c" not in worker.log()
 
 
+@pytest.mark.expect_warnings(task_reconnects("certificate"))
 def test_verify_full_accepts_only_the_trusted_ca(cluster, connect_worker, tmp_path):
     trusted, other = (CertificateAuthority(tmp_path / name, name) for name in ("trusted", "other"))
     send_numbers(cluster, "orders", [1])
@@ -178,6 +176,11 @@ def test_verify_full_accepts_only_the_trusted_ca(cluster, connect_worker, tmp_pa
 
 
 @pytest.mark.parametrize("is_running", [False, True], ids=["stopped", "running"])
+@pytest.mark.expect_warnings(
+    task_reconnects("recreated|does not exist|UNKNOWN_TOPIC"),
+    "metadata for topic orders is not available",
+    r"offset \d+ does not exist in orders",
+)
 def test_recreated_topic_is_read_from_its_start(cluster, connect_worker, postgres, is_running):
     send_numbers(cluster, "orders", range(3))
     worker = connect_worker(cluster, [sink(postgres)])

@@ -7,8 +7,9 @@ from confluent_kafka import ConsumerGroupState
 from confluent_kafka.admin import AdminClient
 from harness import assert_stays, wait_until
 from harness.clients import TIMEOUT_S, create_topic
-from harness.connect import ConnectWorker
 from harness.server import http
+
+from .task_warnings import task_failed
 
 SOURCE_CLASS = "org.apache.kafka.connect.file.FileStreamSourceConnector"
 SINK_CLASS = "org.apache.kafka.connect.file.FileStreamSinkConnector"
@@ -16,32 +17,38 @@ AUTH = ("operator", "rest-password")
 TOPIC = "lines"
 
 
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize("runtime", ["native", "standalone"], ids=["native", "jvm"])
-def test_rest_api_matches_kafka_connect(start_cluster, tmp_path, runtime):
+@pytest.fixture(params=[pytest.param("native", marks=pytest.mark.quick), "jvm"])
+def runtime(request):
+    if request.param == "native":
+        return "native"
+    request.getfixturevalue("jvm_runtime")
+    return "standalone"
+
+
+@pytest.mark.expect_warnings(task_failed("bad record"))
+def test_rest_api_matches_kafka_connect(start_cluster, connect_worker, tmp_path, runtime):
     cluster = start_cluster()
     create_topic(cluster, TOPIC)
     users = tmp_path / "users.properties"
     users.write_text("=".join(AUTH))
     settings = {"rest.basic.auth.file": users}
-    options = {"settings": settings, "runtime": runtime, "auth": AUTH}
-    with ConnectWorker(cluster, tmp_path / "worker", **options) as worker:
-        api = Scenario(worker, tmp_path)
-        api.check_authentication()
-        api.check_worker(cluster)
-        api.check_plugins()
-        api.check_validation()
-        api.check_missing_connector()
-        api.check_creation()
-        api.check_status()
-        api.check_topics()
-        api.check_pause()
-        api.check_restart(cluster)
-        api.check_sink_offsets()
-        api.check_source_offsets()
-        api.check_reconfiguration()
-        api.check_failed_task()
-        api.check_deletion()
+    worker = connect_worker(cluster, settings=settings, runtime=runtime, auth=AUTH)
+    api = Scenario(worker, tmp_path)
+    api.check_authentication()
+    api.check_worker(cluster)
+    api.check_plugins()
+    api.check_validation()
+    api.check_missing_connector()
+    api.check_creation()
+    api.check_status()
+    api.check_topics()
+    api.check_pause()
+    api.check_restart(cluster)
+    api.check_sink_offsets()
+    api.check_source_offsets()
+    api.check_reconfiguration()
+    api.check_failed_task()
+    api.check_deletion()
 
 
 class Scenario:
@@ -72,10 +79,11 @@ class Scenario:
         self.error(404, "GET", "/unknown")
 
     def check_plugins(self):
-        plugins = {it["class"]: it for it in self.get("/connector-plugins")}
+        plugins = {plugin["class"]: plugin for plugin in self.get("/connector-plugins")}
         assert (plugins[SOURCE_CLASS]["type"], plugins[SINK_CLASS]["type"]) == ("source", "sink")
         assert plugins[SINK_CLASS].keys() == {"class", "type", "version"}
-        settings = {it["name"]: it for it in self.get(f"/connector-plugins/{SOURCE_CLASS}/config")}
+        definitions = self.get(f"/connector-plugins/{SOURCE_CLASS}/config")
+        settings = {setting["name"]: setting for setting in definitions}
         assert (settings["topic"]["type"], settings["topic"]["required"]) == ("STRING", True)
         batch_size = settings["batch.size"]
         assert (batch_size["type"], batch_size["default_value"]) == ("INT", "2000")
@@ -94,8 +102,8 @@ class Scenario:
             "tasks.max": valid | {"tasks.max": "0"},
         }.items():
             result = self.expect(200, "PUT", path, settings)
-            values = [it["value"] for it in result["configs"]]
-            assert [it["name"] for it in values if it["errors"]] == [name]
+            values = [config["value"] for config in result["configs"]]
+            assert [value["name"] for value in values if value["errors"]] == [name]
             assert result["error_count"] > 0
             assert name in self.error(400, "PUT", "/connectors/source/config", settings)
         self.error(400, "PUT", path, valid | {"connector.class": SINK_CLASS})
@@ -269,7 +277,7 @@ class Scenario:
         return response["message"]
 
     def wait_for(self, path, expected):
-        wait_until(f"{path} is {expected}", lambda: self.get(path) == expected, interval_s=0.2)
+        wait_until(f"{path} is {expected}", lambda: self.get(path) == expected)
 
     def wait_for_output(self, expected):
         wait_until(f"the sink has written {expected}", lambda: len(self.written()) >= len(expected))
@@ -280,10 +288,11 @@ class Scenario:
 
         def find():
             code, status = self.worker.request("GET", f"/connectors/{name}/status")
-            states = code == 200 and [it["state"] for it in (status["connector"], *status["tasks"])]
+            parts = [status["connector"], *status["tasks"]] if code == 200 else []
+            states = [part["state"] for part in parts]
             return states == [state] * (1 if state == "STOPPED" else 2) and status
 
-        return wait_until(f"{name} is {state}", find, interval_s=0.2)
+        return wait_until(f"{name} is {state}", find)
 
 
 def sink_offsets(offset):

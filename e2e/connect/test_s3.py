@@ -10,8 +10,9 @@ from harness.connect import BYTES_CONVERTER
 from harness.installed import ensure_installed
 from harness.s3 import CREDENTIALS, S3Server
 
-from .outages import BATCH_SIZE, PARTITIONS, RECORDS, assert_each_number_once, run_with_kills
+from .outages import OUTAGE_WARNINGS
 from .records import send, send_numbers, wait_for_commit
+from .task_warnings import task_reconnects
 
 
 @pytest.fixture(scope="module")
@@ -53,17 +54,17 @@ def upload(start_cluster, connect_worker, s3):
     return run
 
 
-def test_each_record_is_stored_once_when_processes_are_killed(start_cluster, connect_worker, s3):
-    cluster = start_cluster(nodes=3)
-    create_topic(cluster, "events", PARTITIONS)
+@pytest.mark.expect_warnings(*OUTAGE_WARNINGS)
+def test_each_record_is_stored_once_when_processes_are_killed(outages, s3):
+    cluster = outages.start_cluster("events")
     settings = {
         "tasks.max": 2,
         "s3.compression.type": "gzip",
-        "flush.size": 2 * BATCH_SIZE,
+        "flush.size": 2 * outages.batch_size,
         # Time ends some of the ranges, so their bounds do not follow from the offsets.
         "rotate.schedule.interval.ms": 300,
     }
-    worker = connect_worker(cluster, [sink(s3, "events", settings)])
+    worker = outages.start_worker(sink(s3, "events", settings))
 
     def feed(numbers):
         send_numbers(cluster, "events", numbers)
@@ -71,11 +72,12 @@ def test_each_record_is_stored_once_when_processes_are_killed(start_cluster, con
     def lines():
         return b"".join(map(gzip.decompress, objects(s3, "events").values())).splitlines()
 
-    run_with_kills(cluster, worker, "events", feed, lambda: len(lines()), s3)
-    wait_for_commit(worker, "sink", RECORDS)
-    assert_each_number_once([json.loads(line)["id"] for line in lines()])
+    outages.run(feed, lambda: len(lines()), s3)
+    wait_for_commit(worker, "sink", outages.records)
+    outages.assert_each_number_once([json.loads(line)["id"] for line in lines()])
 
 
+@pytest.mark.expect_warnings(task_reconnects("(?i:rebalanc|generation)"))
 def test_buffered_records_survive_a_rebalance(start_cluster, connect_worker, s3):
     cluster = start_cluster()
     create_topic(cluster, "buffered", 2)

@@ -1,19 +1,16 @@
 """The Avro, Protobuf and JSON Schema converters, with the gateway's schema registry."""
 
-import json
-from pathlib import Path
-
 import pytest
 from harness.clients import create_topic
 from harness.gateway import Gateway
-from harness.installed import python_environment
-from harness.postgres import PASSWORD, USER, PostgresServer
+from harness.postgres import PASSWORD, USER
+from harness.schemas import TypedClient
 from harness.security import SecuredCluster, password
-from harness.tools import run
 
+from .orders import ORDER, ORDER_OF_FORMAT
 from .records import TOLERANT, read_dead_letters, read_messages, send, wait_for_commit
+from .task_warnings import RECORD_SKIPPED, task_failed, task_reconnects
 
-HERE = Path(__file__).parent
 CONVERTERS = {
     "avro": "io.confluent.connect.avro.AvroConverter",
     "protobuf": "io.confluent.connect.protobuf.ProtobufConverter",
@@ -34,7 +31,6 @@ COLUMNS_OF_FORMAT = {
     "protobuf": {},
     "json": {"placed": "timestamp with time zone"},
 }
-pytestmark = pytest.mark.timeout(900)
 
 
 @pytest.fixture
@@ -51,9 +47,9 @@ def gateway(cluster, tmp_path):
         yield gateway
 
 
-def serdes(gateway, *arguments):
-    python = python_environment(HERE.parent / "registry" / "clients" / "python") / "python"
-    return json.loads(run([python, HERE / "serdes.py", gateway.registry_url, *arguments]).stdout)
+@pytest.fixture
+def client(cluster, gateway):
+    return TypedClient(cluster, gateway)
 
 
 def converter(gateway, data_format, settings=None, part="value"):
@@ -82,34 +78,32 @@ def avro_text(gateway, subject, text):
 
 @pytest.mark.parametrize("data_format", CONVERTERS)
 def test_serialized_orders_become_typed_rows(
-    cluster, gateway, connect_worker, tmp_path, data_format
+    cluster, gateway, client, connect_worker, postgres, data_format
 ):
-    send(cluster, "orders", list(map(bytes.fromhex, serdes(gateway, data_format, "write"))))
-    with PostgresServer(tmp_path / "postgres") as postgres:
-        sink = converter(gateway, data_format) | {
-            "name": "sink",
-            "connector.class": "PostgresSink",
-            "topics": "orders",
-            "connection.url": postgres.jdbc_url,
-            "connection.user": USER,
-            "connection.password": PASSWORD,
-        }
-        wait_for_commit(connect_worker(cluster, [sink]), "sink", 2)
-        columns = postgres.rows(
-            "SELECT * FROM information_schema.columns WHERE table_name='orders'"
-        )
-        types = {it["column_name"]: it["data_type"] for it in columns}
-        assert types == COLUMNS | COLUMNS_OF_FORMAT[data_format]
-        others = ", ".join(name for name in COLUMNS if name != "placed")
-        rows = postgres.rows(f"SELECT extract(epoch FROM placed), {others} FROM orders ORDER BY id")
-    order = {"status": "PAID", "customer": {"name": "Ada"}, "tags": ["a", "b"], "counts": {"x": 1}}
-    order |= {"extract": 1700000000.123456, "price": -12.5}
+    for fields in ({"id": 1}, {"id": 2, "note": "by noon"}):
+        schema, order = ORDER_OF_FORMAT[data_format](has_note="note" in fields)
+        client.send("orders", schema, [order | fields])
+    sink = converter(gateway, data_format) | {
+        "name": "sink",
+        "connector.class": "PostgresSink",
+        "topics": "orders",
+        "connection.url": postgres.jdbc_url,
+        "connection.user": USER,
+        "connection.password": PASSWORD,
+    }
+    wait_for_commit(connect_worker(cluster, [sink]), "sink", 2)
+    columns = postgres.rows("SELECT * FROM information_schema.columns WHERE table_name='orders'")
+    types = {column["column_name"]: column["data_type"] for column in columns}
+    assert types == COLUMNS | COLUMNS_OF_FORMAT[data_format]
+    others = ", ".join(name for name in COLUMNS if name != "placed")
+    rows = postgres.rows(f"SELECT extract(epoch FROM placed), {others} FROM orders ORDER BY id")
+    order = ORDER | {"extract": 1700000000.123456, "price": -12.5}
     assert rows == [order | {"id": 1, "note": None}, order | {"id": 2, "note": "by noon"}]
 
 
 @pytest.mark.parametrize("data_format", CONVERTERS)
 def test_deserializers_read_what_a_source_registers_and_writes(
-    cluster, gateway, connect_worker, tmp_path, data_format
+    cluster, gateway, client, connect_worker, tmp_path, data_format
 ):
     (tmp_path / "input").write_text("één\ntwo\n")
     transforms = {
@@ -124,12 +118,22 @@ def test_deserializers_read_what_a_source_registers_and_writes(
     converters = converter(gateway, data_format) | converter(gateway, "avro", part="key")
     connect_worker(cluster, [file_source(tmp_path / "input") | transforms | converters])
     messages = read_messages(cluster, "lines", 2)
-    values = serdes(gateway, data_format, "read", *(it.value().hex() for it in messages))
+    text = gateway.registry.get("/subjects/lines-value/versions/latest")["schema"]
+    schema = {
+        "type": data_format.upper(),
+        "text": text,
+        "references": {},
+        "message": "ConnectDefault1",
+    }
+    values = client.deserialize("lines", schema, [message.value() for message in messages])
     assert values == [{"line": "één", "topic": "lines"}, {"line": "two", "topic": "lines"}]
-    assert serdes(gateway, "avro", "read", messages[1].key().hex()) == [{"line": "two"}]
+    keys = client.deserialize("lines", {"type": "AVRO"}, [messages[1].key()], "key")
+    assert keys == [{"line": "two"}]
     assert gateway.registry.get("/subjects") == ["lines-key", "lines-value"]
 
 
+@pytest.mark.quick
+@pytest.mark.expect_warnings(task_failed("lines-value"))
 def test_source_writes_with_the_latest_version(cluster, gateway, connect_worker, tmp_path):
     (tmp_path / "input").write_text("a\n")
     settings = {"auto.register.schemas": False, "use.latest.version": True}
@@ -142,6 +146,8 @@ def test_source_writes_with_the_latest_version(cluster, gateway, connect_worker,
     assert read_messages(cluster, "lines", 1)[0].value() == framed(schema_id, b"\x02\x02a")
 
 
+@pytest.mark.quick
+@pytest.mark.expect_warnings(task_reconnects("schema registry"), RECORD_SKIPPED)
 def test_registry_outage_skips_no_record(cluster, gateway, connect_worker, tmp_path):
     unknown = framed(999, b"\x02x")
     send(cluster, "orders", [avro_text(gateway, "orders-value", "a"), unknown, b"plain"])
@@ -164,6 +170,8 @@ def test_registry_outage_skips_no_record(cluster, gateway, connect_worker, tmp_p
     assert worker.metric("records_read_total", "source") == 1, "the source keeps what it has read"
 
 
+@pytest.mark.quick
+@pytest.mark.expect_warnings(task_failed("401"))
 def test_secured_registry_needs_the_right_password(start_cluster, connect_worker, tmp_path):
     cluster = start_cluster(SecuredCluster)
     create_topic(cluster, "orders")
@@ -185,7 +193,7 @@ def test_secured_registry_needs_the_right_password(start_cluster, connect_worker
         wait_for_commit(worker, "right", 1)
         assert (tmp_path / "right").read_text() == "a\n"
 
-        settings = {name: str(it) for name, it in sink("wrong", "a-wrong-secret").items()}
+        settings = {name: str(value) for name, value in sink("wrong", "a-wrong-secret").items()}
         worker.call("PUT", "/connectors/wrong/config", settings)
         assert "401" in worker.wait_for_failure("wrong")
         assert "a-wrong-secret" not in worker.log()

@@ -4,9 +4,10 @@ import pytest
 from harness.clients import create_topic
 from harness.opensearch import ElasticsearchServer, OpenSearchServer
 
-from .outages import BATCH_SIZE, PARTITIONS, assert_each_number_once, run_with_kills
+from .outages import OUTAGE_WARNINGS, PARTITIONS
 from .records import TOLERANT, read_dead_letters, send, send_numbers, wait_for_commit
 from .rsyslog import Rsyslog
+from .task_warnings import RECORD_SKIPPED
 
 
 @pytest.fixture(scope="module")
@@ -35,20 +36,19 @@ def sink(server, topic, settings=None):
     } | (settings or {})
 
 
-def test_each_record_is_indexed_when_processes_are_killed(
-    start_cluster, connect_worker, opensearch
-):
+@pytest.mark.expect_warnings(*OUTAGE_WARNINGS)
+def test_each_record_is_indexed_when_processes_are_killed(outages, opensearch):
     """The IDs come from the offsets, so a repeated record must not add a document."""
-    cluster = start_cluster(nodes=3)
-    create_topic(cluster, "events", PARTITIONS)
-    settings = {"key.ignore": True, "batch.size": 2 * BATCH_SIZE}
-    worker = connect_worker(cluster, [sink(opensearch, "events", settings)])
+    cluster = outages.start_cluster("events")
+    settings = {"key.ignore": True, "batch.size": 2 * outages.batch_size}
+    outages.start_worker(sink(opensearch, "events", settings))
 
     def feed(numbers):
         send_numbers(cluster, "events", numbers)
 
-    run_with_kills(cluster, worker, "events", feed, lambda: opensearch.count("events"), opensearch)
-    assert_each_number_once([it["id"] for it in opensearch.documents("events").values()])
+    outages.run(feed, lambda: opensearch.count("events"), opensearch)
+    documents = opensearch.documents("events").values()
+    outages.assert_each_number_once([document["id"] for document in documents])
 
 
 def test_last_record_of_a_key_wins_and_a_tombstone_deletes(start_cluster, connect_worker, server):
@@ -63,6 +63,7 @@ def test_last_record_of_a_key_wins_and_a_tombstone_deletes(start_cluster, connec
     assert server.documents("products") == {"a": {"price": 3}}
 
 
+@pytest.mark.expect_warnings(RECORD_SKIPPED)
 def test_mapping_error_goes_to_the_dead_letter_topic(start_cluster, connect_worker, server):
     cluster = start_cluster()
     create_topic(cluster, "stock")

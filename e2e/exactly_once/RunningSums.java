@@ -23,8 +23,8 @@ final class RunningSums {
         settings.put("default.value.serde", Serdes.StringSerde.class);
         // Without a cache, every update of a sum reaches the output.
         settings.put("statestore.cache.max.bytes", 0);
-        settings.put("session.timeout.ms", 6000);
-        settings.put("heartbeat.interval.ms", 1000);
+        settings.put("session.timeout.ms", 3000);
+        settings.put("heartbeat.interval.ms", 500);
 
         StreamsBuilder builder = new StreamsBuilder();
         builder.<String, String>stream("numbers")

@@ -2,9 +2,11 @@
 
 from contextlib import closing
 
+import pytest
 from confluent_kafka import Producer
 from harness.clients import create_topic
 from harness.committed import TIMEOUT_S, CommittedReader
+from harness.faults import BROKER_DOWN
 
 PARTITIONS, TRANSACTION_RECORDS = 2, 20
 # Added to each partition before each round. A copier exits at the end of its input, so this must
@@ -12,6 +14,7 @@ PARTITIONS, TRANSACTION_RECORDS = 2, 20
 ROUND_RECORDS = 4000
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_output_equals_input_after_kills(start_cluster, java):
     cluster = start_cluster(nodes=3)
     for topic in ("input", "output"):

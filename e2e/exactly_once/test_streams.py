@@ -2,10 +2,12 @@
 
 from contextlib import closing
 
+import pytest
 from confluent_kafka import Producer
 from harness import wait_until
 from harness.clients import create_topic
 from harness.committed import TIMEOUT_S, CommittedReader
+from harness.faults import BROKER_DOWN
 
 PARTITIONS = 3
 SMOKE_TEST = "org.apache.kafka.streams.tests.StreamsSmokeTest"
@@ -14,7 +16,7 @@ SMOKE_TEST_TOPICS = (
 )
 
 
-def test_streams_smoke_test_succeeds(start_cluster, java, tmp_path):
+def test_streams_smoke_test_succeeds(start_cluster, java, tmp_path, is_long):
     # The driver closes its windows with records whose timestamps are two days ahead.
     cluster = start_cluster(settings={"log.message.timestamp.after.max.ms": 3 * 86_400_000})
     for topic in SMOKE_TEST_TOPICS.split():
@@ -26,17 +28,19 @@ def test_streams_smoke_test_succeeds(start_cluster, java, tmp_path):
         "processing.guarantee=exactly_once_v2\n"
     )
     processor = java(SMOKE_TEST, properties, "process")
-    report = java(SMOKE_TEST, properties, "run").wait(240).splitlines()
+    records_per_key = 1000 if is_long else 100
+    report = java("SmokeDriver", cluster.bootstrap, records_per_key).wait(240).splitlines()
 
     assert {"ALL-RECORDS-DELIVERED", "SUCCESS"} <= set(report), "\n".join(report[-40:])
     assert "PROCESSED-MORE-THAN-GENERATED" not in report
     assert "SMOKE-TEST-CLIENT-EXCEPTION" not in processor.output_path.read_text()
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_sums_stay_exact_while_brokers_and_instances_are_killed(start_cluster, java, tmp_path):
     # The open transaction of a killed instance blocks its successor until it is aborted.
     expiry = {"transaction.abort.timed.out.transaction.cleanup.interval.ms": 1000}
-    cluster = start_cluster(nodes=3, settings=expiry)
+    cluster = start_cluster(nodes=3, settings=expiry | {"group.min.session.timeout.ms": 3000})
     for topic in ("numbers", "sums"):
         create_topic(cluster, topic, PARTITIONS)
     instances = [java("RunningSums", cluster.bootstrap, tmp_path / f"state-{n}") for n in (1, 2)]

@@ -3,9 +3,10 @@
 import socket
 from pathlib import Path
 
-from .installed import maven_archive
+from .installed import java_classes, maven_archive
 from .program import Program
 from .server import Server
+from .systems import FAST_FRAMEWORK_STARTUP, java
 from .tools import run
 
 ARTEMIS = "org.apache.activemq:apache-artemis:2.40.0:tar.gz:bin"
@@ -22,20 +23,21 @@ class ArtemisServer(Server):
         home, instance = maven_archive(ARTEMIS), directory / "broker"
         self.port = self.ports.take()
         self.url = f"amqp://{self.host}:{self.port}"
+        self.environment = {"JAVA_TOOL_OPTIONS": FAST_FRAMEWORK_STARTUP}
         # The default acceptor speaks all protocols, so the others need no ports.
-        unused = [f"--no-{it}-acceptor" for it in ("amqp", "hornetq", "mqtt", "stomp")]
+        unused = [f"--no-{name}-acceptor" for name in ("amqp", "hornetq", "mqtt", "stomp")]
         create = [home / "bin" / "artemis", "create", instance, "--silent", *unused]
         create += ["--user", USER, "--password", PASSWORD, "--require-login"]
         create += ["--host", self.host, "--default-port", self.port, "--java-memory", "512M"]
         # Tests kill processes only, so the page cache survives.
-        run([*create, "--no-autotune", "--nio", "--no-web", "--no-fsync"])
+        run([*create, "--no-autotune", "--nio", "--no-web", "--no-fsync"], self.environment)
         # By default, the broker blocks producers when its disk is 90% full.
         (instance / "etc" / "broker.properties").write_text("maxDiskUsage=-1\n")
         self.command = [instance / "bin" / "artemis", "run"]
         jars = [jar for name in CLIENT_LIBRARIES for jar in (home / "lib").glob(f"{name}-*.jar")]
-        self._class_path = ":".join(map(str, [directory, *jars]))
-        source = Path(__file__).with_name("JmsClient.java")
-        run(["javac", "-cp", self._class_path, "-d", directory, source])
+        libraries = ":".join(map(str, sorted(jars)))
+        classes = java_classes([Path(__file__).with_name("JmsClient.java")], libraries)
+        self._class_path = f"{classes}:{libraries}"
 
     def probe(self):
         with socket.create_connection((self.host, self.port), timeout=5) as connection:
@@ -53,5 +55,4 @@ class ArtemisServer(Server):
 
     def _client(self, action, destination):
         url = f"failover:({self.url})?failover.maxReconnectDelay=500"
-        java = ["java", "-Xmx256M", "-XX:TieredStopAtLevel=1", "-cp", self._class_path]
-        return [*java, "JmsClient", url, USER, PASSWORD, action, destination]
+        return java("JmsClient", url, USER, PASSWORD, action, destination, classes=self._class_path)

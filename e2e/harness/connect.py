@@ -46,7 +46,7 @@ class ConnectWorker(Server):
         super().__init__(directory)
         self.auth, self.is_log_checked = auth, runtime == "native"
         self.url = f"http://{self.host}:{self.ports.take()}"
-        self.environment = {"PROGRAMS": str(Millrace().tools.parent)}
+        self.environment = {"PROGRAMS": str(Millrace().programs)}
         client = java_properties(config or cluster.client_config())
         worker = {
             "bootstrap.servers": client.pop("bootstrap.servers"),
@@ -64,7 +64,7 @@ class ConnectWorker(Server):
         )
         for connector in connectors:
             path = directory / f"{connector['name']}.json"
-            path.write_text(json.dumps({name: _text(it) for name, it in connector.items()}))
+            path.write_text(json.dumps({name: _text(value) for name, value in connector.items()}))
             self.command.append(path)
         if client:
             path = write_properties(directory / "client.properties", client)

@@ -7,9 +7,10 @@ from pathlib import Path
 
 from .installed import conda_prefix, maven_archive
 from .server import Server, http
+from .systems import FAST_FRAMEWORK_STARTUP
 
 ELASTICSEARCH = "org.elasticsearch.distribution.integ-test-zip:elasticsearch:8.19.21:zip"
-JAVA_OPTIONS = "-Xms512m -Xmx512m -XX:TieredStopAtLevel=1"
+JAVA_OPTIONS = f"-Xms512m -Xmx512m -XX:-AlwaysPreTouch {FAST_FRAMEWORK_STARTUP}"
 PAGE_SIZE = 10_000
 # Neither server runs as root. In a user namespace it has another ID and can still read the cache.
 AS_OTHER_USER = ["unshare", "--user", "--map-user=65534", "--map-group=65534"]
@@ -25,7 +26,8 @@ class SearchServer(Server):
         config = shutil.copytree(home / "config", directory / "config")
         # The log of the garbage collector would be written to the shared installation.
         options = (config / "jvm.options").read_text().splitlines(keepends=True)
-        (config / "jvm.options").write_text("".join(it for it in options if "-Xlog" not in it))
+        options = [option for option in options if "-Xlog" not in option]
+        (config / "jvm.options").write_text("".join(options))
         settings = {
             "discovery.type": "single-node",
             "network.host": self.host,

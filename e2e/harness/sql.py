@@ -12,6 +12,8 @@ from .wait import wait_until
 
 LAUNCHER = REPOSITORY / "bin" / "millrace-sql.sh"
 EXIT_TIMEOUT_S = 240
+# A single compiler tier and fewer garbage collections shorten the startup.
+JAVA_OPTIONS = ("-Xms1G", "-Xmx1G", "-XX:MetaspaceSize=256M", "-XX:TieredStopAtLevel=1")
 
 
 class Summary(NamedTuple):
@@ -100,8 +102,7 @@ class SqlRunner:
         # A killed process leaves its temporary files behind.
         temporary = directory / "tmp"
         temporary.mkdir(parents=True)
-        # A single compiler tier shortens the startup.
-        self.java_options = ["-Xmx1G", "-XX:TieredStopAtLevel=1", f"-Djava.io.tmpdir={temporary}"]
+        self.java_options = [*JAVA_OPTIONS, f"-Djava.io.tmpdir={temporary}"]
         self._connection = ["--bootstrap-server", cluster.bootstrap]
         if config:
             self._connection = connection_options(directory, config)

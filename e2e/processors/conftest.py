@@ -1,28 +1,20 @@
 """Fixtures that run the jobs in examples/."""
 
-import subprocess
-
 import pytest
+from harness.installed import ensure_installed, execute
 from harness.program import Program
+from harness.systems import FAST_FRAMEWORK_STARTUP
 
 from .orders import EXAMPLES, Orders
-
-INSTALL_TIMEOUT_S = 1800
-TEST_TIMEOUT_S = 300
-
-
-def pytest_collection_modifyitems(items):
-    # A first download may take longer than a test, so the time limit excludes the fixtures.
-    for item in items:
-        if "run_script" in item.fixturenames:
-            item.add_marker(pytest.mark.timeout(TEST_TIMEOUT_S, func_only=True))
 
 
 @pytest.fixture(scope="module")
 def run_script(request):
     """Installs the example that the test module names in EXAMPLE, and returns its run.sh."""
     script = EXAMPLES / request.module.EXAMPLE / "run.sh"
-    subprocess.run([script, "--install"], check=True, timeout=INSTALL_TIMEOUT_S)
+    ensure_installed("java")
+    ensure_installed("maven")
+    execute(script, "--install")
     return script
 
 
@@ -42,8 +34,7 @@ def start_job(run_script, cluster, tmp_path):
     jobs = []
 
     def start(*arguments):
-        # A short run uses less CPU with a single compiler tier.
-        options = f"JAVA_TOOL_OPTIONS=-XX:TieredStopAtLevel=1 -Djava.io.tmpdir={tmp_path}"
+        options = f"JAVA_TOOL_OPTIONS={FAST_FRAMEWORK_STARTUP} -Djava.io.tmpdir={tmp_path}"
         environment = ["env", f"--chdir={tmp_path}", f"TMPDIR={tmp_path}", options]
         command = [*environment, run_script, cluster.bootstrap, *arguments]
         jobs.append(Program(command, tmp_path / f"job-{len(jobs) + 1}"))

@@ -1,0 +1,8 @@
+"""SQL jobs and the SQL shell of bin/millrace-sql.sh. See docs/stream-processing.md.
+
+Results are compared with batch computations in Python, also after kills of the job and of brokers.
+The statements and ACLs in the documentation and the jobs in examples/sql run as they are written.
+A JDK, Flink and Confluent's serializers are installed on first use.
+
+LONG=1 queries more events, kills more often, and waits for the default idle timeout.
+"""

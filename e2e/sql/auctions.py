@@ -3,10 +3,11 @@
 import random
 from collections import defaultdict
 from datetime import timedelta
+from pathlib import Path
 
 from .batch import SECOND, START, groups, sessions, windows
 
-EVENTS = 100_000
+SCRIPT = Path(__file__).with_name("auctions.sql")
 EVENT_INTERVAL = timedelta(milliseconds=10)
 PEOPLE = 500
 # A bid is for one of the latest auctions.
@@ -17,11 +18,11 @@ CHANNELS = ("android", "ios", "phone", "web")
 MAX_DELAY = 4.9 * SECOND
 
 
-def generate(seed):
+def generate(events, seed):
     """Returns the rows of each table. Of 50 events, 1 moves a person and 3 open an auction."""
     rng = random.Random(seed)
     people, auctions, bids = [], [], []
-    for number in range(EVENTS):
+    for number in range(events):
         ts, person = START + number * EVENT_INTERVAL, rng.randrange(PEOPLE)
         if number % 50 == 0:
             people.append({"id": person, "city": rng.choice(CITIES), "ts": ts})

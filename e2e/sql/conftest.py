@@ -4,6 +4,25 @@ import pytest
 from harness.gateway import Gateway
 from harness.schemas import TypedClient
 
+from . import class_archive
+
+
+@pytest.fixture(scope="session")
+def class_archive_options(start_session_cluster, tmp_path_factory):
+    return class_archive.java_options(start_session_cluster, tmp_path_factory.mktemp("training"))
+
+
+@pytest.fixture
+def sql_runner(sql_runner, class_archive_options):
+    """Extends the shared fixture, so that Flink starts faster."""
+
+    def create(cluster, config=None):
+        runner = sql_runner(cluster, config)
+        runner.java_options += class_archive_options
+        return runner
+
+    return create
+
 
 @pytest.fixture
 def cluster(start_cluster):

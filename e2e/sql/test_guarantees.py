@@ -6,6 +6,7 @@ import pytest
 from confluent_kafka import Producer
 from harness import wait_until
 from harness.clients import TIMEOUT_S, continuous_writes, create_topic
+from harness.faults import BROKER_DOWN
 from harness.sql import open_transactions
 
 from .batch import difference
@@ -94,8 +95,11 @@ def run_with_kills(start_cluster, sql_runner):
 
             wait_for_progress()
             for number in range(rounds):
-                node = cluster.nodes[number % len(cluster.nodes) + 1]
                 coordinators = [each.coordinator for each in open_transactions(cluster)]
+                # The brokers take turns, but at least one kill must hit a coordinator.
+                node = cluster.nodes[number % len(cluster.nodes) + 1]
+                if number > 0 and coordinators and not interrupted_coordinators:
+                    node = cluster.nodes[coordinators[0]]
                 node.kill()
                 interrupted_coordinators += node.id in coordinators
                 wait_for_progress()
@@ -124,8 +128,9 @@ def run_with_kills(start_cluster, sql_runner):
 
 
 @pytest.mark.timeout(600)
-def test_kills_lose_and_duplicate_nothing(run_with_kills):
-    outcome = run_with_kills(5)
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+def test_kills_lose_and_duplicate_nothing(run_with_kills, is_long):
+    outcome = run_with_kills(5 if is_long else 3)
 
     assert outcome.interrupted_transactions > 0
     assert outcome.interrupted_coordinators > 0
@@ -137,6 +142,7 @@ def test_kills_lose_and_duplicate_nothing(run_with_kills):
         assert sorted(after - before for before, after in zip(totals, totals[1:])) == inputs
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_kills_duplicate_records_with_at_least_once(run_with_kills):
     outcome = run_with_kills(2, "--guarantee", "at-least-once")
 

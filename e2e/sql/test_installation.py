@@ -1,7 +1,7 @@
 """The launcher and the installer. These tests need no broker and no network."""
 
 import pytest
-from harness.installed import REPOSITORY
+from harness.installed import REPOSITORY, ensure_installed
 from harness.sql import LAUNCHER
 from harness.tools import run
 
@@ -9,6 +9,7 @@ LOCK_FILE = REPOSITORY / "services" / "streams" / "libraries.lock"
 
 
 def test_jar_with_a_wrong_checksum_is_rejected(tmp_path):
+    ensure_installed("java")
     first = next(line for line in LOCK_FILE.read_text().splitlines() if not line.startswith("#"))
     sha256, size, path = first.split()
     mirror, cache = tmp_path / "mirror", tmp_path / "cache"
@@ -24,6 +25,7 @@ def test_jar_with_a_wrong_checksum_is_rejected(tmp_path):
     assert [file for file in cache.rglob("*") if file.is_file() and file.stat().st_size] == []
 
 
+@pytest.mark.quick
 @pytest.mark.parametrize(
     "modules",
     [None, "java.base@21.0.1", "java.base@11.0.2 jdk.compiler@11.0.2"],

@@ -1,7 +1,5 @@
 """Streaming results equal a batch computation over the same rows."""
 
-from pathlib import Path
-
 import pytest
 from harness.clients import create_topic
 from harness.tables import write_rows
@@ -14,15 +12,15 @@ PARTITIONS = 4
 
 
 @pytest.mark.parametrize(("order", "parallelism"), [("ordered", 1), ("shuffled", 2)])
-def test_auction_queries_equal_the_batch_results(cluster, sql, order, parallelism):
-    tables = auctions.generate(SEED)
+def test_auction_queries_equal_the_batch_results(cluster, sql, is_long, order, parallelism):
+    tables = auctions.generate(100_000 if is_long else 10_000, SEED)
     for topic, rows in tables.items():
         create_topic(cluster, topic, PARTITIONS)
         arrivals = auctions.shuffled(rows, SEED) if order == "shuffled" else rows
         write_rows(cluster, topic, arrivals, key="id")
 
-    script = Path(__file__).with_name("auctions.sql")
-    summary = sql.spawn("--file", script, "--bounded", "--parallelism", parallelism).finish()
+    job = sql.spawn("--file", auctions.SCRIPT, "--bounded", "--parallelism", parallelism)
+    summary = job.finish()
 
     differences = []
     for topic, expected in auctions.expected_results(**tables).items():

@@ -30,11 +30,11 @@ def test_outage_restarts_the_job_and_skips_no_record(cluster, sql, gateway, clie
 
     gateway.kill()
     produce(cluster, "items", [(None, unseen_version)])
-    wait_until("the job restarts", lambda: "is restarting: the schema registry" in job.log(), 90)
     # Without the registry, a new job cannot know that the topic does not hold JSON.
     other = ["--schema-registry-url", gateway.registry_url, "--name", "other"]
     insert = "CREATE TABLE items (n INT); INSERT INTO items VALUES (3)"
     assert "is unavailable" in sql.spawn(*other, "--execute", insert).fail()
+    wait_until("the job restarts", lambda: "is restarting: the schema registry" in job.log(), 90)
     gateway.start()
 
     copies.wait_for(2)

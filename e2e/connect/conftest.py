@@ -1,0 +1,34 @@
+"""Fixtures that the tests of several connectors share."""
+
+import pytest
+from harness.installed import service_class_path
+from harness.postgres import PostgresServer
+from harness.systems import FAST_FRAMEWORK_STARTUP
+
+from .outages import Outages
+
+
+@pytest.fixture
+def outages(start_cluster, connect_worker, is_long):
+    records, batch_size = (100_000, 200) if is_long else (6000, 30)
+    return Outages(start_cluster, connect_worker, records, batch_size)
+
+
+@pytest.fixture(scope="package")
+def postgres_server(tmp_path_factory):
+    with PostgresServer(tmp_path_factory.mktemp("postgres")) as server:
+        yield server
+
+
+@pytest.fixture
+def postgres(postgres_server):
+    """The shared server, without the tables of earlier tests."""
+    postgres_server.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
+    return postgres_server
+
+
+@pytest.fixture
+def jvm_runtime(monkeypatch):
+    """Installs Apache Kafka Connect, and shortens its startup through the scripts in bin/."""
+    service_class_path("connect-jvm")
+    monkeypatch.setenv("JAVA_OPTS", f"{FAST_FRAMEWORK_STARTUP} -XX:+UseSerialGC")

@@ -1,0 +1,11 @@
+"""The warnings of the native worker's tasks, as regular expressions. See harness/logs.py."""
+
+RECORD_SKIPPED = "skipped a bad record"
+
+
+def task_failed(cause):
+    return f"the task failed.*({cause})"
+
+
+def task_reconnects(cause):
+    return f"the task will reconnect.*({cause})"
