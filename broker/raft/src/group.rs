@@ -78,6 +78,10 @@ pub(super) struct RaftGroup<L: GroupLog, S: StateMachine> {
     /// A second snapshot is held here until the first is durable and restored, because raft would
     /// otherwise confuse the two.
     pub(super) held_snapshot: Option<Message>,
+    /// The leader's request to take over is held here until all committed entries are applied.
+    /// Raft drops the request if one of them is a membership change, as it is when the leader has
+    /// removed itself. The group would then have no leader for an election timeout.
+    pub(super) held_timeout_now: Option<Message>,
     /// The newest hard state that raft has emitted. The next two fields are the newest hard state
     /// included in a write and the term of the newest durable one.
     pub(super) hard_state: HardState,
@@ -133,6 +137,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             membership_confirm_index: 0,
             unsynced: VecDeque::new(),
             held_snapshot: None,
+            held_timeout_now: None,
             // The log does not report how much of the commit index is durable, so assume none.
             written_hard_state: HardState {
                 commit: 0,

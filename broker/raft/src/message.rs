@@ -27,6 +27,10 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 self.held_snapshot = Some(message);
                 return Ok(true);
             }
+            MessageType::MsgTimeoutNow if log.applied < log.committed => {
+                self.held_timeout_now = Some(message);
+                return Ok(true);
+            }
             // A heartbeat's commit index never exceeds what this replica has acknowledged as
             // persisted. If it does, writes were lost, and raft would panic.
             MessageType::MsgHeartbeat

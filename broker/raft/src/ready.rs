@@ -60,6 +60,9 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         self.check_state_change()?;
         self.start_read_index()?;
         self.offer_snapshot()?;
+        if let Some(message) = self.held_timeout_now.take() {
+            self.message(message, transport)?;
+        }
         self.campaign_if_sole_voter()
     }
 

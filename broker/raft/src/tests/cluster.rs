@@ -352,6 +352,15 @@ fn a_leader_that_is_removed_hands_over_and_does_not_panic() {
 }
 
 #[test]
+fn successor_of_a_removed_leader_does_not_wait_for_an_election_timeout() {
+    let mut cluster = Cluster::new(&[1, 2, 3], &[]);
+    cluster.elect(1);
+    cluster.change(1, &[(Remove, 1)]);
+    cluster.settle();
+    assert_eq!(cluster.leaders(), [3]);
+}
+
+#[test]
 fn invalid_membership_changes_are_rejected_before_proposal() {
     let mut cluster = Cluster::new(&[1, 2, 3], &[]);
     cluster.elect(1);
