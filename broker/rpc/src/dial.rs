@@ -3,6 +3,7 @@
 
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use std::io;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -97,7 +98,19 @@ struct AddressState {
     /// Whether to try plaintext next, because the peer closed the connection during the TLS
     /// handshake.
     use_plaintext: bool,
+    /// Whether the certificate must name this address itself next, because the TLS handshake has
+    /// failed with the host from [`certified_host`].
+    verify_own_host: bool,
     last_error: String,
+}
+
+/// Returns the host that the certificate at `addresses[index]` is expected to name. An IP address
+/// after a DNS name is the fallback for when that name does not resolve yet, as for a new pod, and
+/// certificates rarely contain it.
+fn certified_host(addresses: &[PeerAddress], index: usize) -> &str {
+    let is_name = |address: &&PeerAddress| address.host.parse::<IpAddr>().is_err();
+    let named = addresses[..=index].iter().rfind(is_name);
+    &named.unwrap_or(&addresses[index]).host
 }
 
 impl Dialer<'_> {
@@ -119,10 +132,13 @@ impl Dialer<'_> {
         self.address_states
             .resize(addresses.len(), AddressState::default());
         for (index, address) in addresses.iter().enumerate() {
-            match self
-                .try_address(address, self.address_states[index].use_plaintext)
-                .await
-            {
+            let state = &self.address_states[index];
+            let host = if state.verify_own_host {
+                address.host.as_str()
+            } else {
+                certified_host(addresses, index)
+            };
+            match self.try_address(address, host, state.use_plaintext).await {
                 Ok(connected) => {
                     // The next process at this address may run another release or have other
                     // settings.
@@ -138,6 +154,7 @@ impl Dialer<'_> {
     async fn try_address(
         &self,
         to: &PeerAddress,
+        certified_host: &str,
         use_plaintext: bool,
     ) -> Result<OutboundConnection, HandshakeError> {
         let time_limit = self.context.settings.idle_timeout;
@@ -154,7 +171,7 @@ impl Dialer<'_> {
                 Ok(Ok(stream)) => {
                     return timeout(
                         time_limit,
-                        self.run_handshake(stream, &to.host, use_plaintext),
+                        self.run_handshake(stream, certified_host, use_plaintext),
                     )
                     .await
                     .unwrap_or(Err(HandshakeError::TimedOut));
@@ -223,6 +240,7 @@ impl Dialer<'_> {
         let closed_during_tls = matches!(error, HandshakeError::ClosedDuringTls);
         let state = &mut self.address_states[index];
         state.use_plaintext = allows_plaintext && closed_during_tls;
+        state.verify_own_host = matches!(error, HandshakeError::Tls(_));
         let (broker, lane) = (self.peer.id, self.lane);
         let reason = error.to_string();
         if reason == state.last_error {

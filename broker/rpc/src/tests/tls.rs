@@ -12,7 +12,7 @@ use tokio::net::{TcpListener, TcpStream};
 use super::cluster::*;
 use crate::handshake::{self, HandshakeError};
 use crate::secure::{self, PeerStream};
-use crate::{PeerSettings, PeerTls};
+use crate::{PeerAddress, PeerSettings, PeerTls};
 use millrace_tls::test_util::authority::{CertificateAuthority, CertificateFlaw};
 use millrace_tls::{Certificates, StoreSource, TlsSettings, test_util};
 
@@ -309,4 +309,23 @@ async fn cluster_migrates_to_tls_one_broker_at_a_time() {
     one.set_peers(&[(2, two.addr), (3, three.addr)]);
     one.until_up(3).await;
     three.until_up(1).await;
+}
+
+#[tokio::test]
+async fn fallback_address_accepts_a_certificate_for_the_name_or_for_the_address() {
+    let mill = CertificateAuthority::new("mill");
+    let certified = |id, host| with(id, tls(&mill, mill.sign(host, CertificateFlaw::None)));
+    for host in ["localhost", "127.0.0.1"] {
+        let one = Broker::start(certified(1, "127.0.0.1")).await;
+        let two = Broker::start(certified(2, host)).await;
+        let unreachable = PeerAddress {
+            host: "localhost".to_owned(),
+            port: 1,
+        };
+        let addresses = [(2, vec![unreachable, address(two.addr)])];
+        one.peers.set_addresses(addresses.into_iter().collect());
+        two.set_peers(&[(1, one.addr)]);
+        one.until_up(2).await;
+        two.until_up(1).await;
+    }
 }
