@@ -131,11 +131,10 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             scale_down: scale_down.as_ref(),
         };
         let status = status_inputs.status(Timestamp::now());
-        // Write a new cluster ID conditionally, so that two concurrent reconciles cannot store
-        // different IDs. Likewise, a scale-down must not act on a phase that a stale read has
-        // replaced.
-        let is_conditional = is_new || scale_down.is_some() || cluster.scale_down().is_some();
-        let version = cluster.resource_version().filter(|_| is_conditional);
+        // The write is conditional. Otherwise, two reconciles could store different cluster IDs, a
+        // stale read could replace the phase of a scale-down, and a slow reconcile of a deleted
+        // cluster could mark a new cluster of the same name as ready.
+        let version = cluster.resource_version();
         self.reporter
             .report(cluster, status::stored(cluster).as_ref(), &status, version)
             .await?;

@@ -38,7 +38,7 @@ pub struct ApiRequest {
     pub is_status: bool,
     is_apply: bool,
     query: HashMap<String, String>,
-    body: Value,
+    pub body: Value,
 }
 
 impl FakeApiServer {
