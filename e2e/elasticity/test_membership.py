@@ -4,8 +4,10 @@ import json
 import re
 
 import pytest
+from confluent_kafka.admin import AdminClient
+from harness import wait_until
 from harness.admin import Admin
-from harness.clients import create_topic, produce, read_from_start
+from harness.clients import TIMEOUT_S, create_topic, produce, read_from_start
 from harness.faults import BROKER_DOWN, MOVE_CANCELLED, MOVE_INTERRUPTED, TWO_REPLICAS
 from security.raw_client import Connection
 
@@ -44,6 +46,17 @@ def assert_available(cluster, records):
     assert read_from_start(cluster, "orders", 1, len(records)) == records
 
 
+def wait_until_unlisted(cluster, broker):
+    """Waits until the metadata of every other broker omits a broker that was killed."""
+    for node in cluster.nodes.values():
+        if node.id != broker:
+            client = AdminClient({"bootstrap.servers": node.address})
+            wait_until(
+                f"broker {broker} is unlisted",
+                lambda: broker not in client.list_topics(timeout=TIMEOUT_S).brokers,
+            )
+
+
 def wait_for_replicas(admin, replicas):
     admin.wait_until(
         f"the replicas are {replicas}", lambda: sorted(admin.assignment("orders")[0]) == replicas
@@ -59,7 +72,10 @@ def test_removal_that_leaves_no_live_majority_waits_and_can_be_cancelled(start_c
     blocker = "partition orders-0 waits for broker 3, which is down"
     admin.wait_until("the status names the blocker", lambda: blocker in admin.balancer("status"))
     assert_available(cluster, records)
-    assert "Successfully cancelled" in reassign(cluster, "--cancel", [1, 3])
+    wait_until_unlisted(cluster, 3)
+    output = reassign(cluster, "--cancel", [1, 3])
+    assert "Successfully cancelled" in output
+    assert "Clearing broker-level throttles on brokers 1,2\n" in output
     assert "No partition reassignments found" in admin.run(REASSIGN, "--list")
     assert sorted(admin.assignment("orders")[0]) == [1, 2, 3]
     assert_available(cluster, records)

@@ -36,6 +36,23 @@ pub fn affected_brokers(
     targets.chain(sources).copied().collect()
 }
 
+/// Returns the affected brokers that are running. A broker's configs are changed through that
+/// broker, so a request for a stopped one would only wait for its timeout.
+async fn running_brokers(
+    client: &Client,
+    plan: &ReassignmentPlan,
+    current: &BTreeMap<TopicPartition, Vec<i32>>,
+) -> Result<Vec<i32>, Failure> {
+    let live = super::broker_racks(client).await?;
+    let (running, stopped): (Vec<i32>, Vec<i32>) = affected_brokers(plan, current)
+        .into_iter()
+        .partition(|id| live.contains_key(id));
+    for id in stopped {
+        eprintln!("warning: broker {id} is not running, so its throttles stay as they are");
+    }
+    Ok(running)
+}
+
 /// Sets the throttles. `rate` and `directory_rate` are in bytes per second; a negative rate is not
 /// set.
 pub async fn set(
@@ -67,7 +84,7 @@ pub async fn set(
         }
         let rates =
             BROKER_RATE_CONFIGS.map(|name| AlterConfig::Set(name.to_owned(), rate.to_string()));
-        for id in affected_brokers(plan, current) {
+        for id in running_brokers(client, plan, current).await? {
             client
                 .alter_configs(&broker_resource(id), &rates, false)
                 .await?;
@@ -76,7 +93,7 @@ pub async fn set(
     }
     if directory_rate >= 0 {
         let rate = AlterConfig::Set(DIRECTORY_RATE_CONFIG.to_owned(), directory_rate.to_string());
-        for id in affected_brokers(plan, current) {
+        for id in running_brokers(client, plan, current).await? {
             client
                 .alter_configs(&broker_resource(id), std::slice::from_ref(&rate), false)
                 .await?;
@@ -116,7 +133,7 @@ pub async fn clear(
     current: &BTreeMap<TopicPartition, Vec<i32>>,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    let brokers: Vec<i32> = affected_brokers(plan, current).into_iter().collect();
+    let brokers = running_brokers(client, plan, current).await?;
     let topics: BTreeSet<String> = plan.keys().map(|tp| tp.topic.to_string()).collect();
     let plural = |n: usize| if n == 1 { "" } else { "s" };
     let names: Vec<String> = brokers.iter().map(i32::to_string).collect();
