@@ -1,22 +1,21 @@
 """Chromium, and a gateway on a secured cluster. Tests share the servers and use their own names."""
 
-import itertools
 import os
 import shutil
-from contextlib import ExitStack, closing
+from contextlib import closing
 
 import pytest
 from confluent_kafka.admin import AdminClient
 from harness.clients import create_topic
-from harness.gateway_fixtures import name  # noqa: F401
+from harness.gateway import Gateway
 from harness.installed import ensure_installed
-from harness.security import SecuredCluster
+from harness.security import SecuredCluster, password
 from playwright.sync_api import sync_playwright
 
-from .driver import Console, console_gateway
+from .driver import Console
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def browser():
     if not (program := os.environ.get("CHROMIUM")):
         ensure_installed("chromium")
@@ -28,41 +27,25 @@ def browser():
 
 
 @pytest.fixture(scope="session")
-def cluster(system, tmp_path_factory):
+def cluster(start_session_cluster):
     """The user "nina" has no ACLs. Tests give "reader" the ACLs that they need."""
-    directory = tmp_path_factory.mktemp("cluster")
-    with closing(SecuredCluster(system, directory, users=["nina", "reader"])) as cluster:
-        cluster.start()
-        yield cluster
+    return start_session_cluster(SecuredCluster, users=["nina", "reader"])
 
 
-@pytest.fixture(scope="session")
+@pytest.fixture(scope="package")
 def gateway(cluster, tmp_path_factory):
-    with console_gateway(cluster, tmp_path_factory.mktemp("gateway"), metrics=True) as gateway:
+    with Gateway(cluster, tmp_path_factory.mktemp("gateway"), metrics=True) as gateway:
         yield gateway
 
 
 @pytest.fixture
-def start_gateway(cluster, tmp_path):
-    """Returns a function that starts another gateway, by default on the shared cluster."""
-    numbers = itertools.count(1)
-    with ExitStack() as gateways:
-
-        def start(settings=None, cluster=cluster, **options):
-            directory = tmp_path / f"gateway-{next(numbers)}"
-            return gateways.enter_context(console_gateway(cluster, directory, settings, **options))
-
-        yield start
-
-
-@pytest.fixture
-def open_console(browser, tmp_path):
+def open_console(request, browser, tmp_path):
     """Returns a function that opens a gateway's console in a new profile, and logs a user in.
 
     Afterwards, a script error, a CSP violation or a request to another host fails the test. The
-    test's temporary directory gets a screenshot, which pytest keeps after a failure.
+    temporary directory of a failed test gets a screenshot.
     """
-    consoles = []
+    consoles, earlier_failures = [], request.session.testsfailed
 
     def open_(gateway, user="admin", **options):
         consoles.append(console := Console(browser, gateway, **options))
@@ -75,15 +58,18 @@ def open_console(browser, tmp_path):
     yield open_
     for number, console in enumerate(consoles):
         with closing(console.page.context):
-            console.page.screenshot(path=tmp_path / f"console-{number}.png")
+            if console.problems or request.session.testsfailed > earlier_failures:
+                console.page.screenshot(path=tmp_path / f"console-{number}.png")
     assert [problem for console in consoles for problem in console.problems] == []
 
 
 @pytest.fixture
 def console(open_console, gateway):
-    """The console of the super user."""
-    yield open_console(gateway)
-    print(gateway.log()[-2000:])
+    """An empty tab with a session of the super user. The API is faster than the login form."""
+    console = open_console(gateway, user=None)
+    login = {"username": "admin", "password": password("admin")}
+    assert console.page.request.post(f"{gateway.url}/api/session", data=login).ok
+    return console
 
 
 @pytest.fixture
@@ -93,7 +79,7 @@ def admin(cluster):
 
 
 @pytest.fixture
-def topic(cluster, name):  # noqa: F811
+def topic(cluster, name):
     """An empty topic with one partition."""
     create_topic(cluster, name)
     return name

@@ -1,11 +1,8 @@
 """Operates the console as a user does: by the roles and labels of its elements."""
 
-import os
 import re
-from pathlib import Path
 from urllib.parse import quote
 
-from harness.gateway import Gateway
 from harness.security import password
 from playwright.sync_api import expect
 
@@ -17,13 +14,6 @@ document.addEventListener("securitypolicyviolation", (event) =>
 """
 
 expect.set_options(timeout=TIMEOUT_MS)
-
-
-def console_gateway(cluster, directory, settings=None, **options):
-    """CONSOLE_DIRECTORY names a build of the console to test in place of the embedded one."""
-    if build := os.environ.get("CONSOLE_DIRECTORY"):
-        settings = {"console.directory": Path(build).resolve()} | (settings or {})
-    return Gateway(cluster, directory, settings, **options)
 
 
 def segment(name):

@@ -1,48 +1,24 @@
 """Creates the records, groups, transactions and schemas that the console then shows."""
 
 import json
-from contextlib import closing, contextmanager
+from contextlib import contextmanager
 
-from confluent_kafka import Consumer, Producer, TopicPartition
+from confluent_kafka import Producer, TopicPartition
 from harness import wait_until
 from harness.clients import TIMEOUT_S
+from harness.topic_data import open_consumer, write
 
 from .driver import segment
-
-
-def write(cluster, topic, records):
-    """Each record is a dict of arguments for `Producer.produce`."""
-    producer = Producer(cluster.client_config() | {"enable.idempotence": True})
-    errors = []
-    for record in records:
-        producer.produce(topic, on_delivery=lambda error, _: errors.append(error), **record)
-    assert producer.flush(TIMEOUT_S) == 0 and not any(errors), errors
 
 
 def write_numbers(cluster, topic, numbers):
     write(cluster, topic, ({"key": f"key-{n}", "value": f"value-{n}"} for n in numbers))
 
 
-def _consumer(cluster, group, **config):
-    defaults = {"group.id": group, "enable.auto.commit": False, "auto.offset.reset": "earliest"}
-    return closing(Consumer(cluster.client_config() | defaults | config))
-
-
-def commit(cluster, group, topic, *offsets):
-    """Commits one offset for each partition, without joining the group."""
-    with _consumer(cluster, group) as consumer:
-        positions = [TopicPartition(topic, *position) for position in enumerate(offsets)]
-        consumer.commit(offsets=positions, asynchronous=False)
-
-
-def committed(cluster, group, topic):
-    with _consumer(cluster, group) as consumer:
-        return consumer.committed([TopicPartition(topic, 0)], TIMEOUT_S)[0].offset
-
-
 @contextmanager
 def member(cluster, group, topic, client_id):
-    with _consumer(cluster, group, **{"client.id": client_id}) as consumer:
+    config = {"client.id": client_id, "auto.offset.reset": "earliest"}
+    with open_consumer(cluster, group, config) as consumer:
         consumer.subscribe([topic])
         wait_until(
             f"{client_id} has partitions", lambda: (consumer.poll(0.1), consumer.assignment())[1]
@@ -51,7 +27,7 @@ def member(cluster, group, topic, client_id):
 
 
 def read_record(cluster, topic, offset, partition=0):
-    with _consumer(cluster, "unused") as consumer:
+    with open_consumer(cluster) as consumer:
         consumer.assign([TopicPartition(topic, partition, offset)])
         message = consumer.poll(TIMEOUT_S)
         assert message is not None and not message.error(), f"{topic} has no offset {offset}"

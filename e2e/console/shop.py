@@ -11,8 +11,9 @@ from contextlib import contextmanager
 from confluent_kafka import Producer
 from harness.clients import TIMEOUT_S, create_topic
 from harness.security import acl, create_acls
+from harness.topic_data import commit, write
 
-from .kafka_data import avro_long, avro_record, avro_string, commit, framed, member, register, write
+from .kafka_data import avro_long, avro_record, avro_string, framed, member, register
 
 PARTITIONS = {
     "orders": 6,

@@ -7,10 +7,11 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 import pytest
 from harness import wait_until
 from harness.security import password
+from harness.topic_data import commit, write
 from playwright.sync_api import expect
 
 from .driver import segment
-from .kafka_data import avro_record, commit, member, open_transaction, read_record, register, write
+from .kafka_data import avro_record, member, open_transaction, read_record, register
 
 # It also has the characters that matter in a URL, so that links to it are tested as well.
 MARKUP = "'><img id=injected src=x onerror=alert(1)><b id=injected>/?#%2F&lt;</b>"
@@ -171,7 +172,9 @@ def test_other_site_cannot_use_the_session(open_console, gateway, cluster, topic
     assert page.evaluate(READ, f"{gateway.url}/api/topics") == "blocked"
     # The browser hides this response, so the commit below is the check.
     page.evaluate(POST_FETCH, abort)
-    with page.expect_response(lambda it: it.request.is_navigation_request()) as response:
+    with page.expect_response(
+        lambda response: response.request.is_navigation_request()
+    ) as response:
         page.evaluate(POST_FORM, abort)
     assert response.value.status == 403
     producer.commit_transaction(60)

@@ -2,21 +2,25 @@
 
 import re
 
+import pytest
 from elasticity.slow_moves import create_stallable_topic, fill, release_moves, stall_moves
 from harness import wait_until
 from harness.admin import FAST_BALANCER, Admin
 from harness.clients import continuous_writes, create_topic
 from harness.connect import STRING_CONVERTER
+from harness.faults import BROKER_DOWN, TWO_REPLICAS
+from harness.gateway import BROKER_UNREACHABLE
 from harness.security import SecuredCluster
 from playwright.sync_api import expect
 
 from .kafka_data import write_numbers
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN, *BROKER_UNREACHABLE)
 def test_overview_shows_a_failed_broker(start_cluster, start_gateway, open_console):
     cluster = start_cluster(SecuredCluster, nodes=3)
     create_topic(cluster, "orders", partitions=3)
-    console = open_console(start_gateway(cluster=cluster, registry=False))
+    console = open_console(start_gateway(cluster))
     expect(console.tile("Brokers up")).to_have_text("3 of 3")
     expect(console.rows("brokers", "Controller")).to_have_count(1)
     expect(console.rows("brokers", re.compile(r"\d .iB free"))).to_have_count(3)
@@ -28,13 +32,14 @@ def test_overview_shows_a_failed_broker(start_cluster, start_gateway, open_conso
     expect(console.rows("partitions", "2 out of sync")).to_have_count(3)
 
 
+@pytest.mark.expect_warnings(*TWO_REPLICAS)
 def test_overview_shows_the_progress_of_a_drain(start_cluster, start_gateway, open_console):
     cluster = start_cluster(SecuredCluster, nodes=3, settings=FAST_BALANCER)
     admin = Admin(cluster)
     create_stallable_topic(cluster, "orders", 3, replication_factor=2)
     fill(cluster, "orders", mib=1)
     stall_moves(admin)
-    console = open_console(start_gateway(cluster=cluster, registry=False))
+    console = open_console(start_gateway(cluster))
 
     with admin.background_drain(cluster.nodes[3]):
         expect(console.main).to_contain_text("Broker 3 is draining2 of 2 replicas left")
@@ -45,6 +50,7 @@ def test_overview_shows_the_progress_of_a_drain(start_cluster, start_gateway, op
 
 
 def test_charts_show_traffic(console, cluster, topic):
+    console.open("/")
     legend = console.page.get_by_role("region", name="Records per second")
     with continuous_writes(cluster, topic, 1):
         expect(legend).to_contain_text(re.compile("Produced [1-9]"))
@@ -67,8 +73,8 @@ def test_broker_shows_its_disk_and_changes_a_setting(console, cluster):
     console.change(f"Reset {setting}", "Reset")
 
 
-def test_page_keeps_its_data_while_the_gateway_is_down(open_console, start_gateway, topic):
-    gateway = start_gateway(registry=False)
+def test_page_keeps_its_data_while_the_gateway_is_down(open_console, start_gateway, cluster, topic):
+    gateway = start_gateway(cluster)
     console = open_console(gateway)
     console.open(f"/topics?q={topic}")
     expect(console.link(topic)).to_be_visible()
@@ -81,6 +87,7 @@ def test_page_keeps_its_data_while_the_gateway_is_down(open_console, start_gatew
     expect(console.tile("Partitions")).to_have_text("1")
 
 
+@pytest.mark.expect_warnings("missing/copy.txt", "have no effect.*archive.password")
 def test_connector_is_paused_resumed_restarted_and_deleted(
     cluster, connect_worker, start_gateway, open_console, topic, tmp_path
 ):
@@ -97,7 +104,7 @@ def test_connector_is_paused_resumed_restarted_and_deleted(
         "connect.gone.url": f"http://127.0.0.1:{cluster.ports.take()}",
     }
     settings |= {"connect.locked.url": worker.url, "connect.locked.read.only": "true"}
-    console = open_console(start_gateway(settings, registry=False))
+    console = open_console(start_gateway(cluster, settings))
 
     console.open("/connectors?q=main")
     expect(console.main.get_by_role("alert")).to_contain_text("Connect cluster gone is unavailable")

@@ -4,9 +4,10 @@ import pytest
 from confluent_kafka import KafkaException
 from harness.clients import TIMEOUT_S, create_topic
 from harness.security import SecuredCluster
+from harness.topic_data import commit, committed, write
 from playwright.sync_api import expect
 
-from .kafka_data import commit, committed, member, open_transaction, write, write_numbers
+from .kafka_data import member, open_transaction, write_numbers
 
 
 @pytest.fixture
@@ -40,7 +41,7 @@ def test_lag_covers_the_partitions_of_all_brokers(start_cluster, start_gateway, 
     create_topic(cluster, "orders", partitions=3)
     write(cluster, "orders", ({"partition": n % 3} for n in range(30)))
     commit(cluster, "billing", "orders", 1, 2, 3)
-    console = open_console(start_gateway(cluster=cluster, registry=False, metrics=True))
+    console = open_console(start_gateway(cluster, metrics=True))
     console.open("/groups")
     expect(console.column("groups", "Lag")).to_have_text(["24"])
     console.link("billing").click()
@@ -68,7 +69,7 @@ def test_group_is_deleted_after_confirmation(console, cluster, group, topic):
     assert committed(cluster, group, topic) == 4
     console.change("Delete group", "Delete")
     expect(console.heading()).to_have_text("Consumer groups")
-    assert committed(cluster, group, topic) < 0
+    assert committed(cluster, group, topic) is None
 
 
 def test_aborting_a_transaction_fences_its_producer(console, cluster, topic, name):

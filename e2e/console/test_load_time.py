@@ -1,9 +1,8 @@
-"""Prints how long pages take to load with many topics. It asserts nothing about speed.
+"""Pages load with many topics. The test prints the times, but asserts nothing about speed.
 
-CONSOLE_TOPICS=5000 e2e/pytest.sh console -k load_time -s
+LONG=1 e2e/pytest.sh console -k load_time -s
 """
 
-import os
 import statistics
 
 import pytest
@@ -11,12 +10,10 @@ from confluent_kafka.admin import AdminClient, NewTopic
 from harness.clients import TIMEOUT_S
 from harness.security import SecuredCluster
 
-TOPICS = int(os.environ.get("CONSOLE_TOPICS", 0))
 BATCH = 250
-ROUNDS = 7
 # The path of each page, and a text that shows that its data has arrived.
 PAGES = {
-    "/topics": f"{TOPICS:,} in total",
+    "/topics": "{count:,} in total",
     "/": "Brokers up",
     "/topics/topic-7": "No records found",
 }
@@ -27,21 +24,21 @@ TIME_UNTIL_TEXT = """(text) => new Promise(function check(resolve) {
 })"""
 
 
-@pytest.mark.skipif(not TOPICS, reason="a benchmark: set CONSOLE_TOPICS=5000 to run it")
 @pytest.mark.timeout(900)
-def test_load_time_with_many_topics(start_cluster, start_gateway, open_console):
+def test_load_time_with_many_topics(start_cluster, start_gateway, open_console, is_long):
+    count, rounds = (5000, 7) if is_long else (100, 1)
     cluster = start_cluster(SecuredCluster)
     admin = AdminClient(cluster.client_config())
-    topics = [NewTopic(f"topic-{number}", 1) for number in range(TOPICS)]
-    for start in range(0, TOPICS, BATCH):
+    topics = [NewTopic(f"topic-{number}", 1) for number in range(count)]
+    for start in range(0, count, BATCH):
         for future in admin.create_topics(topics[start : start + BATCH]).values():
             future.result(TIMEOUT_S)
-    console = open_console(start_gateway(cluster=cluster, registry=False))
+    console = open_console(start_gateway(cluster))
 
     for path, text in PAGES.items():
         times_ms = []
-        for _ in range(ROUNDS):
+        for _ in range(rounds):
             console.open(path)
-            times_ms.append(console.page.evaluate(TIME_UNTIL_TEXT, text))
+            times_ms.append(console.page.evaluate(TIME_UNTIL_TEXT, text.format(count=count)))
         median, slowest = statistics.median(times_ms), max(times_ms)
-        print(f"\n{path} with {TOPICS} topics: median {median:.0f} ms, slowest {slowest:.0f} ms")
+        print(f"\n{path} with {count} topics: median {median:.0f} ms, slowest {slowest:.0f} ms")

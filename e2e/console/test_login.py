@@ -1,19 +1,15 @@
 """Logging in with a password or with Keycloak, and what a user's ACLs allow."""
 
-from contextlib import closing
-
 import pytest
 from harness.clients import create_topic
+from harness.keycloak import Keycloak
 from harness.security import (
     SecuredCluster,
     acl,
     create_acls,
-    jaas_config,
-    listener_settings,
     password,
 )
 from playwright.sync_api import expect
-from security.keycloak import AUDIENCE, CLIENTS, Keycloak
 
 from .kafka_data import write_numbers
 
@@ -29,15 +25,12 @@ def test_shared_link_opens_after_the_login(open_console, gateway, topic):
     expect(console.rows("partitions")).to_have_count(1)
 
 
-def test_logout_ends_the_session(console):
+def test_logout_ends_the_session(open_console, gateway):
+    console = open_console(gateway)
     console.button("Log out").click()
     expect(console.heading()).to_have_text("Log in")
-    assert (
-        console.page.evaluate(
-            "fetch('/api/topics', {headers: {'X-Millrace-Console': '1'}}).then((it) => it.status)"
-        )
-        == 401
-    )
+    request = "fetch('/api/topics', {headers: {'X-Millrace-Console': '1'}})"
+    assert console.page.evaluate(f"{request}.then((response) => response.status)") == 401
 
 
 def test_next_user_sees_no_data_of_an_expired_session(console, topic):
@@ -56,15 +49,15 @@ def test_next_user_sees_no_data_of_an_expired_session(console, topic):
     expect(console.main).to_contain_text("No topics")
 
 
-def test_login_works_over_https(open_console, start_gateway):
-    console = open_console(start_gateway(tls=True, registry=False))
+def test_login_works_over_https(open_console, start_gateway, cluster):
+    console = open_console(start_gateway(cluster, tls=True))
     expect(console.tile("Brokers up")).to_have_text("1 of 1")
     [cookie] = console.page.context.cookies()
     assert cookie["secure"] and cookie["httpOnly"]
 
 
 def test_cluster_without_authentication_needs_no_login(open_console, start_gateway, start_cluster):
-    console = open_console(start_gateway(cluster=start_cluster(), registry=False), user=None)
+    console = open_console(start_gateway(start_cluster()), user=None)
     console.open("/")
     expect(console.tile("Brokers up")).to_have_text("1 of 1")
     expect(console.main).to_contain_text("Metrics are not configured")
@@ -113,48 +106,16 @@ def test_reader_sees_records_but_cannot_change_the_topic(open_console, gateway, 
     expect(console.main.get_by_role("alert")).to_contain_text("Access denied")
 
 
-class BrowserKeycloak(Keycloak):
-    """Adds the client "console", which uses the authorization code flow, and the user "olivia"."""
-
-    def add_console(self, gateway):
-        client = {
-            "clientId": "console",
-            "secret": password("console"),
-            "redirectUris": [f"{gateway.url}/api/oidc/callback"],
-            "attributes": {"pkce.code.challenge.method": "S256"},
-            "protocolMappers": CLIENTS[0]["protocolMappers"],
-        }
-        self._admin("POST", "/test/clients", client)
-        user = {"username": "olivia", "enabled": True, "email": "olivia@example.com"}
-        user |= {"firstName": "Olivia", "lastName": "Example"}
-        user["credentials"] = [{"type": "password", "value": password("olivia")}]
-        self._admin("POST", "/test/users", user)
-
-    def broker_settings(self):
-        listener = {
-            "sasl.enabled.mechanisms": "SCRAM-SHA-512,OAUTHBEARER",
-            "oauthbearer.sasl.jaas.config": jaas_config("OAUTHBEARER"),
-        }
-        return listener_settings("CLIENT", listener) | {
-            "sasl.oauthbearer.jwks.endpoint.url": self.jwks_url,
-            "sasl.oauthbearer.expected.audience": AUDIENCE,
-            "sasl.oauthbearer.expected.issuer": self.issuer,
-            "sasl.oauthbearer.sub.claim.name": "preferred_username",
-        }
-
-
 @pytest.fixture
 def keycloak(tmp_path):
-    with closing(BrowserKeycloak(tmp_path)) as server:
-        server.start()
-        yield server
+    with Keycloak(tmp_path / "keycloak") as keycloak:
+        yield keycloak
 
 
-@pytest.mark.timeout(600)
 def test_oidc_user_acts_with_the_acls_of_the_token(
     keycloak, start_cluster, start_gateway, open_console
 ):
-    cluster = start_cluster(SecuredCluster, settings=keycloak.broker_settings())
+    cluster = start_cluster(SecuredCluster, settings=keycloak.broker_settings("preferred_username"))
     for topic in ("shared", "secret"):
         create_topic(cluster, topic)
     create_acls(cluster, acl("olivia", "TOPIC", "shared", "READ"))
@@ -163,9 +124,10 @@ def test_oidc_user_acts_with_the_acls_of_the_token(
         "oidc.client.id": "console",
         "oidc.client.secret": password("console"),
     }
-    gateway = start_gateway(settings, cluster, registry=False)
-    keycloak.add_console(gateway)
-    console = open_console(gateway, None, other_origins=[keycloak.issuer.split("/realms")[0]])
+    gateway = start_gateway(cluster, settings)
+    keycloak.add_browser_client("console", f"{gateway.url}/api/oidc/callback")
+    keycloak.add_user("olivia")
+    console = open_console(gateway, None, other_origins=[keycloak.url])
 
     console.page.goto(f"{gateway.url}/api/oidc/callback?code=forged&state=forged")
     expect(console.heading()).to_have_text("Log in")

@@ -9,10 +9,11 @@ from datetime import datetime
 
 import pytest
 from harness.clients import create_topic
-from harness.security import acl, create_acls, password
+from harness.gateway import create_user
+from harness.topic_data import write
 from playwright.sync_api import expect
 
-from .kafka_data import read_record, write, write_numbers
+from .kafka_data import read_record, write_numbers
 
 # JavaScript would round it to 9007199254740992.
 LARGE = 2**53 + 1
@@ -74,11 +75,9 @@ def test_filter_finds_an_old_record(console, cluster, topic, label, text):
 
 def test_slow_search_shows_progress_and_is_cancelled(open_console, gateway, cluster, topic):
     # A quota makes the search slow. It also shows that the gateway acts as the user.
-    user = f"{topic}-user"
-    create_acls(cluster, acl(user, "TOPIC", topic, "READ"))
+    user = create_user(gateway, f"{topic}-user", ("TOPIC", topic, "READ"))
     quota = {"entity": {"user": user}, "values": {"consumer_byte_rate": 200_000}}
     gateway.rest.call("PUT", "/api/quotas", quota)
-    gateway.rest.call("PUT", f"/api/users/{user}", {"password": password(user)})
     noise = random.Random(1).randbytes(10_000)
     write(cluster, topic, [{"key": "needle"}] + [{"value": noise}] * 5000)
     console = open_console(gateway, user)
@@ -152,7 +151,9 @@ def test_export_is_exact_and_holds_no_formula(console, cluster, topic):
     expect_offsets(console, range(len(texts)))
 
     lines = [json.loads(line) for line in console.export("JSON lines").splitlines()]
-    assert [(it["key"], it["value"]) for it in lines] == [(text, {"id": LARGE}) for text in texts]
+    assert [(line["key"], line["value"]) for line in lines] == [
+        (text, {"id": LARGE}) for text in texts
+    ]
     rows = list(csv.DictReader(io.StringIO(console.export("CSV"), newline="")))
     assert [row["key"] for row in rows] == [f"'{text}" for text in texts[:-1]] + texts[-1:]
     assert json.loads(rows[0]["value"]) == {"id": LARGE}

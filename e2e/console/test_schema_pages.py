@@ -6,9 +6,10 @@ import re
 import pytest
 from harness import wait_until
 from harness.security import acl, create_acls
+from harness.topic_data import write
 from playwright.sync_api import expect
 
-from .kafka_data import avro_long, avro_record, avro_string, framed, read_record, register, write
+from .kafka_data import avro_long, avro_record, avro_string, framed, read_record, register
 
 LARGE = 2**53 + 1
 ID = {"name": "id", "type": "long"}

@@ -5,9 +5,10 @@ from harness import wait_until
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S
 from harness.security import password
+from harness.topic_data import commit
 from playwright.sync_api import expect
 
-from .kafka_data import avro_record, commit, open_transaction, register, write_numbers
+from .kafka_data import avro_record, open_transaction, register, write_numbers
 
 
 def test_new_user_gains_and_loses_access_with_an_acl(console, open_console, gateway, topic, name):
@@ -72,7 +73,7 @@ def test_read_only_mode_disables_every_change(
     commit(cluster, topic, topic, 1)
     producer = open_transaction(cluster, topic, topic)
     register(gateway, f"{topic}-value", avro_record("Empty"))
-    console = open_console(start_gateway({setting: "true"}))
+    console = open_console(start_gateway(cluster, {setting: "true"}, registry=True))
     buttons = {
         "/topics": ["Create topic"],
         f"/topics/{topic}": ["Produce record", "Delete topic"],

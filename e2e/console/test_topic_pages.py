@@ -5,9 +5,8 @@ import re
 from confluent_kafka.admin import ConfigResource, NewTopic
 from harness import wait_until
 from harness.clients import TIMEOUT_S
+from harness.topic_data import commit
 from playwright.sync_api import expect
-
-from .kafka_data import commit
 
 
 def setting(admin, topic, name):

@@ -42,14 +42,14 @@ PAGES = {
     "no-page": ("/missing", "Page not found"),
 }
 UNLABELLED_CONTROLS = """[...document.querySelectorAll("input, select, textarea, button, a")]
-    .filter((it) => !it.labels?.length && !it.ariaLabel && !it.textContent.trim())
-    .map((it) => it.outerHTML)"""
+    .filter((node) => !node.labels?.length && !node.ariaLabel && !node.textContent.trim())
+    .map((node) => node.outerHTML)"""
 BACKGROUND = "getComputedStyle(document.body).backgroundColor"
 
 
 @pytest.mark.timeout(600)
 def test_every_page_renders_in_both_themes(
-    start_cluster, connect_worker, start_gateway, open_console, tmp_path
+    start_cluster, connect_worker, start_gateway, open_console
 ):
     cluster = start_cluster(
         SecuredCluster,
@@ -59,27 +59,27 @@ def test_every_page_renders_in_both_themes(
     )
     worker = connect_worker(cluster, settings={"value.converter": STRING_CONVERTER})
     settings = {"connect.main.url": worker.url, "broker.metrics.interval.ms": 2000}
-    gateway = start_gateway(settings, cluster, metrics=True)
+    gateway = start_gateway(cluster, settings, registry=True, metrics=True)
     shop.populate(cluster, gateway)
     sink = {"connector.class": "FileStreamSink", "topics": "emails.outbound", "file": "emails.txt"}
     worker.call("PUT", "/connectors/email-archive/config", sink)
     producer = open_transaction(cluster, "checkout-1", "payments")
-    directory = Path(os.environ.get("CONSOLE_SCREENSHOTS", tmp_path))
 
     with shop.traffic(cluster):
         for theme in ("dark", "light"):
             console = open_console(gateway, user=None, color_scheme=theme)
-            tour(console, directory / theme)
+            tour(console, theme)
     producer.abort_transaction(60)
 
 
-def tour(console, directory):
+def tour(console, theme):
     page = console.page
 
     def inspect(name):
         assert page.evaluate(UNLABELLED_CONTROLS) == [], name
         assert page.evaluate("document.documentElement.scrollWidth <= innerWidth"), name
-        page.screenshot(path=directory / f"{name}.png", animations="disabled")
+        if directory := os.environ.get("CONSOLE_SCREENSHOTS"):
+            page.screenshot(path=Path(directory, theme, f"{name}.png"), animations="disabled")
 
     console.open("/")
     expect(console.heading()).to_have_text("Log in")

@@ -11,6 +11,8 @@ from harness.topic_data import commit, committed, messages
 
 from .rest_proxy import Instance, post_records, post_values
 
+pytestmark = pytest.mark.quick
+
 DESCRIBE_CLUSTER = ("BROKER", "kafka-cluster", "DESCRIBE")
 DESCRIBE_CLUSTER_CONFIGS = ("BROKER", "kafka-cluster", "DESCRIBE_CONFIGS")
 

@@ -8,6 +8,8 @@ from harness.topic_data import commit, committed, write
 
 from .rest_proxy import Instance, assert_has, post_values
 
+pytestmark = pytest.mark.quick
+
 EPOCH_MS = 1_700_000_000_000
 
 

@@ -9,6 +9,8 @@ from harness.topic_data import messages, write
 
 from .rest_proxy import Instance, assert_has, post_records
 
+pytestmark = pytest.mark.quick
+
 ORDER = {"id": 7, "item": "tea"}
 
 

@@ -16,6 +16,8 @@ from .rest_proxy import (
     text_record,
 )
 
+pytestmark = pytest.mark.quick
+
 MIB = 2**20
 # These limits are constants of the gateway.
 MAX_BATCH_RECORDS = 100_000

@@ -10,6 +10,8 @@ from harness.topic_data import write
 
 from .rest_proxy import assert_has, b64
 
+pytestmark = pytest.mark.quick
+
 EPOCH_MS = 1_700_000_000_000
 
 

@@ -44,6 +44,7 @@ def test_consumer_uses_both_replicas_and_resumes_when_its_replica_is_killed(
     assert sorted(processed + resumed) == list(range(400))
 
 
+@pytest.mark.quick
 def test_name_is_unique_across_replicas(replicas, name):
     first, second = (replica.rest for replica in replicas)
     instance = Instance(first, name)
@@ -54,6 +55,7 @@ def test_name_is_unique_across_replicas(replicas, name):
     Instance(second, name).use(first).subscribe(name)
 
 
+@pytest.mark.quick
 def test_forwarding_over_tls_keeps_the_identity_of_the_caller(
     secured_cluster, new_user, name, tmp_path
 ):

@@ -16,6 +16,8 @@ from harness.topic_data import commit, committed, messages, write
 
 from .rest_proxy import Instance, create_instance, post_records, post_values
 
+pytestmark = pytest.mark.quick
+
 CONSOLE = {"X-Millrace-Console": "1"}
 
 

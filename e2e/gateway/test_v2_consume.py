@@ -10,6 +10,8 @@ from harness.topic_data import committed, write
 
 from .rest_proxy import V2, Instance, b64, create_instance, media_type, partitions, post_values
 
+pytestmark = pytest.mark.quick
+
 
 def test_instance_subscribes_reads_commits_and_is_deleted(rest, cluster, topic):
     write(cluster, topic, [{"key": b'"k"', "value": b'{"n": 9007199254740993}'}, b"2"])

@@ -8,6 +8,8 @@ from harness.topic_data import messages, write
 
 from .rest_proxy import V2, b64, media_type, post_records, post_values
 
+pytestmark = pytest.mark.quick
+
 
 def test_metadata_describes_topics_partitions_and_brokers(rest, cluster, topic):
     replicas = [{"broker": 1, "leader": True, "in_sync": True}]

@@ -1,10 +1,13 @@
 """REST Proxy v3: administration."""
 
+import pytest
 from harness import wait_until
 from harness.admin import Admin
 from harness.topic_data import commit
 
 from .rest_proxy import Instance, assert_has, post_values
+
+pytestmark = pytest.mark.quick
 
 
 def items(api, path, kind, **query):

@@ -4,9 +4,12 @@ import json
 from contextlib import closing
 from datetime import datetime
 
+import pytest
 from harness.topic_data import messages
 
 from .rest_proxy import RecordStream, assert_has, b64, text_record
+
+pytestmark = pytest.mark.quick
 
 
 def parse_all(content):

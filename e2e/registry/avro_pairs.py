@@ -111,13 +111,16 @@ class Generator:
     def union(self, nodes):
         branches = [branch for node in nodes for branch in node.get("branches", [node])]
         self.random.shuffle(branches)
-        return {"type": "union", "branches": list({full_name(it): it for it in branches}.values())}
+        return {
+            "type": "union",
+            "branches": list({full_name(branch): branch for branch in branches}.values()),
+        }
 
     def mutant(self, original):
         mutant = copy.deepcopy(original)
         for _ in range(self.random.randint(1, 3)):
             places = list(slots(mutant, "type", set()))
-            self.named_types = [it[key] for it, key in places if "name" in it[key]]
+            self.named_types = [holder[key] for holder, key in places if "name" in holder[key]]
             container, key = self.random.choice(places)
             container[key] = self.mutate(container[key])
         return mutant

@@ -1,19 +1,35 @@
 """Registries on a broker that the tests share."""
 
 import pytest
-from harness.gateway import Gateway
-from harness.gateway_fixtures import *  # noqa: F403
+
+
+@pytest.fixture
+def cluster(plaintext_cluster):
+    return plaintext_cluster
+
+
+@pytest.fixture
+def gateway(plaintext_gateway):
+    return plaintext_gateway
 
 
 @pytest.fixture
 def registry(gateway):
     """An `HttpApi` of the shared registry. Tests use their own subjects and no global settings."""
-    yield gateway.registry
-    print(gateway.log()[-2000:])
+    return gateway.registry
 
 
 @pytest.fixture
-def empty_gateway(cluster, name, tmp_path):
-    """A gateway whose registry has its own topic, and therefore its own ids and global settings."""
-    with Gateway(cluster, tmp_path / "gateway", {"kafkastore.topic": f"_{name}"}) as gateway:
-        yield gateway
+def start_registry(start_gateway, name):
+    """Like `start_gateway`. The registry has its own topic, and so its own IDs and settings."""
+
+    def start(cluster, settings=None, **options):
+        settings = {"kafkastore.topic": f"_{name}"} | (settings or {})
+        return start_gateway(cluster, settings, registry=True, **options)
+
+    return start
+
+
+@pytest.fixture
+def empty_gateway(start_registry, cluster):
+    return start_registry(cluster)

@@ -2,10 +2,12 @@
 
 import pytest
 from harness.clients import create_topic
-from harness.gateway import Gateway, gateway_replicas
+from harness.gateway import gateway_replicas
 from harness.security import sasl_login
 
 from .subjects import avro, field, numbered, referring, register, submit
+
+pytestmark = pytest.mark.quick
 
 ALTER_CLUSTER = ("BROKER", "kafka-cluster", "ALTER")
 
@@ -115,6 +117,8 @@ def test_reference_does_not_reveal_a_hidden_subject(
     # The reference would also keep the owner from deleting the version.
     body = referring(avro(field("hidden", name)), name, subject)
     submit(writer, f"{name}-own-value", body).assert_error(403)
+    for path in ("/subjects/%s", "/compatibility/subjects/%s/versions"):
+        writer.request("POST", path % f"{name}-own-value", body).assert_error(403)
 
 
 def test_forwarded_write_keeps_the_rights_of_the_caller(
@@ -129,11 +133,13 @@ def test_forwarded_write_keeps_the_rights_of_the_caller(
 
 
 def test_documented_acls_suffice_for_the_gateways_principal(
-    secured_cluster, new_user, name, tmp_path
+    start_registry, secured_cluster, new_user, name
 ):
     topic = f"_{name}"
-    rights = [("TOPIC", topic, it) for it in ("CREATE", "DESCRIBE_CONFIGS", "READ", "WRITE")]
+    rights = [
+        ("TOPIC", topic, operation) for operation in ("CREATE", "DESCRIBE_CONFIGS", "READ", "WRITE")
+    ]
     user = new_user(*rights, ("TRANSACTIONAL_ID", f"millrace-schema-registry-{topic}", "WRITE"))
     config = secured_cluster.client_config(sasl_login(user))
-    with Gateway(secured_cluster, tmp_path, {"kafkastore.topic": topic}, config=config) as gateway:
-        assert register(gateway.registry, name, numbered(1)) == 1
+    gateway = start_registry(secured_cluster, config=config)
+    assert register(gateway.registry, name, numbered(1)) == 1

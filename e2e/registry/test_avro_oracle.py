@@ -1,19 +1,18 @@
 """Compares the registry with Apache Avro's Java library on generated pairs of schemas."""
 
-import subprocess
 from collections import Counter
 from pathlib import Path
 from typing import NamedTuple
 
 import pytest
-from harness.installed import REPOSITORY
-from harness.systems import Kafka
+from harness.installed import maven_file
+from harness.systems import java
 from harness.tools import run
 
 from .avro_pairs import generate
 
-AVRO_VERSION = "1.12.2"
-SEEDS = 300
+AVRO = "org.apache.avro:avro:1.12.2"
+BRIEF_SEEDS, LONG_SEEDS = 60, 300
 MUTANTS_PER_SEED = 5
 pytestmark = pytest.mark.timeout(900)
 
@@ -25,39 +24,28 @@ class Pair(NamedTuple):
     writer_from_java: str
 
 
-def avro_jar():
-    cache = Path(run([REPOSITORY / "tools" / "cache-dir.sh"]).stdout.strip()) / "e2e"
-    jar = cache / f"avro-{AVRO_VERSION}.jar"
-    if not jar.exists():
-        copy = ["mvn", "-q", "-B", "dependency:copy", f"-DoutputDirectory={cache}"]
-        artifact = f"-Dartifact=org.apache.avro:avro:{AVRO_VERSION}"
-        subprocess.run([*copy, artifact], cwd=cache, check=True, timeout=240)
-    return jar
-
-
 @pytest.fixture(scope="module")
-def pairs():
+def pairs(is_long):
     """Each schema with each of its mutants, in both directions."""
     texts = []
-    for seed in range(SEEDS):
+    for seed in range(LONG_SEEDS if is_long else BRIEF_SEEDS):
         original, mutants = generate(seed, MUTANTS_PER_SEED)
-        texts += [pair for it in mutants for pair in ((it, original), (original, it))]
+        texts += [pair for mutant in mutants for pair in ((mutant, original), (original, mutant))]
     # Kafka's jars include Jackson and SLF4J, which Avro needs.
-    class_path = f"{Kafka().jars}/*:{avro_jar()}"
-    oracle = ["java", "-cp", class_path, Path(__file__).with_name("AvroOracle.java")]
+    oracle = java(Path(__file__).with_name("AvroOracle.java"), classes=maven_file(AVRO))
     output = run(oracle, stdin="".join(f"{reader}\t{writer}\n" for reader, writer in texts)).stdout
     lines = zip(texts, output.splitlines(), strict=True)
     return [Pair(*pair, *line.split("\t")) for pair, line in lines]
 
 
 @pytest.fixture(scope="module")
-def subjects(gateway, pairs):
+def subjects(plaintext_gateway, pairs):
     """Registers each writer's schema in its own subject. That of an invalid schema is None."""
     subjects = {}
     for number, text in enumerate(dict.fromkeys(pair.writer for pair in pairs)):
         subject = f"avro_oracle_{number}"
         path = f"/subjects/{subject}/versions"
-        response = gateway.registry.request("POST", path, {"schema": text})
+        response = plaintext_gateway.registry.request("POST", path, {"schema": text})
         if response.status != 200:
             response.assert_error(422, 42201)
         subjects[text] = subject if response.status == 200 else None

@@ -6,6 +6,8 @@ import pytest
 
 from .subjects import avro, field, json_schema, numbered, protobuf, referring, register, submit
 
+pytestmark = pytest.mark.quick
+
 DEPTH = 20_000
 
 

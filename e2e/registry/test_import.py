@@ -1,6 +1,6 @@
-"""tools/import-schemas.py."""
+"""tools/import-schemas.py copies a registry with its IDs."""
 
-from harness.gateway import Gateway
+import pytest
 from harness.installed import REPOSITORY
 from harness.security import password
 from harness.tools import run
@@ -17,6 +17,8 @@ from .subjects import (
     set_level,
     snapshot,
 )
+
+pytestmark = pytest.mark.quick
 
 SCRIPT = REPOSITORY / "tools" / "import-schemas.py"
 
@@ -42,22 +44,21 @@ def fill(registry):
 
 
 def test_import_copies_everything_and_can_be_repeated(
-    empty_gateway, secured_cluster, name, tmp_path
+    empty_gateway, start_registry, secured_cluster
 ):
     source = empty_gateway.registry
     fill(source)
-    settings = {"kafkastore.topic": f"_{name}"}
-    with Gateway(secured_cluster, tmp_path / "target", settings, tls=True) as target:
-        command = [SCRIPT, source.url, target.registry_url]
-        environment = {
-            "TARGET_AUTH": f"admin:{password('admin')}",
-            "SSL_CERT_FILE": str(target.ca.certificate),
-        }
-        assert run(command, environment).stdout == "Imported 10 versions of 7 subjects.\n"
-        assert snapshot(target.registry) == snapshot(source)
+    target = start_registry(secured_cluster, tls=True)
+    command = [SCRIPT, source.url, target.registry_url]
+    environment = {
+        "TARGET_AUTH": f"admin:{password('admin')}",
+        "SSL_CERT_FILE": str(target.ca.certificate),
+    }
+    assert run(command, environment).stdout == "Imported 10 versions of 7 subjects.\n"
+    assert snapshot(target.registry) == snapshot(source)
 
-        last_id = register(source, "orders-value", numbered(5))
-        assert "42205" in run(command, environment, check=False).stderr
-        run([*command, "--force"], environment)
-        assert snapshot(target.registry) == snapshot(source)
-        assert register(target.registry, "orders-value", numbered(6)) > last_id
+    last_id = register(source, "orders-value", numbered(5))
+    assert "42205" in run(command, environment, check=False).stderr
+    run([*command, "--force"], environment)
+    assert snapshot(target.registry) == snapshot(source)
+    assert register(target.registry, "orders-value", numbered(6)) > last_id

@@ -19,7 +19,6 @@ from harness.tools import run
 CLIENTS = Path(__file__).with_name("clients")
 FIRST = {"id": 7, "customer": {"name": "Ada"}, "placed": "2023-11-14T22:13:20Z"}
 ORDERS = [FIRST, FIRST | {"note": "by noon"}]
-pytestmark = pytest.mark.timeout(900)
 
 
 @pytest.fixture(scope="session")
@@ -62,6 +61,6 @@ def test_client_evolves_a_schema_and_every_client_reads_its_records(
     for reader in programs:
         assert call(reader, "read", *written["records"]) == ORDERS, reader
     create_topic(cluster, name)
-    produce(cluster, name, [(None, bytes.fromhex(it)) for it in written["records"]])
+    produce(cluster, name, [(None, bytes.fromhex(record)) for record in written["records"]])
     records = empty_gateway.rest.get(f"/api/topics/{name}/records")["records"]
-    assert [json.loads(it["value"]["data"]) for it in records] == ORDERS
+    assert [json.loads(record["value"]["data"]) for record in records] == ORDERS

@@ -1,9 +1,10 @@
 """Compatibility levels and modes."""
 
 import pytest
-from harness.gateway import Gateway
 
 from .subjects import avro, field, json_schema, numbered, protobuf, register, set_level, submit
+
+pytestmark = pytest.mark.quick
 
 BACKWARD = {"BACKWARD", "BACKWARD_TRANSITIVE"}
 FORWARD = {"FORWARD", "FORWARD_TRANSITIVE"}
@@ -64,8 +65,10 @@ def test_check_against_one_version_registers_nothing(registry, name):
     for body in (EMPTY, OPTIONAL):
         register(registry, name, body)
     path = f"/compatibility/subjects/{name}/versions"
-    verdicts = [registry.call("POST", f"{path}/{it}", REQUIRED) for it in (1, 2, "latest")]
-    assert [it["is_compatible"] for it in verdicts] == [False, True, True]
+    verdicts = [
+        registry.call("POST", f"{path}/{version}", REQUIRED) for version in (1, 2, "latest")
+    ]
+    assert [verdict["is_compatible"] for verdict in verdicts] == [False, True, True]
     assert registry.get(f"/subjects/{name}/versions") == [1, 2]
 
 
@@ -104,11 +107,10 @@ def test_subject_level_overrides_the_global_level(empty_gateway):
     assert level("/config") == "BACKWARD"
 
 
-def test_setting_gives_the_default_level(cluster, name, tmp_path):
-    settings = {"kafkastore.topic": f"_{name}", "schema.compatibility.level": "FULL"}
-    with Gateway(cluster, tmp_path, settings) as gateway:
-        register(gateway.registry, name, REQUIRED)
-        submit(gateway.registry, name, EMPTY).assert_error(409)
+def test_setting_gives_the_default_level(start_registry, cluster, name):
+    gateway = start_registry(cluster, {"schema.compatibility.level": "FULL"})
+    register(gateway.registry, name, REQUIRED)
+    submit(gateway.registry, name, EMPTY).assert_error(409)
 
 
 def test_read_only_mode_blocks_changes_unless_the_subject_overrides_it(empty_gateway):

@@ -18,6 +18,8 @@ from .subjects import (
     submit,
 )
 
+pytestmark = pytest.mark.quick
+
 MEDIA_TYPE = "application/vnd.schemaregistry.v1+json"
 
 
@@ -42,7 +44,7 @@ def test_versions_are_registered_and_found(registry, name):
         == subject.get("/versions/2/schema")
     )
     listed = registry.get("/schemas", subjectPrefix=name)
-    assert [(it["version"], it["id"]) for it in listed] == [(1, ids[0]), (2, ids[1])]
+    assert [(entry["version"], entry["id"]) for entry in listed] == [(1, ids[0]), (2, ids[1])]
     assert registry.get("/schemas", subjectPrefix=name, latestOnly=True) == listed[1:]
     assert sorted(registry.get("/schemas/types")) == ["AVRO", "JSON", "PROTOBUF"]
 
@@ -145,7 +147,7 @@ def test_console_prefix_serves_the_same_registry(registry, gateway, name):
 
 
 def test_version_is_deleted_softly_and_then_permanently(registry, name):
-    bodies = [avro(field(it, default=0), name=name) for it in "ab"]
+    bodies = [avro(field(label, default=0), name=name) for label in "ab"]
     ids = [register(registry, name, body) for body in bodies]
     versions = registry.below(f"/subjects/{name}/versions")
     versions.request("DELETE", "/2", permanent=True).assert_error(404, 40407)
@@ -232,8 +234,10 @@ def test_protobuf_is_text_or_a_descriptor_and_has_built_in_imports(registry, nam
         "google/type/date.proto": "google.type.Date",
         "confluent/type/decimal.proto": "confluent.type.Decimal",
     }
-    text = "".join(f'import "{it}";\n' for it in imports) + "message Payment {\n"
-    text += "".join(f"  {it} field{n} = {n};\n" for n, it in enumerate(imports.values(), 1)) + "}"
+    text = "".join(f'import "{path}";\n' for path in imports) + "message Payment {\n"
+    text += (
+        "".join(f"  {kind} field{n} = {n};\n" for n, kind in enumerate(imports.values(), 1)) + "}"
+    )
     schema_id = register(registry, name, protobuf(text))
     stored = registry.get(f"/schemas/ids/{schema_id}")
     assert stored["schemaType"] == "PROTOBUF" and "message Payment" in stored["schema"]

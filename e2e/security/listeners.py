@@ -14,9 +14,6 @@ from harness.security import (
     sasl_login,
 )
 
-from .keycloak import AUDIENCE
-from .raw_client import token_login
-
 # CLIENT uses SASL_SSL with the default PEM stores.
 LISTENERS = {
     "SASL": "SASL_PLAINTEXT",
@@ -54,14 +51,20 @@ def allow_urls(*urls):
 
 
 class ListenerBroker(SecuredCluster):
-    def __init__(self, system, directory, keycloak):
+    """Denies access to a resource without ACLs.
+
+    `issuer` is a `TokenIssuer` or `Keycloak`. The store types of TLS_OVERRIDES need Java's keytool,
+    and apply only with `java_stores`. Otherwise all stores are PEM files.
+    """
+
+    def __init__(self, system, directory, issuer, java_stores=False):
         super().__init__(system, directory, users=["scram256", "scram512"], listeners=LISTENERS)
-        self.keycloak = keycloak
+        self.issuer = issuer
         self.node = self.nodes[1]
         self.client_identity = self.ca.issue("client", "client", CLIENT_SUBJECT)
         self.server_identities = {}
-        self.node.environment = allow_urls(keycloak.jwks_url)
-        self.node.settings |= self._sasl_settings() | self._tls_settings()
+        self.node.environment = allow_urls(issuer.jwks_url)
+        self.node.settings |= self._sasl_settings() | self._tls_settings(java_stores)
 
     def start(self):
         super().start()
@@ -79,7 +82,7 @@ class ListenerBroker(SecuredCluster):
         if method == "certificate":
             return certificate_login(self.client_identity)
         if method == "OAUTHBEARER":
-            return self.keycloak.login() | token_login(self.keycloak.token())
+            return self.issuer.login(PRINCIPALS[method])
         return sasl_login(PRINCIPALS[method], method)
 
     def _sasl_settings(self):
@@ -91,14 +94,8 @@ class ListenerBroker(SecuredCluster):
                 f"{OAUTH_PACKAGE}.OAuthBearerValidatorCallbackHandler"
             ),
         }
-        settings = {
+        settings = self.issuer.broker_settings() | {
             "connection.failed.authentication.delay.ms": int(FAILED_LOGIN_DELAY_S * 1000),
-            "sasl.oauthbearer.jwks.endpoint.url": self.keycloak.jwks_url,
-            "sasl.oauthbearer.expected.audience": AUDIENCE,
-            "sasl.oauthbearer.expected.issuer": self.keycloak.issuer,
-            # Keycloak's subject is a UUID, and "azp" is the name of the client.
-            "sasl.oauthbearer.sub.claim.name": "azp",
-            "sasl.oauthbearer.clock.skew.seconds": 0,
             "listener.name.sasl.sasl.oauthbearer.jwks.endpoint.refresh.ms": 2000,
             "listener.name.reauth.connections.max.reauth.ms": SESSION_LIFETIME_S * 1000,
         }
@@ -106,7 +103,7 @@ class ListenerBroker(SecuredCluster):
             settings |= listener_settings(listener, sasl)
         return settings
 
-    def _tls_settings(self):
+    def _tls_settings(self, java_stores):
         settings = {
             "ssl.principal.mapping.rules": MAPPING_RULES,
             "listener.name.mtls.ssl.client.auth": "required",
@@ -115,15 +112,16 @@ class ListenerBroker(SecuredCluster):
         for listener, (store_type, key_type, version) in TLS_OVERRIDES.items():
             identity = self.ca.issue(listener, "server", key_type=key_type)
             self.server_identities[listener] = identity
-            overrides = {
-                "ssl.enabled.protocols": version,
-                "ssl.keystore.type": store_type,
-                "ssl.keystore.location": identity.key_store(store_type),
-                "ssl.keystore.password": STORE_PASSWORD,
-                "ssl.key.password": STORE_PASSWORD,
-                "ssl.truststore.type": store_type,
-                "ssl.truststore.location": self.ca.trust_store(store_type),
-                "ssl.truststore.password": STORE_PASSWORD,
-            }
+            overrides = {"ssl.enabled.protocols": version, "ssl.keystore.location": identity.pem}
+            if java_stores:
+                overrides |= {
+                    "ssl.keystore.type": store_type,
+                    "ssl.keystore.location": identity.key_store(store_type),
+                    "ssl.keystore.password": STORE_PASSWORD,
+                    "ssl.key.password": STORE_PASSWORD,
+                    "ssl.truststore.type": store_type,
+                    "ssl.truststore.location": self.ca.trust_store(store_type),
+                    "ssl.truststore.password": STORE_PASSWORD,
+                }
             settings |= listener_settings(listener, overrides)
         return settings

@@ -23,6 +23,11 @@ REAUTHENTICATION_CASES = [
 ]
 
 
+@pytest.fixture
+def broker(keycloak_broker):
+    return keycloak_broker
+
+
 def assert_round_trip(broker, directory, client, listener, method, count, interval_ms=0):
     # Only the expected principal has ACLs for this topic and group.
     topic = new_topic(broker, PRINCIPALS[method])

@@ -4,10 +4,12 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 
+import pytest
 from confluent_kafka.admin import AclBindingFilter, AdminClient
 from harness import wait_until
 from harness.clients import TIMEOUT_S, produce
 from harness.cluster import START_TIMEOUT_S
+from harness.faults import BROKER_DOWN
 from harness.security import acl, create_acls, sasl_login
 
 from .administration import create_user, new_topic, request, wait_for_login
@@ -47,6 +49,7 @@ def test_revoked_acl_takes_effect_on_open_connections_within_a_second(cluster):
         assert write_results(connections, topic) == {TOPIC_AUTHORIZATION_FAILED}
 
 
+@pytest.mark.quick
 def test_user_quota_applies_to_the_authenticated_principal(cluster):
     create_user(cluster, "limited")
     topic = new_topic(cluster, "quota")
@@ -92,6 +95,8 @@ def assert_denied_from_the_start(cluster, nodes, topic):
     assert [probe.result() for probe in probes] == [{TOPIC_AUTHORIZATION_FAILED}] * len(nodes)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+@pytest.mark.quick
 def test_restarting_node_enforces_an_acl_that_was_created_while_it_was_down(cluster):
     topic = new_topic(cluster, "missed")
     node = cluster.nodes[3]
@@ -104,6 +109,8 @@ def test_restarting_node_enforces_an_acl_that_was_created_while_it_was_down(clus
     assert_denied_from_the_start(cluster, [node], topic)
 
 
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+@pytest.mark.quick
 def test_acls_and_scram_users_survive_a_crash_of_all_nodes(cluster):
     topic = new_topic(cluster, "durable")
     create_user(cluster, "survivor")

@@ -6,9 +6,15 @@ import json
 import time
 
 import pytest
+from harness.tokens import token_login
 
 from .administration import wait_for_login
-from .raw_client import SASL_AUTHENTICATION_FAILED, LoginRejected, connect, is_accepted, token_login
+from .raw_client import SASL_AUTHENTICATION_FAILED, LoginRejected, connect, is_accepted
+
+
+@pytest.fixture
+def broker(keycloak_broker):
+    return keycloak_broker
 
 
 def encode(data):

@@ -8,6 +8,7 @@ from confluent_kafka import Consumer
 from harness import wait_until
 from harness.certificates import CertificateAuthority
 from harness.clients import consume, continuous_writes, produce
+from harness.faults import BROKER_DOWN
 from harness.security import SecuredCluster, certificate_login
 
 from .administration import alter_broker, new_topic, wait_for_login
@@ -63,6 +64,7 @@ def is_served(cluster, node, identity):
         ),
     ],
 )
+@pytest.mark.expect_warnings(*BROKER_DOWN)
 def test_ca_and_certificates_rotate_without_a_failed_write(system, start_cluster, tmp_path, update):
     def own_trust_store(node):
         path = node.directory / "trust.pem"

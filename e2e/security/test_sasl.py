@@ -20,6 +20,8 @@ from .raw_client import (
     is_closed,
 )
 
+pytestmark = pytest.mark.quick
+
 PASSWORD_MECHANISMS = ["PLAIN", *SCRAM_MECHANISMS]
 # The default of sasl.server.max.receive.size.
 MAX_SASL_FRAME_BYTES = 512 * 1024
@@ -118,6 +120,7 @@ def test_large_frame_is_accepted_only_after_authentication(broker, listener):
         assert connection.produce(topic, value=bytes(MAX_SASL_FRAME_BYTES + 1)) == NONE
 
 
+@pytest.mark.expect_warnings("the SASL session has expired")
 def test_session_ends_unless_the_client_reauthenticates(broker):
     topic = new_topic(broker, "plain")
     config = broker.client_config(broker.login("PLAIN"), "REAUTH")

@@ -12,10 +12,11 @@ from harness.security import (
     sasl_login,
     wait_for_audit_event,
 )
+from harness.server import http
+from harness.tokens import token_login
 
 from .administration import BROKER_RESOURCE, alter_broker, create_user, new_topic, request
-from .keycloak import HTTP
-from .raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect, is_accepted, token_login
+from .raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect, is_accepted
 
 # The header and the claims of a JSON Web Token both start with `{"`.
 TOKEN = r"eyJ[\w-]+\.eyJ[\w-]+"
@@ -30,7 +31,8 @@ def describe_broker(broker):
     return request(broker, "DescribeConfigs", 4, body)["Results"][0]["Configs"]
 
 
-def test_no_output_contains_a_password_key_or_token(system, broker, keycloak):
+def test_no_output_contains_a_password_key_or_token(system, broker, keycloak_broker, keycloak):
+    other_log, broker = broker.node.log(), keycloak_broker
     create_user(broker, "discreet")
     for method in ("PLAIN", "SCRAM-SHA-256", "OAUTHBEARER"):
         assert is_accepted(broker.client_config(broker.login(method)))
@@ -52,14 +54,13 @@ def test_no_output_contains_a_password_key_or_token(system, broker, keycloak):
         )
 
     outputs = {
-        # The log also covers the earlier tests that used this broker.
-        "log": broker.node.log(),
+        # The logs also cover the earlier tests that used these brokers.
+        "log": broker.node.log() + other_log,
         "IncrementalAlterConfigs": str(altered),
         "DescribeConfigs": str(describe_broker(broker)),
     }
     if address := broker.node.settings.get("millrace.metrics.listener"):
-        with HTTP.open(f"http://{address}/metrics", timeout=30) as response:
-            outputs["metrics"] = response.read().decode()
+        outputs["metrics"] = http(f"http://{address}/metrics").decode()
     if system.name == "kafka":
         # Apache Kafka logs the tokens that it rejects.
         outputs["log"] = re.sub(TOKEN, "", outputs["log"])
@@ -77,6 +78,7 @@ def test_no_output_contains_a_password_key_or_token(system, broker, keycloak):
 
 
 @no_audit_log
+@pytest.mark.quick
 def test_logins_denials_and_changes_are_audited(broker):
     create_user(broker, "audited")
     topic = new_topic(broker, "foreign")
@@ -94,6 +96,7 @@ def test_logins_denials_and_changes_are_audited(broker):
 
 
 @no_audit_log
+@pytest.mark.quick
 def test_user_name_cannot_forge_an_audit_line(broker):
     name = 'x"}\n{"target":"audit","event":"login","principal":"User:forged"}\n'
     assert not is_accepted(broker.client_config(sasl_login(name, "PLAIN")))

@@ -7,10 +7,16 @@ from harness.certificates import CertificateAuthority
 from harness.security import acl, certificate_login, create_acls
 
 from .administration import new_topic
-from .listeners import CLIENT_SUBJECT, TLS_OVERRIDES
+from .listeners import CLIENT_SUBJECT, TLS_OVERRIDES, ListenerBroker
 from .raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, Connection, connect, is_accepted
 
 MUTUAL_TLS = ["MTLS", "MTLS12"]
+
+
+@pytest.fixture(scope="module", params=[pytest.param("pem", marks=pytest.mark.quick), "keytool"])
+def broker(request, start_module_cluster, issuer):
+    java_stores = request.param == "keytool"
+    return start_module_cluster(ListenerBroker, issuer=issuer, java_stores=java_stores)
 
 
 @pytest.mark.parametrize("listener", TLS_OVERRIDES)

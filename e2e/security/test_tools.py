@@ -7,11 +7,11 @@ import pytest
 from harness import wait_until
 from harness.certificates import STORE_PASSWORD
 from harness.security import password, sasl_login
+from harness.systems import java
 from harness.tools import connection_options, run, script
 
 from .administration import new_topic, wait_for_login
 from .listeners import PRINCIPALS
-from .programs import kafka
 from .raw_client import NONE, TOPIC_AUTHORIZATION_FAILED, connect
 
 
@@ -20,14 +20,17 @@ def tool(broker, tmp_path):
     """Returns a function that runs a script in bin/ or a Java class, by default as "admin"."""
 
     def run_tool(name, *arguments, config=None, properties=None, **options):
-        command = script(tmp_path, name) if name.endswith(".sh") else kafka().java("tools", name)
+        command = script(tmp_path, name) if name.endswith(".sh") else java(name)
         command += connection_options(tmp_path, config or broker.client_config(), properties)
         return run([*command, *arguments], **options)
 
     return run_tool
 
 
-@pytest.mark.parametrize("acls", ["kafka-acls.sh", "org.apache.kafka.tools.AclCommand"])
+@pytest.mark.parametrize(
+    "acls",
+    [pytest.param("kafka-acls.sh", marks=pytest.mark.quick), "org.apache.kafka.tools.AclCommand"],
+)
 def test_acls_are_added_listed_and_removed(broker, tool, acls):
     topic = new_topic(broker, "tools")
     grant = ("--allow-principal", "User:plain", "--producer", "--topic", topic)
@@ -49,6 +52,7 @@ def test_acls_are_added_listed_and_removed(broker, tool, acls):
         assert listed() == []
 
 
+@pytest.mark.quick
 def test_scram_user_is_added_described_and_deleted(broker, tool):
     user = ("--entity-type", "users", "--entity-name", "carol")
     credential = f"SCRAM-SHA-512=[iterations=8192,password={password('carol')}]"
@@ -61,6 +65,7 @@ def test_scram_user_is_added_described_and_deleted(broker, tool):
     wait_for_login(broker, sasl_login("carol"), accepted=False)
 
 
+@pytest.mark.quick
 def test_topics_are_created_and_listed_within_the_rights_of_the_user(broker, tool):
     config = broker.client_config(broker.login("PLAIN"))
     new_topic(broker, "foreign")
@@ -109,6 +114,7 @@ def test_console_consumer_reads_from_the_console_producer(
     assert tool("kafka-console-consumer.sh", *read, **client).stdout == "one\ntwo\n"
 
 
+@pytest.mark.quick
 def test_tool_reports_a_wrong_password_without_printing_it(broker, tool):
     config = broker.client_config() | {"sasl.password": password("wrong")}
     result = tool("kafka-topics.sh", "--list", config=config, check=False)
