@@ -24,7 +24,7 @@ OUTAGE_WARNINGS = (
 class Outages:
     """A test calls `start_cluster`, `start_worker` and `run`, and then checks what has arrived.
 
-    The connectors should use `batch_size`, because small batches make a backlog last until the kill.
+    Connectors should use `batch_size`, because small batches make a backlog last until the kill.
     """
 
     def __init__(self, start_cluster, start_worker, records, batch_size):
