@@ -186,6 +186,16 @@ rsyslog)
 chromium)
     command -v chromium >/dev/null || ensure_packages "Chromium, as chromium on PATH," chromium
     ;;
+kcat)
+    command -v kcat >/dev/null || ensure_packages kcat kcat
+    ;;
+librdkafka)
+    [[ -e /usr/include/librdkafka/rdkafka.h ]] ||
+        ensure_packages "librdkafka with its headers" librdkafka-dev
+    ;;
+wrk)
+    command -v wrk >/dev/null || ensure_packages wrk wrk
+    ;;
 zstd)
     command -v zstd >/dev/null || ensure_packages zstd zstd
     ;;
@@ -193,5 +203,5 @@ shell-lints)
     { command -v shellcheck && command -v shfmt; } >/dev/null ||
         ensure_packages "shellcheck and shfmt" shellcheck shfmt
     ;;
-*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, zstd or shell-lints" ;;
+*) fail "unknown argument $1: use build, python, java, postgresql, rsyslog, chromium, kcat, librdkafka, wrk, zstd or shell-lints" ;;
 esac

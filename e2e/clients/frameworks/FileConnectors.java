@@ -16,7 +16,7 @@ import org.apache.kafka.common.utils.AppInfoParser;
 /**
  * Checks Kafka Connect in standalone mode with a file source and a file sink.
  *
- * <p>Usage: {@code FileConnectors BOOTSTRAP PEER FOLDER}.
+ * <p>Usage: {@code FileConnectors BOOTSTRAP}. The files are in the working directory.
  */
 final class FileConnectors {
     private static final int TIMEOUT_S = 120;
@@ -28,8 +28,8 @@ final class FileConnectors {
 
     public static void main(String[] args) throws Exception {
         bootstrap = args[0];
-        folder = Files.createDirectories(Path.of(args[2]).resolve(RUN_ID));
-        System.out.println("# Connect " + AppInfoParser.getVersion() + " against " + args[1]);
+        folder = Files.createDirectories(Path.of(RUN_ID).toAbsolutePath());
+        System.out.println("# Kafka Connect " + AppInfoParser.getVersion());
         Path input = folder.resolve("input.txt");
         Path output = folder.resolve("output.txt");
         List<String> lines = new ArrayList<>();
@@ -40,7 +40,7 @@ final class FileConnectors {
             Process worker = startWorker(input, output);
             try {
                 Process firstWorker = worker;
-                Statements.check(
+                Checks.check(
                         "lines are copied in order from the source file through the topic to the"
                                 + " sink file",
                         () -> {
@@ -50,14 +50,14 @@ final class FileConnectors {
                                     firstWorker,
                                     () -> lines.equals(read(output)));
                         });
-                Statements.check("lines appended while the worker runs are copied too", () -> {
+                Checks.check("lines appended while the worker runs are copied too", () -> {
                     append(input, lines, 100);
                     waitUntil(
                             "the sink file contains all lines",
                             firstWorker,
                             () -> lines.equals(read(output)));
                 });
-                Statements.check(
+                Checks.check(
                         "the sink commits the offsets of the written lines to its consumer group",
                         () -> waitUntil(
                                 "the sink has committed all lines",
@@ -65,15 +65,15 @@ final class FileConnectors {
                                 () -> committedOffset(admin) == lines.size()));
             } finally {
                 worker.destroy();
-                Statements.check(
+                Checks.check(
                         "the worker shuts down on SIGTERM",
-                        () -> Statements.expect(
+                        () -> Checks.expect(
                                 "exited within 60 s", true, worker.waitFor(60, TimeUnit.SECONDS)));
                 worker.destroyForcibly();
             }
             Process restarted = startWorker(input, output);
             try {
-                Statements.check(
+                Checks.check(
                         "after a restart, the source and sink resume without duplicating lines",
                         () -> {
                             append(input, lines, 50);
@@ -88,7 +88,7 @@ final class FileConnectors {
                 restarted.destroyForcibly();
             }
         }
-        System.exit(Statements.end());
+        System.exit(0);
     }
 
     /** Starts a worker in its own process, as Kafka's bin/connect-standalone.sh does. */

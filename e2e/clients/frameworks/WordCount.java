@@ -33,7 +33,7 @@ import org.apache.kafka.streams.state.QueryableStoreTypes;
 /**
  * Checks a Kafka Streams word count with at-least-once processing.
  *
- * <p>Usage: {@code WordCount BOOTSTRAP PEER FOLDER}.
+ * <p>Usage: {@code WordCount BOOTSTRAP}. The state stores are in the working directory.
  */
 final class WordCount {
     private static final int TIMEOUT_S = 120;
@@ -51,8 +51,8 @@ final class WordCount {
 
     public static void main(String[] args) throws Exception {
         bootstrap = args[0];
-        folder = Path.of(args[2]);
-        System.out.println("# Kafka Streams " + AppInfoParser.getVersion() + " against " + args[1]);
+        folder = Path.of(APPLICATION).toAbsolutePath();
+        System.out.println("# Kafka Streams " + AppInfoParser.getVersion());
         admin = Admin.create(Map.of("bootstrap.servers", bootstrap));
         admin.createTopics(List.of(
                         new NewTopic(LINES_TOPIC, PARTITIONS, (short) 1),
@@ -60,13 +60,13 @@ final class WordCount {
                 .all()
                 .get(TIMEOUT_S, TimeUnit.SECONDS);
 
-        Statements.check("words are counted through a repartition topic and a state store", () -> {
+        Checks.check("words are counted through a repartition topic and a state store", () -> {
             produceLines(200);
             try (KafkaStreams one = startInstance("one")) {
                 awaitCounts();
             }
         });
-        Statements.check(
+        Checks.check(
                 "the changelog topic is compacted and the repartition topic has unlimited"
                         + " retention",
                 () -> {
@@ -89,22 +89,22 @@ final class WordCount {
                                             + config.get("retention.ms").value());
                         }
                     }
-                    Statements.expect(
+                    Checks.expect(
                             "cleanup.policy and retention.ms",
                             Map.of("changelog", "compact 604800000", "repartition", "delete -1"),
                             policies);
                 });
-        Statements.check(
+        Checks.check(
                 "an instance with an empty state directory restores the counts from the changelog",
                 () -> {
                     produceLines(100);
                     try (KafkaStreams two = startInstance("two")) {
                         awaitCounts();
-                        Statements.expect(
+                        Checks.expect(
                                 "counts in the state store", expected, storedCounts(List.of(two)));
                     }
                 });
-        Statements.check(
+        Checks.check(
                 "two instances share the tasks, and one takes over all of them when the other"
                         + " leaves",
                 () -> {
@@ -132,7 +132,7 @@ final class WordCount {
                         two.close(Duration.ofSeconds(TIMEOUT_S));
                     }
                 });
-        Statements.check("the admin client sees committed offsets for all input lines", () -> {
+        Checks.check("the admin client sees committed offsets for all input lines", () -> {
             var committed = admin.listConsumerGroupOffsets(APPLICATION)
                     .partitionsToOffsetAndMetadata()
                     .get(TIMEOUT_S, TimeUnit.SECONDS);
@@ -140,11 +140,10 @@ final class WordCount {
             for (int p = 0; p < PARTITIONS; p++) {
                 read += committed.get(new TopicPartition(LINES_TOPIC, p)).offset();
             }
-            Statements.expect("lines read", 500L, read);
+            Checks.expect("lines read", 500L, read);
         });
-        int code = Statements.end();
         admin.close();
-        System.exit(code);
+        System.exit(0);
     }
 
     private static KafkaStreams startInstance(String instance) throws Exception {

@@ -1,7 +1,7 @@
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
   <groupId>millrace.e2e</groupId><artifactId>frameworks</artifactId><version>1</version><packaging>pom</packaging>
-  <!-- install.sh sets the kafka property to the version in e2e/peers/pom.xml. -->
+  <!-- The harness sets the kafka property to the version in e2e/harness/kafka/pom.xml. -->
   <dependencies>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${kafka}</version></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-runtime</artifactId><version>${kafka}</version></dependency>

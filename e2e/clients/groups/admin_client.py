@@ -5,7 +5,6 @@ protocols.
 """
 
 import subprocess
-import threading
 from dataclasses import dataclass
 
 
@@ -33,7 +32,7 @@ class MemberDescription:
 
 
 @dataclass
-class Group:
+class GroupDescription:
     state: str
     type: str
     epoch: int | None
@@ -54,36 +53,27 @@ def optional_int(text):
 
 
 class AdminClient:
-    def __init__(self, command, bootstrap, log):
-        self._lock = threading.Lock()
-        self._stderr = open(log, "ab")
+    def __init__(self, command, bootstrap):
         self._process = subprocess.Popen(
-            [*command, bootstrap],
-            stdin=subprocess.PIPE,
-            stdout=subprocess.PIPE,
-            stderr=self._stderr,
-            text=True,
+            [*command, bootstrap], stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
         )
 
     def _request(self, *words):
-        with self._lock:
-            self._process.stdin.write(" ".join(map(str, words)) + "\n")
-            self._process.stdin.flush()
-            lines = []
-            for line in self._process.stdout:
-                line = line.rstrip("\n")
-                if line == ".":
-                    return [line.split(" ") for line in lines]
-                if line.startswith("! "):
-                    raise AdminError(line[2:])
-                lines.append(line)
+        print(*words, file=self._process.stdin, flush=True)
+        rows = []
+        for line in self._process.stdout:
+            if line == ".\n":
+                return rows
+            if line.startswith("! "):
+                raise AdminError(line[2:])
+            rows.append(line.split())
         raise AssertionError("the admin client exited unexpectedly")
 
     def describe(self, group):
-        (_, state, prefix, epoch, assignor), *members = self._request("describe", group)
-        return Group(
+        (_, state, group_type, epoch, assignor), *members = self._request("describe", group)
+        return GroupDescription(
             state,
-            prefix,
+            group_type,
             optional_int(epoch),
             optional_string(assignor),
             [
@@ -124,9 +114,5 @@ class AdminClient:
         )
 
     def close(self):
-        self._process.stdin.close()
-        try:
-            self._process.wait(10)
-        except subprocess.TimeoutExpired:
+        with self._process:
             self._process.kill()
-            self._process.wait()

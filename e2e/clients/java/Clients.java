@@ -1,26 +1,26 @@
-/** Runs the kafka-clients compatibility checks. Usage: {@code Clients BOOTSTRAP PEER}. */
+/** Runs the kafka-clients compatibility checks. Usage: {@code Clients BOOTSTRAP}. */
 public final class Clients {
     private Clients() {}
 
     public static void main(String[] args) throws Exception {
-        if (args.length != 2) {
-            System.err.println("usage: Clients BOOTSTRAP PEER");
+        if (args.length != 1) {
+            System.err.println("usage: Clients BOOTSTRAP");
             System.exit(2);
         }
         System.out.println("# kafka-clients "
-                + org.apache.kafka.common.utils.AppInfoParser.getVersion() + " against " + args[1]);
-        try (Peer peer = new Peer(args[0])) {
-            Producing.run(peer);
-            Consuming.run(peer);
-            Offsets.run(peer);
-            Topics.run(peer);
-            Configs.run(peer);
-            Cluster.run(peer);
-            Groups.run(peer);
-            Transactions.run(peer);
-            TransactionOffsets.run(peer);
-            TransactionAdmin.run(peer);
+                + org.apache.kafka.common.utils.AppInfoParser.getVersion());
+        try (Broker broker = new Broker(args[0])) {
+            Producing.run(broker);
+            Consuming.run(broker);
+            Offsets.run(broker);
+            Topics.run(broker);
+            Configs.run(broker);
+            Cluster.run(broker);
+            Groups.run(broker);
+            Transactions.run(broker);
+            TransactionOffsets.run(broker);
+            TransactionAdmin.run(broker);
         }
-        System.exit(Statements.end());
+        System.exit(0);
     }
 }

@@ -13,36 +13,36 @@ import org.apache.kafka.common.acl.AclOperation;
 final class Cluster {
     private Cluster() {}
 
-    static void run(Peer peer) {
-        Statements.check(
+    static void run(Broker broker) {
+        Checks.check(
                 "describeCluster returns the cluster ID, the nodes and the controller", () -> {
-                    var cluster = peer.admin.describeCluster();
-                    Statements.expect(
-                            "cluster id", true, Peer.get(cluster.clusterId()).length() == 22);
-                    List<Node> nodes = List.copyOf(Peer.get(cluster.nodes()));
-                    Statements.expect("nodes", 1, nodes.size());
-                    Statements.expect(
+                    var cluster = broker.admin.describeCluster();
+                    Checks.expect(
+                            "cluster id", true, Broker.get(cluster.clusterId()).length() == 22);
+                    List<Node> nodes = List.copyOf(Broker.get(cluster.nodes()));
+                    Checks.expect("nodes", 1, nodes.size());
+                    Checks.expect(
                             "address",
-                            peer.bootstrap,
+                            broker.bootstrap,
                             nodes.get(0).host() + ":" + nodes.get(0).port());
-                    Statements.expect(
+                    Checks.expect(
                             "controller",
                             nodes.get(0).id(),
-                            Peer.get(cluster.controller()).id());
-                    Statements.expect(
+                            Broker.get(cluster.controller()).id());
+                    Checks.expect(
                             "authorized operations when not requested",
                             null,
-                            Peer.get(cluster.authorizedOperations()));
+                            Broker.get(cluster.authorizedOperations()));
                 });
-        Statements.check(
+        Checks.check(
                 "without an authorizer, the authorized operations include CREATE, ALTER and"
                         + " DESCRIBE",
                 () -> {
-                    Set<AclOperation> allowed = Peer.get(peer.admin
+                    Set<AclOperation> allowed = Broker.get(broker.admin
                             .describeCluster(
                                     new DescribeClusterOptions().includeAuthorizedOperations(true))
                             .authorizedOperations());
-                    Statements.expect(
+                    Checks.expect(
                             "operations",
                             true,
                             allowed.containsAll(Set.of(
@@ -50,93 +50,94 @@ final class Cluster {
                                     AclOperation.ALTER,
                                     AclOperation.DESCRIBE)));
                 });
-        Statements.check(
+        Checks.check(
                 "describeLogDirs reports the partition size and the disk's total and usable bytes",
                 () -> {
-                    String topic = peer.topic("size", 1);
-                    peer.send(new ProducerRecord<>(topic, Peer.randomBytes(300_000)));
-                    Node node = Peer.get(peer.admin.describeCluster().nodes())
+                    String topic = broker.topic("size", 1);
+                    broker.send(new ProducerRecord<>(topic, Broker.randomBytes(300_000)));
+                    Node node = Broker.get(broker.admin.describeCluster().nodes())
                             .iterator()
                             .next();
-                    var dirs = Peer.get(peer.admin
+                    var dirs = Broker.get(broker.admin
                                     .describeLogDirs(List.of(node.id()))
                                     .allDescriptions())
                             .get(node.id());
-                    Statements.expect("dirs", 1, dirs.size());
+                    Checks.expect("dirs", 1, dirs.size());
                     LogDirDescription dir = dirs.values().iterator().next();
-                    Statements.expect("error", null, dir.error());
-                    Statements.expect(
+                    Checks.expect("error", null, dir.error());
+                    Checks.expect(
                             "total",
                             true,
                             dir.totalBytes().isPresent() && dir.totalBytes().getAsLong() > 0);
-                    Statements.expect(
+                    Checks.expect(
                             "usable",
                             true,
                             dir.usableBytes().isPresent() && dir.usableBytes().getAsLong() > 0);
                     var replica = dir.replicaInfos().get(new TopicPartition(topic, 0));
-                    Statements.expect(
+                    Checks.expect(
                             "size", true, replica.size() >= 300_000 && replica.size() < 400_000);
-                    Statements.expect("lag", 0L, replica.offsetLag());
-                    Statements.expect("future", false, replica.isFuture());
+                    Checks.expect("lag", 0L, replica.offsetLag());
+                    Checks.expect("future", false, replica.isFuture());
                 });
-        Statements.check(
+        Checks.check(
                 "compressible records take less disk space than their uncompressed size", () -> {
-                    String topic = peer.topic("size", 1);
-                    peer.send(
-                            new ProducerRecord<>(topic, Peer.zeros(900_000)),
+                    String topic = broker.topic("size", 1);
+                    broker.send(
+                            new ProducerRecord<>(topic, Broker.zeros(900_000)),
                             "compression.type",
                             "gzip");
-                    Node node = Peer.get(peer.admin.describeCluster().nodes())
+                    Node node = Broker.get(broker.admin.describeCluster().nodes())
                             .iterator()
                             .next();
-                    LogDirDescription dir = Peer.get(peer.admin
+                    LogDirDescription dir = Broker.get(broker.admin
                                     .describeLogDirs(List.of(node.id()))
                                     .allDescriptions())
                             .get(node.id())
                             .values()
                             .iterator()
                             .next();
-                    Statements.expect(
+                    Checks.expect(
                             "size",
                             true,
                             dir.replicaInfos().get(new TopicPartition(topic, 0)).size() < 100_000);
                 });
-        Statements.check(
+        Checks.check(
                 "describeProducers lists only idempotent producers, with ID, epoch and last"
                         + " sequence",
                 () -> {
-                    String topic = peer.topic("producers", 2);
+                    String topic = broker.topic("producers", 2);
                     TopicPartition partition = new TopicPartition(topic, 0);
-                    peer.send(
-                            new ProducerRecord<>(topic, 1, null, Peer.bytes("v")),
+                    broker.send(
+                            new ProducerRecord<>(topic, 1, null, Broker.bytes("v")),
                             "enable.idempotence",
                             false);
-                    try (KafkaProducer<byte[], byte[]> producer = peer.producer()) {
+                    try (KafkaProducer<byte[], byte[]> producer = broker.producer()) {
                         for (ProducerRecord<byte[], byte[]> record :
-                                Peer.numberedRecords(topic, 10)) {
-                            Peer.get(producer.send(record));
+                                Broker.numberedRecords(topic, 10)) {
+                            Broker.get(producer.send(record));
                         }
-                        List<ProducerState> active = producers(peer, partition);
-                        Statements.expect("producers", 1, active.size());
+                        List<ProducerState> active = producers(broker, partition);
+                        Checks.expect("producers", 1, active.size());
                         ProducerState state = active.get(0);
-                        Statements.expect("id", true, state.producerId() >= 0);
-                        Statements.expect("epoch", 0, state.producerEpoch());
-                        Statements.expect("last sequence", 9, state.lastSequence());
-                        Statements.expect(
+                        Checks.expect("id", true, state.producerId() >= 0);
+                        Checks.expect("epoch", 0, state.producerEpoch());
+                        Checks.expect("last sequence", 9, state.lastSequence());
+                        Checks.expect(
                                 "in a transaction",
                                 false,
                                 state.currentTransactionStartOffset().isPresent());
-                        Statements.expect(
+                        Checks.expect(
                                 "producers without idempotence",
                                 List.of(),
-                                producers(peer, new TopicPartition(topic, 1)));
+                                producers(broker, new TopicPartition(topic, 1)));
                     }
                 });
     }
 
-    private static List<ProducerState> producers(Peer peer, TopicPartition partition)
+    private static List<ProducerState> producers(Broker broker, TopicPartition partition)
             throws Exception {
-        return Peer.get(peer.admin.describeProducers(List.of(partition)).partitionResult(partition))
+        return Broker.get(
+                broker.admin.describeProducers(List.of(partition)).partitionResult(partition))
                 .activeProducers();
     }
 }

@@ -66,7 +66,7 @@ public final class GroupMember implements ConsumerRebalanceListener {
                     "session.timeout.ms",
                     args[5],
                     "heartbeat.interval.ms",
-                    1000));
+                    500));
         }
         if (!args[6].equals("-")) {
             settings.put("group.instance.id", args[6]);

@@ -31,12 +31,12 @@ import org.apache.kafka.common.errors.UnknownMemberIdException;
 final class Groups {
     private Groups() {}
 
-    static void run(Peer peer) {
-        commits(peer);
-        describingAndListing(peer);
-        alteringOffsets(peer);
-        deleting(peer);
-        removingMembers(peer);
+    static void run(Broker broker) {
+        commits(broker);
+        describingAndListing(broker);
+        alteringOffsets(broker);
+        deleting(broker);
+        removingMembers(broker);
     }
 
     /**
@@ -44,15 +44,15 @@ final class Groups {
      * so the caller does not need to poll.
      */
     private static KafkaConsumer<byte[], byte[]> joinGroup(
-            Peer peer, String group, String topic, Object... extraSettings) throws Exception {
+            Broker broker, String group, String topic, Object... extraSettings) throws Exception {
         Object[] settings = java.util.stream.Stream.concat(
                         java.util.Arrays.stream(
                                 new Object[] {"group.id", group, "enable.auto.commit", false}),
                         java.util.Arrays.stream(extraSettings))
                 .toArray();
-        KafkaConsumer<byte[], byte[]> member = peer.consumer(settings);
+        KafkaConsumer<byte[], byte[]> member = broker.consumer(settings);
         member.subscribe(List.of(topic));
-        Peer.waitUntil("the member has an assignment", () -> {
+        Broker.waitUntil("the member has an assignment", () -> {
             member.poll(Duration.ofMillis(100));
             return !member.assignment().isEmpty();
         });
@@ -60,31 +60,33 @@ final class Groups {
     }
 
     private static void commit(
-            Peer peer, String group, Map<TopicPartition, OffsetAndMetadata> offsets) {
+            Broker broker, String group, Map<TopicPartition, OffsetAndMetadata> offsets) {
         try (KafkaConsumer<byte[], byte[]> consumer =
-                peer.consumer("group.id", group, "enable.auto.commit", false)) {
+                broker.consumer("group.id", group, "enable.auto.commit", false)) {
             consumer.assign(offsets.keySet());
             consumer.commitSync(offsets);
         }
     }
 
-    private static Map<TopicPartition, OffsetAndMetadata> committedOffsets(Peer peer, String group)
+    private static Map<TopicPartition, OffsetAndMetadata> committedOffsets(
+            Broker broker, String group)
             throws Exception {
-        return Peer.get(peer.admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata());
+        return Broker.get(
+                broker.admin.listConsumerGroupOffsets(group).partitionsToOffsetAndMetadata());
     }
 
-    private static ConsumerGroupDescription describeGroup(Peer peer, String group)
+    private static ConsumerGroupDescription describeGroup(Broker broker, String group)
             throws Exception {
-        return Peer.get(peer.admin.describeConsumerGroups(List.of(group)).all()).get(group);
+        return Broker.get(broker.admin.describeConsumerGroups(List.of(group)).all()).get(group);
     }
 
-    private static void commits(Peer peer) {
-        Statements.check(
+    private static void commits(Broker broker) {
+        Checks.check(
                 "groups: a committed offset keeps its metadata and leader epoch; other partitions"
                         + " have none",
                 () -> {
-                    String topic = peer.topic("commit", 3);
-                    String group = peer.name("group");
+                    String topic = broker.topic("commit", 3);
+                    String group = broker.name("group");
                     TopicPartition first = new TopicPartition(topic, 0);
                     TopicPartition second = new TopicPartition(topic, 1);
                     TopicPartition uncommitted = new TopicPartition(topic, 2);
@@ -94,81 +96,81 @@ final class Groups {
                             second,
                             new OffsetAndMetadata(1_000_000_000_000L));
                     try (KafkaConsumer<byte[], byte[]> consumer =
-                            peer.consumer("group.id", group, "enable.auto.commit", false)) {
+                            broker.consumer("group.id", group, "enable.auto.commit", false)) {
                         consumer.assign(List.of(first, second, uncommitted));
                         consumer.commitSync(offsets);
                         Map<TopicPartition, OffsetAndMetadata> actual =
                                 consumer.committed(Set.of(first, second, uncommitted));
-                        Statements.expect("first", offsets.get(first), actual.get(first));
-                        Statements.expect("second", offsets.get(second), actual.get(second));
-                        Statements.expect(
+                        Checks.expect("first", offsets.get(first), actual.get(first));
+                        Checks.expect("second", offsets.get(second), actual.get(second));
+                        Checks.expect(
                                 "partition without a commit", null, actual.get(uncommitted));
                     }
-                    Statements.expect(
+                    Checks.expect(
                             "offsets listed by the admin client",
                             offsets,
-                            committedOffsets(peer, group));
+                            committedOffsets(broker, group));
                 });
-        Statements.check("groups: a consumer resumes at the most recently committed offset", () -> {
-            String topic = peer.topic("resume", 1);
-            String group = peer.name("group");
-            peer.send(Peer.numberedRecords(topic, 20));
+        Checks.check("groups: a consumer resumes at the most recently committed offset", () -> {
+            String topic = broker.topic("resume", 1);
+            String group = broker.name("group");
+            broker.send(Broker.numberedRecords(topic, 20));
             TopicPartition partition = new TopicPartition(topic, 0);
-            commit(peer, group, Map.of(partition, new OffsetAndMetadata(15)));
-            commit(peer, group, Map.of(partition, new OffsetAndMetadata(12)));
-            try (KafkaConsumer<byte[], byte[]> consumer = peer.consumer("group.id", group)) {
+            commit(broker, group, Map.of(partition, new OffsetAndMetadata(15)));
+            commit(broker, group, Map.of(partition, new OffsetAndMetadata(12)));
+            try (KafkaConsumer<byte[], byte[]> consumer = broker.consumer("group.id", group)) {
                 consumer.subscribe(List.of(topic));
-                Statements.expect("first", 12L, Peer.poll(consumer, 8).get(0).offset());
+                Checks.expect("first", 12L, Broker.poll(consumer, 8).get(0).offset());
             }
-            Statements.expect(
+            Checks.expect(
                     "offset committed on close",
                     20L,
-                    committedOffsets(peer, group).get(partition).offset());
+                    committedOffsets(broker, group).get(partition).offset());
         });
-        Statements.check(
+        Checks.check(
                 "groups: commit metadata is accepted up to offset.metadata.max.bytes and rejected"
                         + " above it",
                 () -> {
-                    String topic = peer.topic("long", 1);
-                    String group = peer.name("group");
+                    String topic = broker.topic("long", 1);
+                    String group = broker.name("group");
                     TopicPartition partition = new TopicPartition(topic, 0);
                     commit(
-                            peer,
+                            broker,
                             group,
                             Map.of(partition, new OffsetAndMetadata(1, "m".repeat(4096))));
-                    Statements.expectError(
+                    Checks.expectError(
                             OffsetMetadataTooLarge.class,
                             () -> commit(
-                                    peer,
+                                    broker,
                                     group,
                                     Map.of(partition, new OffsetAndMetadata(2, "m".repeat(4097)))));
-                    Statements.expect(
+                    Checks.expect(
                             "offset",
                             1L,
-                            committedOffsets(peer, group).get(partition).offset());
+                            committedOffsets(broker, group).get(partition).offset());
                 });
-        Statements.check(
+        Checks.check(
                 "groups: a non-member cannot commit offsets to a group that has members", () -> {
-                    String topic = peer.topic("non-member", 1);
-                    String group = peer.name("group");
-                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(peer, group, topic)) {
-                        Statements.expectError(
+                    String topic = broker.topic("non-member", 1);
+                    String group = broker.name("group");
+                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(broker, group, topic)) {
+                        Checks.expectError(
                                 CommitFailedException.class,
                                 () -> commit(
-                                        peer,
+                                        broker,
                                         group,
                                         Map.of(
                                                 new TopicPartition(topic, 0),
                                                 new OffsetAndMetadata(5))));
-                        Statements.expect("commits", Map.of(), committedOffsets(peer, group));
+                        Checks.expect("commits", Map.of(), committedOffsets(broker, group));
                     }
                 });
-        Statements.check("groups: a session timeout outside the broker's range is rejected", () -> {
-            String topic = peer.topic("session", 1);
-            Statements.expectError(InvalidSessionTimeoutException.class, () -> {
-                try (KafkaConsumer<byte[], byte[]> consumer = peer.consumer(
+        Checks.check("groups: a session timeout outside the broker's range is rejected", () -> {
+            String topic = broker.topic("session", 1);
+            Checks.expectError(InvalidSessionTimeoutException.class, () -> {
+                try (KafkaConsumer<byte[], byte[]> consumer = broker.consumer(
                         "group.id",
-                        peer.name("group"),
+                        broker.name("group"),
                         "session.timeout.ms",
                         5_999,
                         "heartbeat.interval.ms",
@@ -180,15 +182,15 @@ final class Groups {
         });
     }
 
-    private static void describingAndListing(Peer peer) {
-        Statements.check(
+    private static void describingAndListing(Broker broker) {
+        Checks.check(
                 "groups: describe returns the state, the assignor, the members and their"
                         + " assignments",
                 () -> {
-                    String topic = peer.topic("describe", 3);
-                    String group = peer.name("group");
+                    String topic = broker.topic("describe", 3);
+                    String group = broker.name("group");
                     try (KafkaConsumer<byte[], byte[]> member = joinGroup(
-                            peer,
+                            broker,
                             group,
                             topic,
                             "client.id",
@@ -197,78 +199,78 @@ final class Groups {
                             "instance-1",
                             "client.rack",
                             "rack-1")) {
-                        ConsumerGroupDescription actual = describeGroup(peer, group);
-                        Statements.expect("state", GroupState.STABLE, actual.groupState());
-                        Statements.expect("type", GroupType.CLASSIC, actual.type());
-                        Statements.expect("assignor", "range", actual.partitionAssignor());
-                        Statements.expect("simple", false, actual.isSimpleConsumerGroup());
-                        Statements.expect(
+                        ConsumerGroupDescription actual = describeGroup(broker, group);
+                        Checks.expect("state", GroupState.STABLE, actual.groupState());
+                        Checks.expect("type", GroupType.CLASSIC, actual.type());
+                        Checks.expect("assignor", "range", actual.partitionAssignor());
+                        Checks.expect("simple", false, actual.isSimpleConsumerGroup());
+                        Checks.expect(
                                 "coordinator",
-                                Peer.get(peer.admin.describeCluster().nodes())
+                                Broker.get(broker.admin.describeCluster().nodes())
                                         .iterator()
                                         .next()
                                         .id(),
                                 actual.coordinator().id());
-                        Statements.expect("members", 1, actual.members().size());
+                        Checks.expect("members", 1, actual.members().size());
                         MemberDescription description =
                                 actual.members().iterator().next();
-                        Statements.expect("client id", "described", description.clientId());
-                        Statements.expect(
+                        Checks.expect("client id", "described", description.clientId());
+                        Checks.expect(
                                 "member id",
                                 member.groupMetadata().memberId(),
                                 description.consumerId());
-                        Statements.expect(
+                        Checks.expect(
                                 "member id starts with the instance id",
                                 true,
                                 description.consumerId().startsWith("instance-1-"));
-                        Statements.expect(
+                        Checks.expect(
                                 "instance id",
                                 java.util.Optional.of("instance-1"),
                                 description.groupInstanceId());
-                        Statements.expect("host", peer.host(), description.host());
-                        Statements.expect(
+                        Checks.expect("host", broker.host(), description.host());
+                        Checks.expect(
                                 "assignment",
                                 member.assignment(),
                                 description.assignment().topicPartitions());
                     }
-                    Statements.expect(
+                    Checks.expect(
                             "members after the static member closed",
                             1,
-                            describeGroup(peer, group).members().size());
+                            describeGroup(broker, group).members().size());
                 });
-        Statements.check("groups: a dynamic member's ID starts with its client ID", () -> {
-            String topic = peer.topic("id", 1);
-            String group = peer.name("group");
+        Checks.check("groups: a dynamic member's ID starts with its client ID", () -> {
+            String topic = broker.topic("id", 1);
+            String group = broker.name("group");
             try (KafkaConsumer<byte[], byte[]> member =
-                    joinGroup(peer, group, topic, "client.id", "client")) {
-                Statements.expect(
+                    joinGroup(broker, group, topic, "client.id", "client")) {
+                Checks.expect(
                         "member id",
                         true,
                         member.groupMetadata().memberId().startsWith("client-"));
-                Statements.expect("generation", 1, member.groupMetadata().generationId());
+                Checks.expect("generation", 1, member.groupMetadata().generationId());
             }
-            ConsumerGroupDescription afterLeaving = describeGroup(peer, group);
-            Statements.expect(
+            ConsumerGroupDescription afterLeaving = describeGroup(broker, group);
+            Checks.expect(
                     "state after the member left", GroupState.EMPTY, afterLeaving.groupState());
-            Statements.expect(
+            Checks.expect(
                     "members after the member left", 0, afterLeaving.members().size());
         });
-        Statements.check(
+        Checks.check(
                 "groups: list returns each group's state, type and protocol, and can filter on"
                         + " them",
                 () -> {
-                    String topic = peer.topic("list", 1);
-                    String active = peer.name("active");
-                    String empty = peer.name("empty");
-                    String simple = peer.name("simple");
-                    joinGroup(peer, empty, topic).close();
+                    String topic = broker.topic("list", 1);
+                    String active = broker.name("active");
+                    String empty = broker.name("empty");
+                    String simple = broker.name("simple");
+                    joinGroup(broker, empty, topic).close();
                     commit(
-                            peer,
+                            broker,
                             simple,
                             Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(1)));
-                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(peer, active, topic)) {
-                        Map<String, GroupListing> all = listGroups(peer, new ListGroupsOptions());
-                        Statements.expect(
+                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(broker, active, topic)) {
+                        Map<String, GroupListing> all = listGroups(broker, new ListGroupsOptions());
+                        Checks.expect(
                                 "active",
                                 new GroupListing(
                                         active,
@@ -276,82 +278,82 @@ final class Groups {
                                         "consumer",
                                         java.util.Optional.of(GroupState.STABLE)),
                                 all.get(active));
-                        Statements.expect(
+                        Checks.expect(
                                 "empty",
                                 java.util.Optional.of(GroupState.EMPTY),
                                 all.get(empty).groupState());
-                        Statements.expect(
+                        Checks.expect(
                                 "protocol of the empty group",
                                 "consumer",
                                 all.get(empty).protocol());
-                        Statements.expect(
+                        Checks.expect(
                                 "protocol of the simple consumer group",
                                 "",
                                 all.get(simple).protocol());
                         Set<String> testGroups = Set.of(active, empty, simple);
-                        Statements.expect(
+                        Checks.expect(
                                 "stable",
                                 Set.of(active),
                                 filterListed(
                                         testGroups,
                                         listGroups(
-                                                peer,
+                                                broker,
                                                 new ListGroupsOptions()
                                                         .inGroupStates(
                                                                 Set.of(GroupState.STABLE)))));
-                        Statements.expect(
+                        Checks.expect(
                                 "empty",
                                 Set.of(empty, simple),
                                 filterListed(
                                         testGroups,
                                         listGroups(
-                                                peer,
+                                                broker,
                                                 new ListGroupsOptions()
                                                         .inGroupStates(Set.of(GroupState.EMPTY)))));
-                        Statements.expect(
+                        Checks.expect(
                                 "classic",
                                 testGroups,
                                 filterListed(
                                         testGroups,
                                         listGroups(
-                                                peer,
+                                                broker,
                                                 new ListGroupsOptions()
                                                         .withTypes(Set.of(GroupType.CLASSIC)))));
-                        Statements.expect(
+                        Checks.expect(
                                 "share",
                                 Set.of(),
                                 filterListed(
                                         testGroups,
                                         listGroups(
-                                                peer,
+                                                broker,
                                                 new ListGroupsOptions()
                                                         .withTypes(Set.of(GroupType.SHARE)))));
-                        Statements.expect(
+                        Checks.expect(
                                 "protocol",
                                 Set.of(active, empty),
                                 filterListed(
                                         testGroups,
                                         listGroups(
-                                                peer,
+                                                broker,
                                                 new ListGroupsOptions()
                                                         .withProtocolTypes(Set.of("consumer")))));
                     }
                 });
-        Statements.check("groups: an unknown group is not found and has no offsets", () -> {
-            String group = peer.name("unknown");
-            Statements.expectError(
-                    GroupIdNotFoundException.class, () -> describeGroup(peer, group));
-            Statements.expect("offsets", Map.of(), committedOffsets(peer, group));
-            Statements.expectError(
+        Checks.check("groups: an unknown group is not found and has no offsets", () -> {
+            String group = broker.name("unknown");
+            Checks.expectError(
+                    GroupIdNotFoundException.class, () -> describeGroup(broker, group));
+            Checks.expect("offsets", Map.of(), committedOffsets(broker, group));
+            Checks.expectError(
                     GroupIdNotFoundException.class,
-                    () -> Peer.get(
-                            peer.admin.deleteConsumerGroups(List.of(group)).all()));
+                    () -> Broker.get(
+                            broker.admin.deleteConsumerGroups(List.of(group)).all()));
         });
     }
 
-    private static Map<String, GroupListing> listGroups(Peer peer, ListGroupsOptions options)
+    private static Map<String, GroupListing> listGroups(Broker broker, ListGroupsOptions options)
             throws Exception {
-        return Peer.get(peer.admin.listGroups(options).all()).stream()
+        return Broker.get(broker.admin.listGroups(options).all()).stream()
                 .collect(java.util.stream.Collectors.toMap(GroupListing::groupId, g -> g));
     }
 
@@ -362,167 +364,168 @@ final class Groups {
                 .collect(java.util.stream.Collectors.toSet());
     }
 
-    private static void alteringOffsets(Peer peer) {
-        Statements.check(
+    private static void alteringOffsets(Broker broker) {
+        Checks.check(
                 "groups: the admin client can alter offsets only while the group is empty", () -> {
-                    String topic = peer.topic("alter", 2);
-                    String group = peer.name("group");
+                    String topic = broker.topic("alter", 2);
+                    String group = broker.name("group");
                     TopicPartition partition = new TopicPartition(topic, 0);
                     Map<TopicPartition, OffsetAndMetadata> offsets =
                             Map.of(partition, new OffsetAndMetadata(42, "manual"));
-                    Peer.get(
-                            peer.admin.alterConsumerGroupOffsets(group, offsets).all());
-                    Statements.expect("offsets", offsets, committedOffsets(peer, group));
-                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(peer, group, topic)) {
-                        Statements.expectError(
+                    Broker.get(
+                            broker.admin.alterConsumerGroupOffsets(group, offsets).all());
+                    Checks.expect("offsets", offsets, committedOffsets(broker, group));
+                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(broker, group, topic)) {
+                        Checks.expectError(
                                 UnknownMemberIdException.class,
-                                () -> Peer.get(peer.admin
+                                () -> Broker.get(broker.admin
                                         .alterConsumerGroupOffsets(
                                                 group, Map.of(partition, new OffsetAndMetadata(1)))
                                         .all()));
                     }
-                    Statements.expect(
+                    Checks.expect(
                             "offsets after the rejected change",
                             offsets,
-                            committedOffsets(peer, group));
+                            committedOffsets(broker, group));
                 });
-        Statements.check(
+        Checks.check(
                 "groups: an empty group ID is rejected",
-                () -> Statements.expectError(
+                () -> Checks.expectError(
                         InvalidGroupIdException.class,
-                        () -> Peer.get(
-                                peer.admin.describeConsumerGroups(List.of("")).all())));
+                        () -> Broker.get(
+                                broker.admin.describeConsumerGroups(List.of("")).all())));
     }
 
-    private static void deleting(Peer peer) {
-        Statements.check(
+    private static void deleting(Broker broker) {
+        Checks.check(
                 "groups: offsets can be deleted unless a member subscribes to the topic", () -> {
-                    String topic = peer.topic("drop", 1);
-                    String other = peer.topic("drop-other", 2);
-                    String group = peer.name("group");
+                    String topic = broker.topic("drop", 1);
+                    String other = broker.topic("drop-other", 2);
+                    String group = broker.name("group");
                     TopicPartition subscribed = new TopicPartition(topic, 0);
                     TopicPartition unsubscribed = new TopicPartition(other, 0);
                     TopicPartition kept = new TopicPartition(other, 1);
                     OffsetAndMetadata offset = new OffsetAndMetadata(3);
-                    Peer.get(peer.admin
+                    Broker.get(broker.admin
                             .alterConsumerGroupOffsets(
                                     group,
                                     Map.of(subscribed, offset, unsubscribed, offset, kept, offset))
                             .all());
-                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(peer, group, topic)) {
-                        var deleted = peer.admin.deleteConsumerGroupOffsets(
+                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(broker, group, topic)) {
+                        var deleted = broker.admin.deleteConsumerGroupOffsets(
                                 group, Set.of(subscribed, unsubscribed));
-                        Statements.expectError(
+                        Checks.expectError(
                                 GroupSubscribedToTopicException.class,
-                                () -> Peer.get(deleted.partitionResult(subscribed)));
-                        Peer.get(deleted.partitionResult(unsubscribed));
-                        Statements.expect(
+                                () -> Broker.get(deleted.partitionResult(subscribed)));
+                        Broker.get(deleted.partitionResult(unsubscribed));
+                        Checks.expect(
                                 "offsets",
                                 Map.of(subscribed, offset, kept, offset),
-                                committedOffsets(peer, group));
+                                committedOffsets(broker, group));
                     }
-                    Peer.get(peer.admin
+                    Broker.get(broker.admin
                             .deleteConsumerGroupOffsets(group, Set.of(subscribed))
                             .all());
-                    Statements.expect(
-                            "offsets", Map.of(kept, offset), committedOffsets(peer, group));
-                    Statements.expectError(
+                    Checks.expect(
+                            "offsets", Map.of(kept, offset), committedOffsets(broker, group));
+                    Checks.expectError(
                             GroupIdNotFoundException.class,
-                            () -> Peer.get(peer.admin
-                                    .deleteConsumerGroupOffsets(peer.name("unknown"), Set.of(kept))
+                            () -> Broker.get(broker.admin
+                                    .deleteConsumerGroupOffsets(
+                                            broker.name("unknown"), Set.of(kept))
                                     .all()));
                 });
-        Statements.check(
+        Checks.check(
                 "groups: only an empty group can be deleted, and its offsets are deleted with it",
                 () -> {
-                    String topic = peer.topic("delete", 1);
-                    String group = peer.name("group");
-                    Peer.get(peer.admin
+                    String topic = broker.topic("delete", 1);
+                    String group = broker.name("group");
+                    Broker.get(broker.admin
                             .alterConsumerGroupOffsets(
                                     group,
                                     Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(3)))
                             .all());
-                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(peer, group, topic)) {
-                        Statements.expectError(
+                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(broker, group, topic)) {
+                        Checks.expectError(
                                 GroupNotEmptyException.class,
-                                () -> Peer.get(peer.admin
+                                () -> Broker.get(broker.admin
                                         .deleteConsumerGroups(List.of(group))
                                         .all()));
                     }
-                    Peer.get(peer.admin.deleteConsumerGroups(List.of(group)).all());
-                    Statements.expect("offsets", Map.of(), committedOffsets(peer, group));
-                    Statements.expect(
+                    Broker.get(broker.admin.deleteConsumerGroups(List.of(group)).all());
+                    Checks.expect("offsets", Map.of(), committedOffsets(broker, group));
+                    Checks.expect(
                             "listed",
                             false,
-                            listGroups(peer, new ListGroupsOptions()).containsKey(group));
-                    Statements.expectError(
-                            GroupIdNotFoundException.class, () -> describeGroup(peer, group));
+                            listGroups(broker, new ListGroupsOptions()).containsKey(group));
+                    Checks.expectError(
+                            GroupIdNotFoundException.class, () -> describeGroup(broker, group));
                 });
     }
 
-    private static void removingMembers(Peer peer) {
-        Statements.check(
+    private static void removingMembers(Broker broker) {
+        Checks.check(
                 "groups: the admin client removes a static member by instance ID, or all members"
                         + " at once",
                 () -> {
-                    String topic = peer.topic("remove", 2);
-                    String group = peer.name("group");
-                    joinGroup(peer, group, topic, "group.instance.id", "one").close();
-                    Statements.expect(
-                            "members", 1, describeGroup(peer, group).members().size());
-                    Peer.get(peer.admin
+                    String topic = broker.topic("remove", 2);
+                    String group = broker.name("group");
+                    joinGroup(broker, group, topic, "group.instance.id", "one").close();
+                    Checks.expect(
+                            "members", 1, describeGroup(broker, group).members().size());
+                    Broker.get(broker.admin
                             .removeMembersFromConsumerGroup(
                                     group,
                                     new RemoveMembersFromConsumerGroupOptions(
                                             List.of(new MemberToRemove("one"))))
                             .all());
-                    Statements.expect(
+                    Checks.expect(
                             "state",
                             GroupState.EMPTY,
-                            describeGroup(peer, group).groupState());
-                    Statements.expectError(
+                            describeGroup(broker, group).groupState());
+                    Checks.expectError(
                             UnknownMemberIdException.class,
-                            () -> Peer.get(peer.admin
+                            () -> Broker.get(broker.admin
                                     .removeMembersFromConsumerGroup(
                                             group,
                                             new RemoveMembersFromConsumerGroupOptions(
                                                     List.of(new MemberToRemove("one"))))
                                     .memberResult(new MemberToRemove("one"))));
-                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(peer, group, topic)) {
-                        Peer.get(peer.admin
+                    try (KafkaConsumer<byte[], byte[]> member = joinGroup(broker, group, topic)) {
+                        Broker.get(broker.admin
                                 .removeMembersFromConsumerGroup(
                                         group, new RemoveMembersFromConsumerGroupOptions())
                                 .all());
-                        Statements.expect(
+                        Checks.expect(
                                 "state",
                                 GroupState.EMPTY,
-                                describeGroup(peer, group).groupState());
+                                describeGroup(broker, group).groupState());
                     }
                 });
-        Statements.check(
+        Checks.check(
                 "groups: a second static member with the same group.instance.id fences the first",
                 () -> {
-                    String topic = peer.topic("fence", 1);
-                    String group = peer.name("group");
+                    String topic = broker.topic("fence", 1);
+                    String group = broker.name("group");
                     try (KafkaConsumer<byte[], byte[]> first =
-                                    joinGroup(peer, group, topic, "group.instance.id", "one");
+                                    joinGroup(broker, group, topic, "group.instance.id", "one");
                             KafkaConsumer<byte[], byte[]> second =
-                                    joinGroup(peer, group, topic, "group.instance.id", "one")) {
+                                    joinGroup(broker, group, topic, "group.instance.id", "one")) {
                         ConsumerGroupMetadata secondMetadata = second.groupMetadata();
-                        Statements.expect(
+                        Checks.expect(
                                 "generation",
                                 first.groupMetadata().generationId(),
                                 secondMetadata.generationId());
-                        Statements.expectError(
+                        Checks.expectError(
                                 FencedInstanceIdException.class,
                                 () -> first.commitSync(Map.of(
                                         new TopicPartition(topic, 0), new OffsetAndMetadata(5))));
                         second.commitSync(
                                 Map.of(new TopicPartition(topic, 0), new OffsetAndMetadata(6)));
-                        Statements.expect(
+                        Checks.expect(
                                 "offset",
                                 6L,
-                                committedOffsets(peer, group)
+                                committedOffsets(broker, group)
                                         .get(new TopicPartition(topic, 0))
                                         .offset());
                     }

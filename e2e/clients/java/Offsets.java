@@ -16,48 +16,48 @@ import org.apache.kafka.common.errors.OffsetOutOfRangeException;
 final class Offsets {
     private Offsets() {}
 
-    static void run(Peer peer) {
-        Statements.check(
+    static void run(Broker broker) {
+        Checks.check(
                 "beginning and end offsets are correct for empty and non-empty partitions", () -> {
-                    String topic = peer.topic("ends", 2);
-                    peer.send(Peer.numberedRecords(topic, 7));
+                    String topic = broker.topic("ends", 2);
+                    broker.send(Broker.numberedRecords(topic, 7));
                     TopicPartition nonEmpty = new TopicPartition(topic, 0);
                     TopicPartition empty = new TopicPartition(topic, 1);
-                    try (KafkaConsumer<byte[], byte[]> consumer = peer.consumer()) {
-                        Statements.expect(
+                    try (KafkaConsumer<byte[], byte[]> consumer = broker.consumer()) {
+                        Checks.expect(
                                 "beginning",
                                 Map.of(nonEmpty, 0L, empty, 0L),
                                 consumer.beginningOffsets(List.of(nonEmpty, empty)));
-                        Statements.expect(
+                        Checks.expect(
                                 "end",
                                 Map.of(nonEmpty, 7L, empty, 0L),
                                 consumer.endOffsets(List.of(nonEmpty, empty)));
                     }
                 });
         for (String compression : List.of("none", "lz4")) {
-            Statements.check(
+            Checks.check(
                     "offsetsForTimes, " + compression
                             + ": returns the first record at or after the timestamp, or null",
                     () -> {
-                        String topic = peer.topicWithoutRetention("times", 1);
+                        String topic = broker.topicWithoutRetention("times", 1);
                         List<ProducerRecord<byte[], byte[]>> records = new ArrayList<>();
                         for (int i = 0; i < 30; i++) {
                             records.add(new ProducerRecord<>(
-                                    topic, 0, 10_000L + 100 * i, null, Peer.bytes("v" + i)));
+                                    topic, 0, 10_000L + 100 * i, null, Broker.bytes("v" + i)));
                         }
-                        peer.send(
+                        broker.send(
                                 records.subList(0, 20),
                                 "linger.ms",
                                 100,
                                 "compression.type",
                                 compression);
-                        peer.send(
+                        broker.send(
                                 records.subList(20, 30),
                                 "linger.ms",
                                 100,
                                 "compression.type",
                                 compression);
-                        try (KafkaConsumer<byte[], byte[]> consumer = peer.consumer()) {
+                        try (KafkaConsumer<byte[], byte[]> consumer = broker.consumer()) {
                             TopicPartition partition = new TopicPartition(topic, 0);
                             long[][] cases = {
                                 {0, 0},
@@ -72,139 +72,140 @@ final class Offsets {
                                 OffsetAndTimestamp found = consumer.offsetsForTimes(
                                                 Map.of(partition, timestampAndOffset[0]))
                                         .get(partition);
-                                Statements.expect(
+                                Checks.expect(
                                         "offset for " + timestampAndOffset[0],
                                         timestampAndOffset[1],
                                         found.offset());
-                                Statements.expect(
+                                Checks.expect(
                                         "timestamp for " + timestampAndOffset[0],
                                         10_000 + 100 * timestampAndOffset[1],
                                         found.timestamp());
                             }
-                            Statements.expect(
+                            Checks.expect(
                                     "timestamp after the last record",
                                     null,
                                     consumer.offsetsForTimes(Map.of(partition, 12_901L))
                                             .get(partition));
                         }
                     });
-            Statements.check(
+            Checks.check(
                     "max-timestamp lookup, " + compression
                             + ": returns the record's offset, or -1 for an empty partition",
                     () -> {
-                        String topic = peer.topicWithoutRetention("max", 2);
+                        String topic = broker.topicWithoutRetention("max", 2);
                         long[] timestamps = {5_000, 9_000, 7_000, 9_000, 8_000};
                         List<ProducerRecord<byte[], byte[]>> records = new ArrayList<>();
                         for (long timestamp : timestamps) {
                             records.add(new ProducerRecord<>(
-                                    topic, 0, timestamp, null, Peer.bytes("v")));
+                                    topic, 0, timestamp, null, Broker.bytes("v")));
                         }
-                        peer.send(records, "linger.ms", 100, "compression.type", compression);
-                        peer.send(
-                                new ProducerRecord<>(topic, 0, 6_000L, null, Peer.bytes("v")),
+                        broker.send(records, "linger.ms", 100, "compression.type", compression);
+                        broker.send(
+                                new ProducerRecord<>(topic, 0, 6_000L, null, Broker.bytes("v")),
                                 "compression.type",
                                 compression);
                         ListOffsetsResultInfo found =
-                                listOffset(peer, topic, 0, OffsetSpec.maxTimestamp());
-                        Statements.expect("offset", 1L, found.offset());
-                        Statements.expect("timestamp", 9_000L, found.timestamp());
-                        Statements.expect(
+                                listOffset(broker, topic, 0, OffsetSpec.maxTimestamp());
+                        Checks.expect("offset", 1L, found.offset());
+                        Checks.expect("timestamp", 9_000L, found.timestamp());
+                        Checks.expect(
                                 "offset when empty",
                                 -1L,
-                                listOffset(peer, topic, 1, OffsetSpec.maxTimestamp())
+                                listOffset(broker, topic, 1, OffsetSpec.maxTimestamp())
                                         .offset());
                     });
         }
-        Statements.check(
+        Checks.check(
                 "listOffsets supports earliest, latest, timestamp, earliest-local and"
                         + " latest-tiered",
                 () -> {
-                    String topic = peer.topicWithoutRetention("list", 1);
+                    String topic = broker.topicWithoutRetention("list", 1);
                     List<ProducerRecord<byte[], byte[]>> records = new ArrayList<>();
                     for (int i = 0; i < 10; i++) {
                         records.add(
-                                new ProducerRecord<>(topic, 0, 1_000L + i, null, Peer.bytes("v")));
+                                new ProducerRecord<>(
+                                        topic, 0, 1_000L + i, null, Broker.bytes("v")));
                     }
-                    peer.send(records);
-                    Statements.expect(
+                    broker.send(records);
+                    Checks.expect(
                             "earliest",
                             0L,
-                            listOffset(peer, topic, 0, OffsetSpec.earliest()).offset());
-                    Statements.expect(
+                            listOffset(broker, topic, 0, OffsetSpec.earliest()).offset());
+                    Checks.expect(
                             "latest",
                             10L,
-                            listOffset(peer, topic, 0, OffsetSpec.latest()).offset());
-                    Statements.expect(
+                            listOffset(broker, topic, 0, OffsetSpec.latest()).offset());
+                    Checks.expect(
                             "by timestamp",
                             4L,
-                            listOffset(peer, topic, 0, OffsetSpec.forTimestamp(1_004))
+                            listOffset(broker, topic, 0, OffsetSpec.forTimestamp(1_004))
                                     .offset());
-                    Statements.expect(
+                    Checks.expect(
                             "timestamp after the last record",
                             -1L,
-                            listOffset(peer, topic, 0, OffsetSpec.forTimestamp(2_000))
+                            listOffset(broker, topic, 0, OffsetSpec.forTimestamp(2_000))
                                     .offset());
-                    Statements.expect(
+                    Checks.expect(
                             "earliest local",
                             0L,
-                            listOffset(peer, topic, 0, OffsetSpec.earliestLocal())
+                            listOffset(broker, topic, 0, OffsetSpec.earliestLocal())
                                     .offset());
-                    Statements.expect(
+                    Checks.expect(
                             "latest tiered",
                             -1L,
-                            listOffset(peer, topic, 0, OffsetSpec.latestTiered())
+                            listOffset(broker, topic, 0, OffsetSpec.latestTiered())
                                     .offset());
-                    Statements.expect(
+                    Checks.expect(
                             "leader epoch",
                             0,
-                            listOffset(peer, topic, 0, OffsetSpec.latest())
+                            listOffset(broker, topic, 0, OffsetSpec.latest())
                                     .leaderEpoch()
                                     .orElse(-1));
                 });
-        deletion(peer);
+        deletion(broker);
     }
 
     private static ListOffsetsResultInfo listOffset(
-            Peer peer, String topic, int partition, OffsetSpec spec) throws Exception {
+            Broker broker, String topic, int partition, OffsetSpec spec) throws Exception {
         TopicPartition target = new TopicPartition(topic, partition);
         ListOffsetsResultInfo found =
-                Peer.get(peer.admin.listOffsets(Map.of(target, spec)).partitionResult(target));
+                Broker.get(broker.admin.listOffsets(Map.of(target, spec)).partitionResult(target));
         ListOffsetsOptions committed = new ListOffsetsOptions(IsolationLevel.READ_COMMITTED);
-        Statements.expect(
+        Checks.expect(
                 "offset with read_committed",
                 found.offset(),
-                Peer.get(peer.admin
+                Broker.get(broker.admin
                                 .listOffsets(Map.of(target, spec), committed)
                                 .partitionResult(target))
                         .offset());
         return found;
     }
 
-    private static void deletion(Peer peer) {
-        Statements.check(
+    private static void deletion(Broker broker) {
+        Checks.check(
                 "deleteRecords moves the log start offset for fetches and offset lookups", () -> {
-                    String topic = peer.topicWithoutRetention("delete", 1);
+                    String topic = broker.topicWithoutRetention("delete", 1);
                     List<ProducerRecord<byte[], byte[]>> records = new ArrayList<>();
                     for (int i = 0; i < 20; i++) {
                         records.add(new ProducerRecord<>(
-                                topic, 0, 1_000L + i, null, Peer.bytes("v" + i)));
+                                topic, 0, 1_000L + i, null, Broker.bytes("v" + i)));
                     }
-                    peer.send(records, "linger.ms", 100);
-                    Statements.expect("low watermark", 6L, deleteRecords(peer, topic, 6));
+                    broker.send(records, "linger.ms", 100);
+                    Checks.expect("low watermark", 6L, deleteRecords(broker, topic, 6));
                     TopicPartition partition = new TopicPartition(topic, 0);
                     try (KafkaConsumer<byte[], byte[]> consumer =
-                            peer.consumer("auto.offset.reset", "earliest")) {
-                        Statements.expect(
+                            broker.consumer("auto.offset.reset", "earliest")) {
+                        Checks.expect(
                                 "beginning",
                                 6L,
                                 consumer.beginningOffsets(List.of(partition)).get(partition));
                         consumer.assign(List.of(partition));
                         consumer.seek(partition, 0);
-                        Statements.expect(
+                        Checks.expect(
                                 "first remaining offset",
                                 6L,
-                                Peer.poll(consumer, 1).get(0).offset());
-                        Statements.expect(
+                                Broker.poll(consumer, 1).get(0).offset());
+                        Checks.expect(
                                 "offset for a timestamp before the log start",
                                 6L,
                                 consumer.offsetsForTimes(Map.of(partition, 0L))
@@ -212,40 +213,40 @@ final class Offsets {
                                         .offset());
                     }
                     try (KafkaConsumer<byte[], byte[]> consumer =
-                            peer.consumer("auto.offset.reset", "none")) {
+                            broker.consumer("auto.offset.reset", "none")) {
                         consumer.assign(List.of(partition));
                         consumer.seek(partition, 5);
-                        Statements.expectError(
+                        Checks.expectError(
                                 org.apache.kafka.clients.consumer.OffsetOutOfRangeException.class,
-                                () -> Peer.poll(consumer, 1));
+                                () -> Broker.poll(consumer, 1));
                     }
-                    Statements.expect(
+                    Checks.expect(
                             "low watermark after deleting below the log start",
                             6L,
-                            deleteRecords(peer, topic, 3));
-                    Statements.expect(
+                            deleteRecords(broker, topic, 3));
+                    Checks.expect(
                             "low watermark after deleting everything (-1)",
                             20L,
-                            deleteRecords(peer, topic, -1));
-                    Statements.expect(
+                            deleteRecords(broker, topic, -1));
+                    Checks.expect(
                             "offset of the next record",
                             20L,
-                            peer.send(new ProducerRecord<>(topic, Peer.bytes("next")))
+                            broker.send(new ProducerRecord<>(topic, Broker.bytes("next")))
                                     .offset());
                 });
-        Statements.check(
+        Checks.check(
                 "deleteRecords beyond the log end offset fails with OffsetOutOfRangeException",
                 () -> {
-                    String topic = peer.topicWithoutRetention("delete", 1);
-                    peer.send(Peer.numberedRecords(topic, 5));
-                    Statements.expectError(
-                            OffsetOutOfRangeException.class, () -> deleteRecords(peer, topic, 6));
+                    String topic = broker.topicWithoutRetention("delete", 1);
+                    broker.send(Broker.numberedRecords(topic, 5));
+                    Checks.expectError(
+                            OffsetOutOfRangeException.class, () -> deleteRecords(broker, topic, 6));
                 });
     }
 
-    private static long deleteRecords(Peer peer, String topic, long before) throws Exception {
+    private static long deleteRecords(Broker broker, String topic, long before) throws Exception {
         TopicPartition partition = new TopicPartition(topic, 0);
-        return Peer.get(peer.admin
+        return Broker.get(broker.admin
                         .deleteRecords(Map.of(partition, RecordsToDelete.beforeOffset(before)))
                         .lowWatermarks()
                         .get(partition))

@@ -12,21 +12,21 @@ import org.apache.kafka.common.errors.TransactionalIdNotFoundException;
 final class TransactionAdmin {
     private TransactionAdmin() {}
 
-    static void run(Peer peer) {
+    static void run(Broker broker) {
         TransactionFixture.check(
-                peer,
+                broker,
                 "describeTransactions reports the state, epoch, timeout and partitions",
                 TransactionAdmin::describeTransactions);
         TransactionFixture.check(
-                peer,
+                broker,
                 "listTransactions filters by state, producer ID, duration and ID pattern",
                 TransactionAdmin::listTransactions);
         TransactionFixture.check(
-                peer,
+                broker,
                 "describeProducers reports the first offset of an open transaction",
                 TransactionAdmin::describeProducers);
         TransactionFixture.check(
-                peer,
+                broker,
                 "fenceProducers aborts the open transaction and fences its producer",
                 TransactionAdmin::fenceProducers);
     }
@@ -34,19 +34,19 @@ final class TransactionAdmin {
     private static void describeTransactions(TransactionFixture f) throws Throwable {
         var producer = f.producer(f.id, 45_000);
         TransactionDescription empty = f.description();
-        Statements.expect("initial state", TransactionState.EMPTY, empty.state());
-        Statements.expect("initial epoch", 0, empty.producerEpoch());
-        Statements.expect("timeout", 45_000L, empty.transactionTimeoutMs());
-        Statements.expect(
+        Checks.expect("initial state", TransactionState.EMPTY, empty.state());
+        Checks.expect("initial epoch", 0, empty.producerEpoch());
+        Checks.expect("timeout", 45_000L, empty.transactionTimeoutMs());
+        Checks.expect(
                 "initial start time", OptionalLong.empty(), empty.transactionStartTimeMs());
 
         long beforeMs = System.currentTimeMillis();
         f.begin(producer, "a");
         TransactionDescription open = f.description();
-        Statements.expect("state", TransactionState.ONGOING, open.state());
-        Statements.expect("partitions", Set.of(f.partition), open.topicPartitions());
+        Checks.expect("state", TransactionState.ONGOING, open.state());
+        Checks.expect("partitions", Set.of(f.partition), open.topicPartitions());
         long startMs = open.transactionStartTimeMs().orElse(-1);
-        Statements.expect(
+        Checks.expect(
                 "the start time is current",
                 true,
                 beforeMs <= startMs && startMs <= System.currentTimeMillis());
@@ -54,14 +54,15 @@ final class TransactionAdmin {
         producer.commitTransaction();
         f.waitForState(TransactionState.COMPLETE_COMMIT);
         TransactionDescription complete = f.description();
-        Statements.expect("producer ID", empty.producerId(), complete.producerId());
+        Checks.expect("producer ID", empty.producerId(), complete.producerId());
         // With transaction.version 2, the end of each transaction raises the epoch (KIP-890).
-        Statements.expect("epoch after the commit", 1, complete.producerEpoch());
-        Statements.expect("partitions after the commit", Set.of(), complete.topicPartitions());
+        Checks.expect("epoch after the commit", 1, complete.producerEpoch());
+        Checks.expect("partitions after the commit", Set.of(), complete.topicPartitions());
 
-        Statements.expectError(
+        Checks.expectError(
                 TransactionalIdNotFoundException.class,
-                () -> Peer.get(f.peer.admin.describeTransactions(List.of(f.id + "-none")).all()));
+                () -> Broker.get(
+                        f.broker.admin.describeTransactions(List.of(f.id + "-none")).all()));
     }
 
     private static void listTransactions(TransactionFixture f) throws Exception {
@@ -69,26 +70,26 @@ final class TransactionAdmin {
         f.producer(f.id + "-idle");
         String open = f.id + " Ongoing";
         String idle = f.id + "-idle Empty";
-        Statements.expect("all", List.of(open, idle), list(f, new ListTransactionsOptions()));
-        Statements.expect(
+        Checks.expect("all", List.of(open, idle), list(f, new ListTransactionsOptions()));
+        Checks.expect(
                 "by state",
                 List.of(idle),
                 list(f, new ListTransactionsOptions()
                         .filterStates(Set.of(TransactionState.EMPTY))));
         Set<Long> producerIds = Set.of(f.description().producerId());
-        Statements.expect(
+        Checks.expect(
                 "by producer ID",
                 List.of(open),
                 list(f, new ListTransactionsOptions().filterProducerIds(producerIds)));
-        Statements.expect(
+        Checks.expect(
                 "by pattern",
                 List.of(idle),
                 list(f, new ListTransactionsOptions().filterOnTransactionalIdPattern(".*-idle")));
-        Statements.expect(
+        Checks.expect(
                 "listed as running for over an hour",
                 false,
                 list(f, new ListTransactionsOptions().filterOnDuration(3_600_000)).contains(open));
-        Peer.waitUntil(
+        Broker.waitUntil(
                 "the transaction is listed as running for over 1 ms",
                 () -> list(f, new ListTransactionsOptions().filterOnDuration(1)).contains(open));
     }
@@ -97,7 +98,7 @@ final class TransactionAdmin {
     private static List<String> list(TransactionFixture f, ListTransactionsOptions options)
             throws Exception {
         Set<String> ids = Set.of(f.id, f.id + "-idle");
-        return Peer.get(f.peer.admin.listTransactions(options).all()).stream()
+        return Broker.get(f.broker.admin.listTransactions(options).all()).stream()
                 .filter(listing -> ids.contains(listing.transactionalId()))
                 .map(listing -> listing.transactionalId() + " " + listing.state())
                 .sorted()
@@ -109,20 +110,20 @@ final class TransactionAdmin {
         var producer = f.producer(f.id);
         f.begin(producer, "a", "b");
         ProducerState open = producerState(f);
-        Statements.expect("epoch", 0, open.producerEpoch());
-        Statements.expect("last sequence", 1, open.lastSequence());
-        Statements.expect("first offset", OptionalLong.of(1), open.currentTransactionStartOffset());
+        Checks.expect("epoch", 0, open.producerEpoch());
+        Checks.expect("last sequence", 1, open.lastSequence());
+        Checks.expect("first offset", OptionalLong.of(1), open.currentTransactionStartOffset());
 
         producer.commitTransaction();
         f.waitForStableOffset(f.partition, 4);
         ProducerState complete = producerState(f);
-        Statements.expect("epoch after the commit", 1, complete.producerEpoch());
-        Statements.expect("last sequence after the commit", -1, complete.lastSequence());
-        Statements.expect(
+        Checks.expect("epoch after the commit", 1, complete.producerEpoch());
+        Checks.expect("last sequence after the commit", -1, complete.lastSequence());
+        Checks.expect(
                 "first offset after the commit",
                 OptionalLong.empty(),
                 complete.currentTransactionStartOffset());
-        Statements.expect(
+        Checks.expect(
                 "the marker's coordinator epoch is reported",
                 true,
                 complete.coordinatorEpoch().isPresent());
@@ -130,8 +131,8 @@ final class TransactionAdmin {
 
     private static ProducerState producerState(TransactionFixture f) throws Exception {
         long producerId = f.description().producerId();
-        var described = f.peer.admin.describeProducers(List.of(f.partition));
-        return Peer.get(described.partitionResult(f.partition)).activeProducers().stream()
+        var described = f.broker.admin.describeProducers(List.of(f.partition));
+        return Broker.get(described.partitionResult(f.partition)).activeProducers().stream()
                 .filter(state -> state.producerId() == producerId)
                 .findAny()
                 .orElseThrow(() -> new AssertionError("producer " + producerId + " is not listed"));
@@ -141,14 +142,14 @@ final class TransactionAdmin {
         var producer = f.producer(f.id);
         f.begin(producer, "fenced");
         long producerId = f.description().producerId();
-        var fenced = f.peer.admin.fenceProducers(List.of(f.id));
-        Statements.expect("producer ID", producerId, Peer.get(fenced.producerId(f.id)));
-        short epoch = Peer.get(fenced.epochId(f.id));
-        Statements.expect("the epoch was raised", true, epoch > 0);
-        Statements.expect("described epoch", (int) epoch, f.description().producerEpoch());
-        Statements.expect("state", TransactionState.EMPTY, f.description().state());
+        var fenced = f.broker.admin.fenceProducers(List.of(f.id));
+        Checks.expect("producer ID", producerId, Broker.get(fenced.producerId(f.id)));
+        short epoch = Broker.get(fenced.epochId(f.id));
+        Checks.expect("the epoch was raised", true, epoch > 0);
+        Checks.expect("described epoch", (int) epoch, f.description().producerEpoch());
+        Checks.expect("state", TransactionState.EMPTY, f.description().state());
         f.waitForStableOffset(f.partition, 2);
-        Statements.expectError(ProducerFencedException.class, producer::commitTransaction);
+        Checks.expectError(ProducerFencedException.class, producer::commitTransaction);
         f.sendPlain("plain");
         f.expectCommitted("2:plain");
     }

@@ -22,7 +22,7 @@ import org.apache.kafka.common.TopicPartition;
  * effects of a commit or abort. Each marker takes one offset.
  */
 final class TransactionFixture {
-    final Peer peer;
+    final Broker broker;
     /** A new transactional ID. */
     final String id;
     /** The only partition of a new topic. */
@@ -34,16 +34,16 @@ final class TransactionFixture {
         void run(TransactionFixture fixture) throws Throwable;
     }
 
-    private TransactionFixture(Peer peer) throws Exception {
-        this.peer = peer;
-        this.id = peer.name("transaction");
-        this.partition = new TopicPartition(peer.topic("transaction", 1), 0);
+    private TransactionFixture(Broker broker) throws Exception {
+        this.broker = broker;
+        this.id = broker.name("transaction");
+        this.partition = new TopicPartition(broker.topic("transaction", 1), 0);
     }
 
     /** Runs a check with a new fixture, and then closes the clients that the fixture created. */
-    static void check(Peer peer, String description, Body body) {
-        Statements.check("transactions: " + description, () -> {
-            TransactionFixture fixture = new TransactionFixture(peer);
+    static void check(Broker broker, String description, Body body) {
+        Checks.check("transactions: " + description, () -> {
+            TransactionFixture fixture = new TransactionFixture(broker);
             try {
                 body.run(fixture);
             } finally {
@@ -59,7 +59,7 @@ final class TransactionFixture {
     }
 
     KafkaProducer<byte[], byte[]> producer(String transactionalId, int timeoutMs) {
-        var producer = peer.producer(
+        var producer = broker.producer(
                 "transactional.id", transactionalId,
                 "transaction.timeout.ms", timeoutMs,
                 "retry.backoff.ms", 10);
@@ -83,35 +83,35 @@ final class TransactionFixture {
             sent.add(producer.send(record(target, value)));
         }
         for (Future<RecordMetadata> future : sent) {
-            Peer.get(future);
+            Broker.get(future);
         }
     }
 
     /** Writes to the fixture's partition, outside any transaction. */
     void sendPlain(String value) throws Exception {
-        peer.send(record(partition, value));
+        broker.send(record(partition, value));
     }
 
     private static ProducerRecord<byte[], byte[]> record(TopicPartition target, String value) {
-        return new ProducerRecord<>(target.topic(), target.partition(), null, Peer.bytes(value));
+        return new ProducerRecord<>(target.topic(), target.partition(), null, Broker.bytes(value));
     }
 
     KafkaConsumer<byte[], byte[]> reader(TopicPartition target, IsolationLevel isolation) {
-        var reader = peer.consumer("isolation.level", isolation.toString());
-        clients.add(() -> Peer.closeNow(reader));
+        var reader = broker.consumer("isolation.level", isolation.toString());
+        clients.add(() -> Broker.closeNow(reader));
         reader.assign(List.of(target));
         return reader;
     }
 
     static List<String> describe(List<ConsumerRecord<byte[], byte[]>> records) {
-        return records.stream().map(r -> r.offset() + ":" + Peer.text(r.value())).toList();
+        return records.stream().map(r -> r.offset() + ":" + Broker.text(r.value())).toList();
     }
 
     void expectRecords(TopicPartition target, IsolationLevel isolation, String... expected) {
-        Statements.expect(
+        Checks.expect(
                 isolation + " records",
                 List.of(expected),
-                describe(Peer.poll(reader(target, isolation), expected.length)));
+                describe(Broker.poll(reader(target, isolation), expected.length)));
     }
 
     void expectCommitted(String... expected) {
@@ -119,22 +119,23 @@ final class TransactionFixture {
     }
 
     long endOffset(TopicPartition target, IsolationLevel isolation) throws Exception {
-        var listed = peer.admin.listOffsets(
+        var listed = broker.admin.listOffsets(
                 Map.of(target, OffsetSpec.latest()), new ListOffsetsOptions(isolation));
-        return Peer.get(listed.partitionResult(target)).offset();
+        return Broker.get(listed.partitionResult(target)).offset();
     }
 
     void waitForStableOffset(TopicPartition target, long offset) throws Exception {
-        Peer.waitUntil(
+        Broker.waitUntil(
                 "the last stable offset is " + offset,
                 () -> endOffset(target, IsolationLevel.READ_COMMITTED) == offset);
     }
 
     TransactionDescription description() throws Exception {
-        return Peer.get(peer.admin.describeTransactions(List.of(id)).description(id));
+        return Broker.get(broker.admin.describeTransactions(List.of(id)).description(id));
     }
 
     void waitForState(TransactionState state) throws Exception {
-        Peer.waitUntil("the transaction's state is " + state, () -> description().state() == state);
+        Broker.waitUntil(
+                "the transaction's state is " + state, () -> description().state() == state);
     }
 }

@@ -22,23 +22,23 @@ final class TransactionOffsets {
     private TransactionOffsets(TransactionFixture fixture, String protocol) throws Exception {
         this.fixture = fixture;
         this.protocol = protocol;
-        this.group = fixture.peer.name("group");
-        this.source = new TopicPartition(fixture.peer.topic("source", 1), 0);
-        fixture.peer.send(Peer.numberedRecords(source.topic(), 4));
+        this.group = fixture.broker.name("group");
+        this.source = new TopicPartition(fixture.broker.topic("source", 1), 0);
+        fixture.broker.send(Broker.numberedRecords(source.topic(), 4));
     }
 
-    static void run(Peer peer) {
+    static void run(Broker broker) {
         for (String protocol : List.of("classic", "consumer")) {
             TransactionFixture.check(
-                    peer,
+                    broker,
                     protocol + " group: consumed offsets take effect on commit, not on abort",
                     f -> new TransactionOffsets(f, protocol).commitAndAbort());
             TransactionFixture.check(
-                    peer,
+                    broker,
                     protocol + " group: a consumer's offset fetch waits for pending offsets",
                     f -> new TransactionOffsets(f, protocol).pendingOffsets());
             TransactionFixture.check(
-                    peer,
+                    broker,
                     protocol + " group: offsets from a former member are rejected",
                     f -> new TransactionOffsets(f, protocol).formerMember());
         }
@@ -47,10 +47,10 @@ final class TransactionOffsets {
     private void commitAndAbort() throws Exception {
         var producer = fixture.producer(fixture.id);
         try (var member = join()) {
-            var records = Peer.poll(member, 4);
+            var records = Broker.poll(member, 4);
             fixture.begin(producer, transform(records.subList(0, 2)));
             producer.sendOffsetsToTransaction(offset(2), member.groupMetadata());
-            Statements.expect("offset before the commit", null, committed());
+            Checks.expect("offset before the commit", null, committed());
             producer.commitTransaction();
             waitForCommitted(2);
             fixture.begin(producer, transform(records.subList(2, 4)));
@@ -58,14 +58,14 @@ final class TransactionOffsets {
             producer.abortTransaction();
         }
         try (var member = join()) {
-            var records = Peer.poll(member, 2);
-            Statements.expect(
+            var records = Broker.poll(member, 2);
+            Checks.expect(
                     "records of the next member",
                     List.of("2:v2", "3:v3"),
                     TransactionFixture.describe(records));
             // This write succeeds only after all markers of the abort have been written.
             fixture.begin(producer, transform(records));
-            Statements.expect("offset after the abort", 2L, committed());
+            Checks.expect("offset after the abort", 2L, committed());
             producer.sendOffsetsToTransaction(offset(4), member.groupMetadata());
             producer.commitTransaction();
             waitForCommitted(4);
@@ -77,17 +77,17 @@ final class TransactionOffsets {
     private void pendingOffsets() throws Throwable {
         var producer = fixture.producer(fixture.id);
         try (var member = join()) {
-            Peer.poll(member, 4);
+            Broker.poll(member, 4);
             member.commitSync(offset(1));
             // The transaction contains only offsets.
             producer.beginTransaction();
             producer.sendOffsetsToTransaction(offset(4), member.groupMetadata());
-            Statements.expect("offset without require_stable", 1L, committed());
-            Statements.expectError(
+            Checks.expect("offset without require_stable", 1L, committed());
+            Checks.expectError(
                     TimeoutException.class,
                     () -> member.committed(Set.of(source), Duration.ofMillis(300)));
             producer.commitTransaction();
-            Statements.expect(
+            Checks.expect(
                     "offset after the commit",
                     4L,
                     member.committed(Set.of(source)).get(source).offset());
@@ -98,18 +98,18 @@ final class TransactionOffsets {
         var producer = fixture.producer(fixture.id);
         ConsumerGroupMetadata former;
         try (var member = join()) {
-            Peer.poll(member, 4);
+            Broker.poll(member, 4);
             former = member.groupMetadata();
         }
         try (var member = join()) {
-            var records = Peer.poll(member, 4);
+            var records = Broker.poll(member, 4);
             fixture.begin(producer, "zombie");
-            Statements.expectError(
+            Checks.expectError(
                     CommitFailedException.class,
                     () -> producer.sendOffsetsToTransaction(offset(4), former));
             producer.abortTransaction();
             fixture.begin(producer, transform(records.subList(0, 1)));
-            Statements.expect("offset after the rejection", null, committed());
+            Checks.expect("offset after the rejection", null, committed());
             producer.sendOffsetsToTransaction(offset(1), member.groupMetadata());
             producer.commitTransaction();
             waitForCommitted(1);
@@ -118,7 +118,7 @@ final class TransactionOffsets {
     }
 
     private KafkaConsumer<byte[], byte[]> join() {
-        var member = fixture.peer.consumer(
+        var member = fixture.broker.consumer(
                 "group.id", group,
                 "group.protocol", protocol,
                 "isolation.level", "read_committed",
@@ -130,7 +130,7 @@ final class TransactionOffsets {
 
     private static String[] transform(List<ConsumerRecord<byte[], byte[]>> records) {
         return records.stream()
-                .map(record -> Peer.text(record.value()).toUpperCase(Locale.ROOT))
+                .map(record -> Broker.text(record.value()).toUpperCase(Locale.ROOT))
                 .toArray(String[]::new);
     }
 
@@ -140,13 +140,13 @@ final class TransactionOffsets {
 
     /** Returns the committed offset or null, without require_stable. */
     private Long committed() throws Exception {
-        var listed = fixture.peer.admin.listConsumerGroupOffsets(group);
-        OffsetAndMetadata found = Peer.get(listed.partitionsToOffsetAndMetadata()).get(source);
+        var listed = fixture.broker.admin.listConsumerGroupOffsets(group);
+        OffsetAndMetadata found = Broker.get(listed.partitionsToOffsetAndMetadata()).get(source);
         return found == null ? null : found.offset();
     }
 
     private void waitForCommitted(long offset) throws Exception {
-        Peer.waitUntil(
+        Broker.waitUntil(
                 "offset " + offset + " is committed",
                 () -> Long.valueOf(offset).equals(committed()));
     }

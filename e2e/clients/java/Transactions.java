@@ -18,16 +18,16 @@ final class Transactions {
 
     private Transactions() {}
 
-    static void run(Peer peer) {
-        visibility(peer);
-        fencing(peer);
-        timeouts(peer);
+    static void run(Broker broker) {
+        visibility(broker);
+        fencing(broker);
+        timeouts(broker);
     }
 
-    private static void visibility(Peer peer) {
+    private static void visibility(Broker broker) {
         TransactionFixture.check(
-                peer, "a commit makes the records visible in all partitions and topics", f -> {
-                    String other = peer.topic("commit", 2);
+                broker, "a commit makes the records visible in all partitions and topics", f -> {
+                    String other = broker.topic("commit", 2);
                     List<TopicPartition> targets = List.of(
                             f.partition,
                             new TopicPartition(other, 0),
@@ -44,7 +44,7 @@ final class Transactions {
                     }
                 });
         TransactionFixture.check(
-                peer, "aborted records are visible only with read_uncommitted", f -> {
+                broker, "aborted records are visible only with read_uncommitted", f -> {
                     var producer = f.producer(f.id);
                     f.begin(producer, "a", "b");
                     producer.abortTransaction();
@@ -54,38 +54,38 @@ final class Transactions {
                     f.expectRecords(f.partition, READ_UNCOMMITTED, "0:a", "1:b", "3:plain");
                     var reader = f.reader(f.partition, READ_COMMITTED);
                     reader.seek(f.partition, 1);
-                    Statements.expect(
+                    Checks.expect(
                             "records after a seek into the aborted transaction",
                             List.of("3:plain"),
-                            TransactionFixture.describe(Peer.poll(reader, 1)));
+                            TransactionFixture.describe(Broker.poll(reader, 1)));
                 });
         TransactionFixture.check(
-                peer, "an open transaction holds back read_committed and its end offset", f -> {
+                broker, "an open transaction holds back read_committed and its end offset", f -> {
                     f.sendPlain("before");
                     var producer = f.producer(f.id);
                     f.begin(producer, "open");
                     f.sendPlain("after");
-                    Statements.expect(
+                    Checks.expect(
                             "last stable offset", 1L, f.endOffset(f.partition, READ_COMMITTED));
-                    Statements.expect(
+                    Checks.expect(
                             "high watermark", 3L, f.endOffset(f.partition, READ_UNCOMMITTED));
                     f.expectRecords(f.partition, READ_UNCOMMITTED, "0:before", "1:open", "2:after");
                     var reader = f.reader(f.partition, READ_COMMITTED);
-                    Statements.expect(
+                    Checks.expect(
                             "records before the commit",
                             List.of("0:before"),
-                            TransactionFixture.describe(Peer.poll(reader, 1)));
-                    Statements.expect(
+                            TransactionFixture.describe(Broker.poll(reader, 1)));
+                    Checks.expect(
                             "records above the last stable offset", 0, reader.poll(IDLE).count());
                     producer.commitTransaction();
-                    Statements.expect(
+                    Checks.expect(
                             "records after the commit",
                             List.of("1:open", "2:after"),
-                            TransactionFixture.describe(Peer.poll(reader, 2)));
+                            TransactionFixture.describe(Broker.poll(reader, 2)));
                     f.waitForStableOffset(f.partition, 4);
                 });
         TransactionFixture.check(
-                peer, "one producer commits and aborts several transactions in a row", f -> {
+                broker, "one producer commits and aborts several transactions in a row", f -> {
                     var producer = f.producer(f.id);
                     boolean[] commits = {true, true, false, false, true, false, true};
                     List<String> expected = new ArrayList<>();
@@ -101,9 +101,9 @@ final class Transactions {
                     f.expectCommitted(expected.toArray(String[]::new));
                 });
         TransactionFixture.check(
-                peer, "an abort does not hide the interleaved records of another producer", f -> {
+                broker, "an abort does not hide the interleaved records of another producer", f -> {
                     var aborting = f.producer(f.id);
-                    var committing = f.producer(peer.name("transaction"));
+                    var committing = f.producer(broker.name("transaction"));
                     f.begin(aborting, "aborted0");
                     f.begin(committing, "committed0");
                     TransactionFixture.write(aborting, f.partition, "aborted1");
@@ -114,10 +114,10 @@ final class Transactions {
                 });
     }
 
-    private static void fencing(Peer peer) {
+    private static void fencing(Broker broker) {
         for (String action : List.of("commit", "write")) {
             TransactionFixture.check(
-                    peer,
+                    broker,
                     "a second producer with the same ID aborts the open transaction, and the first"
                             + " can no longer " + action,
                     f -> {
@@ -126,10 +126,10 @@ final class Transactions {
                         var second = f.producer(f.id);
                         f.waitForStableOffset(f.partition, 2);
                         if (action.equals("commit")) {
-                            Statements.expectError(
+                            Checks.expectError(
                                     ProducerFencedException.class, first::commitTransaction);
                         } else {
-                            Statements.expectError(
+                            Checks.expectError(
                                     InvalidProducerEpochException.class,
                                     () -> TransactionFixture.write(first, f.partition, "zombie"));
                         }
@@ -140,25 +140,25 @@ final class Transactions {
         }
     }
 
-    private static void timeouts(Peer peer) {
+    private static void timeouts(Broker broker) {
         TransactionFixture.check(
-                peer, "a transaction is aborted after its timeout, and then cannot commit", f -> {
+                broker, "a transaction is aborted after its timeout, and then cannot commit", f -> {
                     var producer = f.producer(f.id, 1_000);
                     f.begin(producer, "expired");
                     f.waitForState(TransactionState.COMPLETE_ABORT);
                     f.waitForStableOffset(f.partition, 2);
-                    Statements.expectError(
+                    Checks.expectError(
                             InvalidTxnStateException.class, producer::commitTransaction);
                     f.sendPlain("plain");
                     f.expectCommitted("2:plain");
                 });
         TransactionFixture.check(
-                peer, "a timeout above transaction.max.timeout.ms is rejected", f -> {
+                broker, "a timeout above transaction.max.timeout.ms is rejected", f -> {
                     // The producer reports INVALID_TRANSACTION_TIMEOUT only in the message.
-                    String message = Statements.expectError(
+                    String message = Checks.expectError(
                                     KafkaException.class, () -> f.producer(f.id, 900_001))
                             .getMessage();
-                    Statements.expect(
+                    Checks.expect(
                             "unexpected error: " + message,
                             message.contains("transaction.max.timeout.ms"));
                     f.producer(f.id, 900_000);

@@ -4,7 +4,7 @@ import (
 	"context"
 	"time"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"

@@ -7,7 +7,7 @@ import (
 	"sync"
 	"time"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"

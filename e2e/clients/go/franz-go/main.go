@@ -1,6 +1,6 @@
 // Checks the behavior that franz-go expects of a Kafka broker.
 //
-// Usage: franz-go BOOTSTRAP PEER
+// Usage: franz-go BOOTSTRAP
 package main
 
 import (
@@ -11,7 +11,7 @@ import (
 	"strconv"
 	"time"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -131,7 +131,6 @@ func main() {
 	checkTransactions()
 	checkLessCommonAPIs()
 	base.Close()
-	FinishSuite()
 }
 
 func checkProduce() {

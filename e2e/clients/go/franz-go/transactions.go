@@ -5,7 +5,7 @@ import (
 	"context"
 	"fmt"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"

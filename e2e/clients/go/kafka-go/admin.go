@@ -6,7 +6,7 @@ import (
 	"fmt"
 	"time"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/segmentio/kafka-go"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 	"time"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/segmentio/kafka-go"
 )

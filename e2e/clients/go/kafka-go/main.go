@@ -1,6 +1,6 @@
 // Checks the behavior that segmentio/kafka-go expects of a Kafka broker.
 //
-// Usage: kafka-go BOOTSTRAP PEER
+// Usage: kafka-go BOOTSTRAP
 package main
 
 import (
@@ -12,7 +12,7 @@ import (
 	"strconv"
 	"time"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/segmentio/kafka-go"
 )
@@ -142,7 +142,6 @@ func main() {
 	checkAdmin()
 	checkGroups()
 	checkLessCommonAPIs()
-	FinishSuite()
 }
 
 func checkProduce() {

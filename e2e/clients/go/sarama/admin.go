@@ -4,7 +4,7 @@ import (
 	"context"
 	"fmt"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/IBM/sarama"
 )

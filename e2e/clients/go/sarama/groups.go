@@ -6,7 +6,7 @@ import (
 	"sync"
 	"time"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/IBM/sarama"
 )

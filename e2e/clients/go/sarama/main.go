@@ -1,6 +1,6 @@
 // Checks the behavior that Sarama expects of a Kafka broker.
 //
-// Usage: sarama BOOTSTRAP PEER
+// Usage: sarama BOOTSTRAP
 package main
 
 import (
@@ -10,7 +10,7 @@ import (
 	"strconv"
 	"time"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/IBM/sarama"
 )
@@ -124,7 +124,6 @@ func main() {
 	checkGroups()
 	checkTransactions()
 	checkLessCommonAPIs()
-	FinishSuite()
 }
 
 func checkProduce() {

@@ -5,7 +5,7 @@ import (
 	"fmt"
 	"strings"
 
-	. "clients/statements"
+	. "clients/checks"
 
 	"github.com/IBM/sarama"
 )

@@ -1,5 +1,5 @@
 // Checks the behavior that KafkaJS expects of a Kafka broker.
-// Usage: clients.mjs BOOTSTRAP PEER
+// Usage: clients.mjs BOOTSTRAP
 import { createRequire } from 'node:module'
 import zlib from 'node:zlib'
 import kafkajs from 'kafkajs'
@@ -8,7 +8,6 @@ import snappy from 'snappyjs'
 import {
   COMPRESSIONS,
   generate,
-  finishSuite,
   eventually,
   expect,
   uniqueName,
@@ -17,7 +16,7 @@ import {
   expectError as expectErrorWith,
   runCheck,
   withTimeout
-} from '../statements.mjs'
+} from '../checks.mjs'
 import { checkTransactions } from './transactions.mjs'
 
 const {
@@ -29,10 +28,8 @@ const {
   Partitioners,
   AssignerProtocol
 } = kafkajs
-const [bootstrap, peer] = process.argv.slice(2)
-console.log(
-  `# KafkaJS ${createRequire(import.meta.url)('kafkajs/package.json').version} against ${peer}`
-)
+const [bootstrap] = process.argv.slice(2)
+console.log(`# KafkaJS ${createRequire(import.meta.url)('kafkajs/package.json').version}`)
 
 // KafkaJS includes only gzip, so the other codecs are registered here. The Java client writes
 // snappy in the xerial block format, which the decoder must also accept.
@@ -951,4 +948,4 @@ await runCheck(
 await checkTransactions({ kafka, admin, createTestTopic, send, read, startMember, expectError })
 
 await admin.disconnect()
-finishSuite()
+process.exit(0)

@@ -3,7 +3,7 @@
 // The coordinator responds to EndTxn before it writes the markers, so the checks wait for the
 // effects of a commit or abort. Each marker takes one offset.
 import kafkajs from 'kafkajs'
-import { eventually, expect, runCheck, sleep, uniqueName } from '../statements.mjs'
+import { eventually, expect, runCheck, sleep, uniqueName } from '../checks.mjs'
 
 // How long a reader polls to show that it receives no records.
 const IDLE_MS = 300

@@ -1,11 +1,10 @@
 // Checks the behavior that @platformatic/kafka expects of a Kafka broker.
-// Usage: clients.mjs BOOTSTRAP PEER
+// Usage: clients.mjs BOOTSTRAP
 import { readFileSync } from 'node:fs'
 import { Admin, Consumer, Producer, stringSerializers } from '@platformatic/kafka'
 import {
   COMPRESSIONS,
   generate,
-  finishSuite,
   eventually,
   expect,
   uniqueName,
@@ -14,13 +13,13 @@ import {
   expectError as expectErrorWith,
   runCheck,
   withTimeout
-} from '../statements.mjs'
+} from '../checks.mjs'
 
-const [bootstrap, peer] = process.argv.slice(2)
+const [bootstrap] = process.argv.slice(2)
 const { version } = JSON.parse(
   readFileSync(new URL('../package.json', import.meta.resolve('@platformatic/kafka')))
 )
-console.log(`# @platformatic/kafka ${version} against ${peer}`)
+console.log(`# @platformatic/kafka ${version}`)
 const base = {
   clientId: 'platformatic',
   bootstrapBrokers: [bootstrap],
@@ -779,4 +778,4 @@ await runCheck(
 )
 
 await admin.close()
-finishSuite()
+process.exit(0)

@@ -1,7 +1,7 @@
 //! Consumer group checks, for both the classic and the consumer (KIP-848) protocol.
 
-use crate::peer::{Peer, numbered_records, poll};
-use crate::statements::{CheckResult, Harness, WAIT_TIMEOUT, eventually, expect, unique_name};
+use crate::broker::{Broker, numbered_records, poll};
+use crate::checks::{CheckResult, WAIT_TIMEOUT, check, eventually, expect, unique_name};
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
 use rdkafka::message::Message;
 use rdkafka::types::RDKafkaErrorCode;
@@ -38,12 +38,12 @@ const PROTOCOLS: [(&str, &[(&str, &str)]); 4] = [
 ];
 
 fn join(
-    peer: &Peer,
+    broker: &Broker,
     group: &str,
     topic_name: &str,
     settings: &[(&str, &str)],
 ) -> CheckResult<BaseConsumer> {
-    let reader = peer.consumer(&[&[("group.id", group)], settings].concat())?;
+    let reader = broker.consumer(&[&[("group.id", group)], settings].concat())?;
     reader.subscribe(&[topic_name])?;
     Ok(reader)
 }
@@ -64,29 +64,29 @@ fn poll_once(readers: &[&BaseConsumer], seen: &mut Vec<(i32, i64)>) -> CheckResu
     Ok(())
 }
 
-pub fn run_checks(harness: &Harness, peer: &Peer) {
+pub fn run_checks(broker: &Broker) {
     for (label, settings) in PROTOCOLS {
-        harness.check(
+        check(
             &format!(
                 "groups, {label}: a second member takes half of the partitions and releases \
                  them when it leaves; all records are consumed"
             ),
             || {
                 let (topic_name, group) = (
-                    peer.create_test_topic("shared", 4, &[])?,
+                    broker.create_test_topic("shared", 4, &[])?,
                     unique_name("group"),
                 );
-                let one = join(peer, &group, &topic_name, settings)?;
+                let one = join(broker, &group, &topic_name, settings)?;
                 let mut seen = vec![];
                 eventually("the member owns four partitions", || {
                     poll_once(&[&one], &mut seen).and_then(|()| Ok(owned_count(&one)? == 4))
                 })?;
-                let two = join(peer, &group, &topic_name, settings)?;
+                let two = join(broker, &group, &topic_name, settings)?;
                 eventually("each member owns two partitions", || {
                     poll_once(&[&one, &two], &mut seen)
                         .and_then(|()| Ok(owned_count(&one)? == 2 && owned_count(&two)? == 2))
                 })?;
-                peer.send_checked(
+                broker.send_checked(
                     &topic_name,
                     &(0..4)
                         .flat_map(|p| numbered_records(p, 5))
@@ -103,17 +103,17 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
                 })
             },
         );
-        harness.check(
+        check(
             &format!(
                 "groups, {label}: a commit keeps its metadata, and a new member resumes from it"
             ),
             || {
                 let (topic_name, group) = (
-                    peer.create_test_topic("resume", 2, &[])?,
+                    broker.create_test_topic("resume", 2, &[])?,
                     unique_name("group"),
                 );
-                peer.send_checked(&topic_name, &numbered_records(0, 10), &[])?;
-                let one = join(peer, &group, &topic_name, settings)?;
+                broker.send_checked(&topic_name, &numbered_records(0, 10), &[])?;
+                let one = join(broker, &group, &topic_name, settings)?;
                 poll(&one, 10)?;
                 let mut offsets = TopicPartitionList::new();
                 let mut element = offsets.add_partition(&topic_name, 0);
@@ -121,7 +121,7 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
                 element.set_metadata("schön ✓");
                 one.commit(&offsets, CommitMode::Sync)?;
                 drop((offsets, one));
-                let two = join(peer, &group, &topic_name, settings)?;
+                let two = join(broker, &group, &topic_name, settings)?;
                 expect(
                     "offsets consumed after resuming",
                     vec![7, 8, 9],
@@ -145,16 +145,16 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
                 )
             },
         );
-        harness.check(
+        check(
             &format!("groups, {label}: a static member keeps its assignment when it rejoins"),
             || {
                 let (topic_name, group) = (
-                    peer.create_test_topic("static", 2, &[])?,
+                    broker.create_test_topic("static", 2, &[])?,
                     unique_name("group"),
                 );
                 let instance = |id| [settings, &[("group.instance.id", id)]].concat();
-                let one = join(peer, &group, &topic_name, &instance("one"))?;
-                let two = join(peer, &group, &topic_name, &instance("two"))?;
+                let one = join(broker, &group, &topic_name, &instance("one"))?;
+                let two = join(broker, &group, &topic_name, &instance("two"))?;
                 let mut seen = vec![];
                 eventually("each member owns one partition", || {
                     poll_once(&[&one, &two], &mut seen)
@@ -164,7 +164,7 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
                 // client.
                 let previous_partition = one.assignment()?.elements()[0].partition();
                 drop(one);
-                let one = join(peer, &group, &topic_name, &instance("one"))?;
+                let one = join(broker, &group, &topic_name, &instance("one"))?;
                 eventually("each member owns one partition again", || {
                     poll_once(&[&one, &two], &mut seen)
                         .and_then(|()| Ok(owned_count(&one)? == 1 && owned_count(&two)? == 1))
@@ -177,19 +177,19 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
             },
         );
     }
-    harness.check(
+    check(
         "groups: a group is listed with its state, assignor and members; DeleteGroups \
          deletes an empty group, and otherwise fails with NON_EMPTY_GROUP or \
          GROUP_ID_NOT_FOUND",
         || {
             let (topic_name, group) = (
-                peer.create_test_topic("delete", 1, &[])?,
+                broker.create_test_topic("delete", 1, &[])?,
                 unique_name("group"),
             );
             let delete = || -> CheckResult<Result<(), RDKafkaErrorCode>> {
-                let response = peer
+                let response = broker
                     .runtime
-                    .block_on(peer.admin.delete_groups(&[&group], &peer.options()))?;
+                    .block_on(broker.admin.delete_groups(&[&group], &broker.options()))?;
                 Ok(response
                     .into_iter()
                     .next()
@@ -198,7 +198,7 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
                     .map_err(|(_, code)| code))
             };
             let one = join(
-                peer,
+                broker,
                 &group,
                 &topic_name,
                 &[("client.id", "described"), ("session.timeout.ms", "10000")],

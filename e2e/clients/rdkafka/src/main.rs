@@ -1,18 +1,18 @@
 //! Checks the behavior that the rdkafka crate expects of a Kafka broker.
 //!
-//! Usage: `millrace-clients-rdkafka BOOTSTRAP PEER`
+//! Usage: `millrace-clients-rdkafka BOOTSTRAP`
 
+mod broker;
+mod checks;
 mod groups;
-mod peer;
-mod statements;
 mod topics;
 
-use peer::{Peer, Record, code, numbered_records, poll};
+use broker::{Broker, Record, code, numbered_records, poll};
+use checks::{CheckResult, WAIT_TIMEOUT, check, expect, now, random_bytes, unique_name};
 use rdkafka::consumer::Consumer;
 use rdkafka::message::{Header, Headers, Message, OwnedHeaders};
 use rdkafka::types::RDKafkaErrorCode;
 use rdkafka::{Offset, Timestamp, TopicPartitionList};
-use statements::{CheckResult, Harness, WAIT_TIMEOUT, expect, now, random_bytes, unique_name};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
@@ -23,8 +23,8 @@ const COMPRESSIONS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 
 fn main() -> CheckResult {
     let arguments: Vec<String> = std::env::args().collect();
-    let [_, bootstrap, peer_name] = arguments.as_slice() else {
-        return Err("usage: PROGRAM BOOTSTRAP PEER".into());
+    let [_, bootstrap] = arguments.as_slice() else {
+        return Err("usage: PROGRAM BOOTSTRAP".into());
     };
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(1)
@@ -35,34 +35,33 @@ fn main() -> CheckResult {
         .set("log.connection.close", "false")
         .create()?;
     println!(
-        "# rdkafka {}, librdkafka {} against {peer_name}",
+        "# rdkafka {}, librdkafka {}",
         env!("RDKAFKA_VERSION"),
         rdkafka::util::get_rdkafka_version().1
     );
-    let peer = Peer {
+    let broker = Broker {
         bootstrap: bootstrap.clone(),
         admin,
         runtime,
     };
-    let harness = Harness::default();
-    check_produce(&harness, &peer);
-    check_fetch(&harness, &peer);
-    topics::run_checks(&harness, &peer);
-    groups::run_checks(&harness, &peer);
-    harness.end()
+    check_produce(&broker);
+    check_fetch(&broker);
+    topics::run_checks(&broker);
+    groups::run_checks(&broker);
+    Ok(())
 }
 
-fn check_produce(harness: &Harness, peer: &Peer) {
+fn check_produce(broker: &Broker) {
     for compression in COMPRESSIONS {
         let compressed = [
             ("compression.type", compression),
             ("linger.ms", "50"),
             ("message.max.bytes", "2000000"),
         ];
-        harness.check(
+        check(
             &format!("{compression}: keys, values, headers, timestamps and order are preserved"),
             || {
-                let topic_name = peer.create_test_topic(compression, 1, NO_RETENTION)?;
+                let topic_name = broker.create_test_topic(compression, 1, NO_RETENTION)?;
                 let record = |i: usize| {
                     // The headers include duplicate keys and are not in alphabetical order.
                     let headers = (0..i % 4).fold(OwnedHeaders::new(), |all, h| {
@@ -83,8 +82,8 @@ fn check_produce(harness: &Harness, peer: &Peer) {
                     }
                 };
                 let sent: Vec<Record> = (0..200).map(record).collect();
-                peer.send_checked(&topic_name, &sent, &compressed)?;
-                for (i, consumed) in peer
+                broker.send_checked(&topic_name, &sent, &compressed)?;
+                for (i, consumed) in broker
                     .read(&topic_name, 1, Offset::Beginning, 200, &[])?
                     .iter()
                     .enumerate()
@@ -117,19 +116,19 @@ fn check_produce(harness: &Harness, peer: &Peer) {
                 Ok(())
             },
         );
-        harness.check(
+        check(
             &format!("{compression}: a 1 MB record is consumed unchanged"),
             || {
-                let topic_name = peer.create_test_topic(compression, 1, &[])?;
+                let topic_name = broker.create_test_topic(compression, 1, &[])?;
                 let large = Record {
                     value: Some(random_bytes(1_000_000)),
                     ..Record::default()
                 };
-                peer.send_checked(&topic_name, std::slice::from_ref(&large), &compressed)?;
+                broker.send_checked(&topic_name, std::slice::from_ref(&large), &compressed)?;
                 expect(
                     "the value is unchanged",
                     true,
-                    peer.read(&topic_name, 1, Offset::Beginning, 1, &[])?[0].payload()
+                    broker.read(&topic_name, 1, Offset::Beginning, 1, &[])?[0].payload()
                         == large.value.as_deref(),
                 )
             },
@@ -143,18 +142,18 @@ fn check_produce(harness: &Harness, peer: &Peer) {
             &[("enable.idempotence", "true"), ("batch.num.messages", "20")],
         ),
     ] {
-        harness.check(
+        check(
             &format!("{label}: reported offsets are consecutive and records keep their order"),
             || {
-                let topic_name = peer.create_test_topic("acks", 1, &[])?;
+                let topic_name = broker.create_test_topic("acks", 1, &[])?;
                 let response =
-                    peer.send_checked(&topic_name, &numbered_records(0, 1_000), settings)?;
+                    broker.send_checked(&topic_name, &numbered_records(0, 1_000), settings)?;
                 expect(
                     "produce result",
                     (0..1_000).map(|i| (0, i)).collect(),
                     response,
                 )?;
-                let received = peer.read(&topic_name, 1, Offset::Beginning, 1_000, &[])?;
+                let received = broker.read(&topic_name, 1, Offset::Beginning, 1_000, &[])?;
                 expect(
                     "values",
                     (0..1_000)
@@ -168,10 +167,10 @@ fn check_produce(harness: &Harness, peer: &Peer) {
             },
         );
     }
-    harness.check("acks=0: records are stored in order", || {
-        let topic_name = peer.create_test_topic("acks", 1, &[])?;
-        peer.send(&topic_name, &numbered_records(0, 100), &[("acks", "0")])?;
-        let received = peer.read(&topic_name, 1, Offset::Beginning, 100, &[])?;
+    check("acks=0: records are stored in order", || {
+        let topic_name = broker.create_test_topic("acks", 1, &[])?;
+        broker.send(&topic_name, &numbered_records(0, 100), &[("acks", "0")])?;
+        let received = broker.read(&topic_name, 1, Offset::Beginning, 100, &[])?;
         expect(
             "values",
             (0..100)
@@ -184,12 +183,12 @@ fn check_produce(harness: &Harness, peer: &Peer) {
         )
     });
     for partitioner in ["consistent_random", "murmur2_random", "fnv1a_random"] {
-        harness.check(
+        check(
             &format!(
                 "{partitioner}: each key maps to one partition, and the keys cover all partitions"
             ),
             || {
-                let topic_name = peer.create_test_topic("keys", 4, &[])?;
+                let topic_name = broker.create_test_topic("keys", 4, &[])?;
                 let records: Vec<Record> = (0..400)
                     .map(|i| Record {
                         partition: -1,
@@ -199,7 +198,7 @@ fn check_produce(harness: &Harness, peer: &Peer) {
                     })
                     .collect();
                 let mut partitions_by_key: BTreeMap<usize, BTreeSet<i32>> = BTreeMap::new();
-                for (i, (partition, _)) in peer
+                for (i, (partition, _)) in broker
                     .send_checked(&topic_name, &records, &[("partitioner", partitioner)])?
                     .into_iter()
                     .enumerate()
@@ -226,10 +225,10 @@ fn check_produce(harness: &Harness, peer: &Peer) {
             },
         );
     }
-    harness.check(
+    check(
         "a record larger than max.message.bytes fails with MSG_SIZE_TOO_LARGE",
         || {
-            let topic_name = peer.create_test_topic("large", 1, &[])?;
+            let topic_name = broker.create_test_topic("large", 1, &[])?;
             let large = Record {
                 value: Some(random_bytes(1_100_000)),
                 ..Record::default()
@@ -237,19 +236,19 @@ fn check_produce(harness: &Harness, peer: &Peer) {
             expect(
                 "produce result",
                 vec![Err(RDKafkaErrorCode::MessageSizeTooLarge)],
-                peer.send(&topic_name, &[large], &[("message.max.bytes", "2000000")])?,
+                broker.send(&topic_name, &[large], &[("message.max.bytes", "2000000")])?,
             )?;
             expect(
                 "partition and offset of the next record",
                 vec![(0, 0)],
-                peer.send_checked(&topic_name, &numbered_records(0, 1), &[])?,
+                broker.send_checked(&topic_name, &numbered_records(0, 1), &[])?,
             )
         },
     );
-    harness.check(
+    check(
         "LogAppendTime replaces the record timestamp with the broker time",
         || {
-            let topic_name = peer.create_test_topic(
+            let topic_name = broker.create_test_topic(
                 "append-time",
                 1,
                 &[("message.timestamp.type", "LogAppendTime")],
@@ -261,9 +260,9 @@ fn check_produce(harness: &Harness, peer: &Peer) {
                     timestamp: Some(1_000),
                     ..Record::default()
                 };
-                peer.send_checked(&topic_name, &[old], &[("compression.type", compression)])?;
+                broker.send_checked(&topic_name, &[old], &[("compression.type", compression)])?;
             }
-            for message in peer.read(&topic_name, 1, Offset::Beginning, 5, &[])? {
+            for message in broker.read(&topic_name, 1, Offset::Beginning, 5, &[])? {
                 let Timestamp::LogAppendTime(at) = message.timestamp() else {
                     return Err(format!(
                         "expected a LogAppendTime timestamp, got {:?}",
@@ -280,10 +279,10 @@ fn check_produce(harness: &Harness, peer: &Peer) {
             Ok(())
         },
     );
-    harness.check(
+    check(
         "by default, a timestamp two hours ahead fails with INVALID_TIMESTAMP",
         || {
-            let topic_name = peer.create_test_topic("ahead", 1, &[])?;
+            let topic_name = broker.create_test_topic("ahead", 1, &[])?;
             let ahead = Record {
                 value: Some(vec![1]),
                 timestamp: Some(now() + 7_200_000),
@@ -292,15 +291,15 @@ fn check_produce(harness: &Harness, peer: &Peer) {
             expect(
                 "produce result",
                 vec![Err(RDKafkaErrorCode::InvalidTimestamp)],
-                peer.send(&topic_name, &[ahead], &[])?,
+                broker.send(&topic_name, &[ahead], &[])?,
             )
         },
     );
-    harness.check(
+    check(
         "a keyless record in a compacted topic fails with INVALID_RECORD",
         || {
             let topic_name =
-                peer.create_test_topic("compact", 1, &[("cleanup.policy", "compact")])?;
+                broker.create_test_topic("compact", 1, &[("cleanup.policy", "compact")])?;
             let keyless = Record {
                 value: Some(vec![1]),
                 ..Record::default()
@@ -308,26 +307,26 @@ fn check_produce(harness: &Harness, peer: &Peer) {
             expect(
                 "produce result",
                 vec![Err(RDKafkaErrorCode::InvalidRecord)],
-                peer.send(&topic_name, &[keyless], &[])?,
+                broker.send(&topic_name, &[keyless], &[])?,
             )
         },
     );
-    harness.check("producing to a missing topic auto-creates it", || {
+    check("producing to a missing topic auto-creates it", || {
         let topic_name = unique_name("auto-created");
         expect(
             "produce result",
             vec![(0, 0)],
-            peer.send_checked(&topic_name, &numbered_records(0, 1), &[])?,
+            broker.send_checked(&topic_name, &numbered_records(0, 1), &[])?,
         )
     });
 }
 
-fn check_fetch(harness: &Harness, peer: &Peer) {
-    harness.check(
+fn check_fetch(broker: &Broker) {
+    check(
         "a consumer starts at the beginning, mid-batch or relative to the end",
         || {
-            let topic_name = peer.create_test_topic("offsets", 1, &[])?;
-            peer.send_checked(
+            let topic_name = broker.create_test_topic("offsets", 1, &[])?;
+            broker.send_checked(
                 &topic_name,
                 &numbered_records(0, 100),
                 &[("compression.type", "gzip"), ("linger.ms", "100")],
@@ -341,19 +340,19 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
                 expect(
                     "first record",
                     first,
-                    peer.read(&topic_name, 1, from, 1, &[])?[0].offset(),
+                    broker.read(&topic_name, 1, from, 1, &[])?[0].offset(),
                 )?;
             }
             Ok(())
         },
     );
-    harness.check(
+    check(
         "after a seek, consumption continues at exactly that offset and the position \
          is updated",
         || {
-            let topic_name = peer.create_test_topic("seek", 1, &[])?;
-            peer.send_checked(&topic_name, &numbered_records(0, 100), &[])?;
-            let reader = peer.consumer(&[])?;
+            let topic_name = broker.create_test_topic("seek", 1, &[])?;
+            broker.send_checked(&topic_name, &numbered_records(0, 100), &[])?;
+            let reader = broker.consumer(&[])?;
             let mut assigned = TopicPartitionList::new();
             assigned.add_partition_offset(&topic_name, 0, Offset::Offset(10))?;
             reader.assign(&assigned)?;
@@ -367,18 +366,18 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
             )
         },
     );
-    harness.check(
+    check(
         "a paused partition returns no records until resumed, while others continue",
         || {
-            let topic_name = peer.create_test_topic("pause", 2, &[])?;
-            let reader = peer.consumer(&[])?;
+            let topic_name = broker.create_test_topic("pause", 2, &[])?;
+            let reader = broker.consumer(&[])?;
             let (mut both, mut first) = (TopicPartitionList::new(), TopicPartitionList::new());
             both.add_partition_offset(&topic_name, 0, Offset::Beginning)?;
             both.add_partition_offset(&topic_name, 1, Offset::Beginning)?;
             first.add_partition(&topic_name, 0);
             reader.assign(&both)?;
             reader.pause(&first)?;
-            peer.send_checked(
+            broker.send_checked(
                 &topic_name,
                 &[numbered_records(0, 5), numbered_records(1, 5)].concat(),
                 &[],
@@ -396,10 +395,10 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
             )
         },
     );
-    harness.check(
+    check(
         "ListOffsets returns the watermarks and looks up offsets by timestamp",
         || {
-            let topic_name = peer.create_test_topic("times", 1, NO_RETENTION)?;
+            let topic_name = broker.create_test_topic("times", 1, NO_RETENTION)?;
             let records: Vec<Record> = (0..30)
                 .map(|i| Record {
                     value: Some(vec![1]),
@@ -407,8 +406,8 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
                     ..Record::default()
                 })
                 .collect();
-            peer.send_checked(&topic_name, &records, &[("linger.ms", "50")])?;
-            let reader = peer.consumer(&[])?;
+            broker.send_checked(&topic_name, &records, &[("linger.ms", "50")])?;
+            let reader = broker.consumer(&[])?;
             expect(
                 "watermarks",
                 (0, 30),
@@ -435,17 +434,17 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
             Ok(())
         },
     );
-    harness.check(
+    check(
         "an out-of-range offset fails or resets, depending on auto.offset.reset",
         || {
-            let topic_name = peer.create_test_topic("range", 1, &[])?;
-            peer.send_checked(&topic_name, &numbered_records(0, 10), &[])?;
+            let topic_name = broker.create_test_topic("range", 1, &[])?;
+            broker.send_checked(&topic_name, &numbered_records(0, 10), &[])?;
             expect(
                 "first record",
                 0,
-                peer.read(&topic_name, 1, Offset::Offset(1_000), 1, &[])?[0].offset(),
+                broker.read(&topic_name, 1, Offset::Offset(1_000), 1, &[])?[0].offset(),
             )?;
-            let Err(cause) = peer.read(
+            let Err(cause) = broker.read(
                 &topic_name,
                 1,
                 Offset::Offset(1_000),
@@ -462,33 +461,34 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
             )
         },
     );
-    harness.check(
+    check(
         "read_committed with check.crcs returns all non-transactional records",
         || {
-            let topic_name = peer.create_test_topic("committed", 1, &[])?;
-            peer.send_checked(&topic_name, &numbered_records(0, 50), &[])?;
+            let topic_name = broker.create_test_topic("committed", 1, &[])?;
+            broker.send_checked(&topic_name, &numbered_records(0, 50), &[])?;
             expect(
                 "records",
                 50,
-                peer.read(
-                    &topic_name,
-                    1,
-                    Offset::Beginning,
-                    50,
-                    &[
-                        ("isolation.level", "read_committed"),
-                        ("check.crcs", "true"),
-                    ],
-                )?
-                .len(),
+                broker
+                    .read(
+                        &topic_name,
+                        1,
+                        Offset::Beginning,
+                        50,
+                        &[
+                            ("isolation.level", "read_committed"),
+                            ("check.crcs", "true"),
+                        ],
+                    )?
+                    .len(),
             )
         },
     );
-    harness.check(
+    check(
         "long polling returns a new record well before fetch.wait.max.ms",
         || {
-            let topic_name = peer.create_test_topic("long-poll", 1, &[])?;
-            let reader = peer.consumer(&[
+            let topic_name = broker.create_test_topic("long-poll", 1, &[])?;
+            let reader = broker.consumer(&[
                 ("fetch.wait.max.ms", "20000"),
                 ("socket.timeout.ms", "60000"),
             ])?;
@@ -496,7 +496,7 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
             assigned.add_partition_offset(&topic_name, 0, Offset::Beginning)?;
             reader.assign(&assigned)?;
             for _ in 0..3 {
-                peer.send_checked(&topic_name, &numbered_records(0, 1), &[])?;
+                broker.send_checked(&topic_name, &numbered_records(0, 1), &[])?;
                 let start = Instant::now();
                 poll(&reader, 1)?;
                 expect(
@@ -508,10 +508,10 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
             Ok(())
         },
     );
-    harness.check(
+    check(
         "a batch larger than every fetch size limit is still delivered",
         || {
-            let topic_name = peer.create_test_topic("tight", 3, &[])?;
+            let topic_name = broker.create_test_topic("tight", 3, &[])?;
             let records: Vec<Record> = (0..3)
                 .map(|partition| Record {
                     partition,
@@ -519,7 +519,7 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
                     ..Record::default()
                 })
                 .collect();
-            peer.send_checked(&topic_name, &records, &[])?;
+            broker.send_checked(&topic_name, &records, &[])?;
             let limits = [
                 ("fetch.message.max.bytes", "1"),
                 ("fetch.max.bytes", "1000"),
@@ -528,7 +528,8 @@ fn check_fetch(harness: &Harness, peer: &Peer) {
             expect(
                 "records",
                 3,
-                peer.read(&topic_name, 3, Offset::Beginning, 3, &limits)?
+                broker
+                    .read(&topic_name, 3, Offset::Beginning, 3, &limits)?
                     .len(),
             )
         },

@@ -1,19 +1,19 @@
 //! Admin API checks: topics, configs, record deletion and cluster metadata.
 
-use crate::peer::{Peer, numbered_records};
-use crate::statements::{CheckResult, Harness, WAIT_TIMEOUT, eventually, expect};
+use crate::broker::{Broker, numbered_records};
+use crate::checks::{CheckResult, WAIT_TIMEOUT, check, eventually, expect};
 use rdkafka::admin::{AlterConfig, NewPartitions, NewTopic, ResourceSpecifier, TopicReplication};
 use rdkafka::consumer::Consumer;
 use rdkafka::types::RDKafkaErrorCode as Code;
 use rdkafka::{Offset, TopicPartitionList};
 
-pub fn run_checks(harness: &Harness, peer: &Peer) {
-    harness.check(
+pub fn run_checks(broker: &Broker) {
+    check(
         "a topic can be created, described, expanded and deleted",
         || {
-            let topic_name = peer.create_test_topic("topics", 3, &[])?;
+            let topic_name = broker.create_test_topic("topics", 3, &[])?;
             let partitions = || -> CheckResult<usize> {
-                Ok(peer
+                Ok(broker
                     .admin
                     .inner()
                     .fetch_metadata(Some(&topic_name), WAIT_TIMEOUT)?
@@ -22,9 +22,9 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
                     .len())
             };
             let grow = |count| -> CheckResult<Result<(), Code>> {
-                let response = peer.runtime.block_on(peer.admin.create_partitions(
+                let response = broker.runtime.block_on(broker.admin.create_partitions(
                     [&NewPartitions::new(&topic_name, count)],
-                    &peer.options(),
+                    &broker.options(),
                 ))?;
                 Ok(response
                     .into_iter()
@@ -34,9 +34,11 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
                     .map_err(|(_, code)| code))
             };
             let delete = || -> CheckResult<Result<(), Code>> {
-                let response = peer
-                    .runtime
-                    .block_on(peer.admin.delete_topics(&[&topic_name], &peer.options()))?;
+                let response = broker.runtime.block_on(
+                    broker
+                        .admin
+                        .delete_topics(&[&topic_name], &broker.options()),
+                )?;
                 Ok(response
                     .into_iter()
                     .next()
@@ -54,7 +56,7 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
             )?;
             expect("deleted", Ok(()), delete()?)?;
             eventually("the topic is deleted", || {
-                let all = peer.admin.inner().fetch_metadata(None, WAIT_TIMEOUT)?;
+                let all = broker.admin.inner().fetch_metadata(None, WAIT_TIMEOUT)?;
                 Ok(all.topics().iter().all(|topic| topic.name() != topic_name))
             })?;
             expect(
@@ -64,32 +66,32 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
             )
         },
     );
-    harness.check(
+    check(
         "CreateTopics rejects a duplicate topic and an invalid name, replication \
          factor or config; validate-only creates nothing",
         || {
-            let topic_name = peer.create_test_topic("exists", 1, &[])?;
+            let topic_name = broker.create_test_topic("exists", 1, &[])?;
             let one = || TopicReplication::Fixed(1);
             expect(
                 "existing",
                 Err(Code::TopicAlreadyExists),
-                peer.create(&NewTopic::new(&topic_name, 1, one()), false)?,
+                broker.create(&NewTopic::new(&topic_name, 1, one()), false)?,
             )?;
             expect(
                 "bad name",
                 Err(Code::InvalidTopic),
-                peer.create(&NewTopic::new("bad name", 1, one()), false)?,
+                broker.create(&NewTopic::new("bad name", 1, one()), false)?,
             )?;
             let many = format!("{topic_name}-many");
             expect(
                 "replicas",
                 Err(Code::InvalidReplicationFactor),
-                peer.create(&NewTopic::new(&many, 1, TopicReplication::Fixed(4)), false)?,
+                broker.create(&NewTopic::new(&many, 1, TopicReplication::Fixed(4)), false)?,
             )?;
             expect(
                 "setting",
                 Err(Code::InvalidConfig),
-                peer.create(
+                broker.create(
                     &NewTopic::new(&many, 1, one()).set("retention.ms", "soon"),
                     false,
                 )?,
@@ -97,9 +99,9 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
             expect(
                 "validated",
                 Ok(()),
-                peer.create(&NewTopic::new(&many, 1, one()), true)?,
+                broker.create(&NewTopic::new(&many, 1, one()), true)?,
             )?;
-            let all = peer.admin.inner().fetch_metadata(None, WAIT_TIMEOUT)?;
+            let all = broker.admin.inner().fetch_metadata(None, WAIT_TIMEOUT)?;
             expect(
                 "listed",
                 false,
@@ -107,16 +109,17 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
             )
         },
     );
-    harness.check(
+    check(
         "topic configs can be described and replaced with AlterConfigs; an invalid \
          value changes nothing",
         || {
-            let topic_name = peer.create_test_topic("settings", 1, &[("retention.ms", "4711")])?;
+            let topic_name =
+                broker.create_test_topic("settings", 1, &[("retention.ms", "4711")])?;
             let topic = ResourceSpecifier::Topic(&topic_name);
             let value = |key: &str| -> CheckResult<Option<String>> {
-                let response = peer
+                let response = broker
                     .runtime
-                    .block_on(peer.admin.describe_configs([&topic], &peer.options()))?;
+                    .block_on(broker.admin.describe_configs([&topic], &broker.options()))?;
                 let resource = response
                     .into_iter()
                     .next()
@@ -124,9 +127,10 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
                 Ok(resource.get(key).and_then(|entry| entry.value.clone()))
             };
             let alter = |key, to| -> CheckResult<Result<(), Code>> {
-                let response = peer.runtime.block_on(
-                    peer.admin
-                        .alter_configs([&AlterConfig::new(topic).set(key, to)], &peer.options()),
+                let response = broker.runtime.block_on(
+                    broker
+                        .admin
+                        .alter_configs([&AlterConfig::new(topic).set(key, to)], &broker.options()),
                 )?;
                 Ok(response
                     .into_iter()
@@ -159,18 +163,18 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
             )
         },
     );
-    harness.check(
+    check(
         "DeleteRecords advances the log start offset, and an offset past the end \
          fails with OFFSET_OUT_OF_RANGE",
         || {
-            let topic_name = peer.create_test_topic("delete", 1, &[])?;
-            peer.send_checked(&topic_name, &numbered_records(0, 20), &[])?;
+            let topic_name = broker.create_test_topic("delete", 1, &[])?;
+            broker.send_checked(&topic_name, &numbered_records(0, 20), &[])?;
             let before = |offset| -> CheckResult<TopicPartitionList> {
                 let mut requested = TopicPartitionList::new();
                 requested.add_partition_offset(&topic_name, 0, offset)?;
-                Ok(peer
+                Ok(broker
                     .runtime
-                    .block_on(peer.admin.delete_records(&requested, &peer.options()))?)
+                    .block_on(broker.admin.delete_records(&requested, &broker.options()))?)
             };
             expect(
                 "low watermark",
@@ -180,7 +184,9 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
             expect(
                 "first remaining offset",
                 6,
-                rdkafka::Message::offset(&peer.read(&topic_name, 1, Offset::Beginning, 1, &[])?[0]),
+                rdkafka::Message::offset(
+                    &broker.read(&topic_name, 1, Offset::Beginning, 1, &[])?[0],
+                ),
             )?;
             let error_code = before(Offset::Offset(21))?.elements()[0]
                 .error()
@@ -194,19 +200,19 @@ pub fn run_checks(harness: &Harness, peer: &Peer) {
             )
         },
     );
-    harness.check(
+    check(
         "metadata reports the cluster id, the broker and the controller",
         || {
-            let cluster = peer
+            let cluster = broker
                 .admin
                 .inner()
                 .fetch_cluster_id(WAIT_TIMEOUT)
                 .ok_or("the metadata has no cluster id")?;
             expect("length of the cluster id", 22, cluster.len())?;
-            let response = peer.consumer(&[])?.fetch_metadata(None, WAIT_TIMEOUT)?;
+            let response = broker.consumer(&[])?.fetch_metadata(None, WAIT_TIMEOUT)?;
             expect(
                 "address",
-                peer.bootstrap.clone(),
+                broker.bootstrap.clone(),
                 format!(
                     "{}:{}",
                     response.brokers()[0].host(),

@@ -1,0 +1,75 @@
+"""Runs Apache Kafka's tools, and matches their output."""
+
+import re
+import shlex
+
+from harness import installed
+from harness.systems import FAST_STARTUP, java
+from harness.tools import run
+
+MAIN_CLASSES = {
+    "broker-api-versions": "org.apache.kafka.tools.BrokerApiVersionsCommand",
+    "client-metrics": "org.apache.kafka.tools.ClientMetricsCommand",
+    "cluster": "org.apache.kafka.tools.ClusterTool",
+    "configs": "kafka.admin.ConfigCommand",
+    "console-consumer": "org.apache.kafka.tools.consumer.ConsoleConsumer",
+    "console-producer": "org.apache.kafka.tools.ConsoleProducer",
+    "consumer-groups": "org.apache.kafka.tools.consumer.group.ConsumerGroupCommand",
+    "consumer-perf-test": "org.apache.kafka.tools.ConsumerPerformance",
+    "delete-records": "org.apache.kafka.tools.DeleteRecordsCommand",
+    "e2e-latency": "org.apache.kafka.tools.EndToEndLatency",
+    "features": "org.apache.kafka.tools.FeatureCommand",
+    "get-offsets": "org.apache.kafka.tools.GetOffsetShell",
+    "groups": "org.apache.kafka.tools.GroupsCommand",
+    "leader-election": "org.apache.kafka.tools.LeaderElectionCommand",
+    "log-dirs": "org.apache.kafka.tools.LogDirsCommand",
+    "metadata-quorum": "org.apache.kafka.tools.MetadataQuorumCommand",
+    "producer-perf-test": "org.apache.kafka.tools.ProducerPerformance",
+    "reassign-partitions": "org.apache.kafka.tools.reassign.ReassignPartitionsCommand",
+    "topics": "org.apache.kafka.tools.TopicCommand",
+    "transactions": "org.apache.kafka.tools.TransactionsCommand",
+    "verifiable-consumer": "org.apache.kafka.tools.VerifiableConsumer",
+    "verifiable-producer": "org.apache.kafka.tools.VerifiableProducer",
+}
+
+
+class KafkaTools:
+    """Runs command lines such as "topics --list", which stands for kafka-topics.sh."""
+
+    def __init__(self, bootstrap):
+        self._bootstrap = bootstrap
+
+        # An archive of the classes that a typical tool loads shortens the startup of every tool.
+        def build(directory):
+            line = "e2e-latency --topic warm-up --num-records 1 --producer-acks 1 --record-size 1"
+            installed.execute(*self._java(line, f"-XX:ArchiveClassesAtExit={directory}/tools.jsa"))
+
+        inputs = [str(installed.kafka_jars()), installed.execute("java", "--version")]
+        self._archive = installed.cached("class-archive", inputs, build) / "tools.jsa"
+
+    def command(self, line):
+        return self._java(line, f"-XX:SharedArchiveFile={self._archive}")
+
+    def succeeds(self, line, *patterns, stdin=""):
+        """Requires success and a match for each regex, and returns stdout followed by stderr."""
+        return _match(run(self.command(line), stdin=stdin), patterns)
+
+    def fails(self, line, pattern):
+        result = run(self.command(line), check=False)
+        assert result.returncode != 0, result.stdout
+        _match(result, [pattern])
+
+    def _java(self, line, option):
+        tool, *arguments = shlex.split(line)
+        server = ["--bootstrap-server", self._bootstrap]
+        # Only kafka-cluster.sh expects the address after its subcommand.
+        arguments = arguments + server if tool == "cluster" else server + arguments
+        options = [*FAST_STARTUP, "-Xlog:disable", option]
+        return java(MAIN_CLASSES[tool], *arguments, options=options)
+
+
+def _match(result, patterns):
+    output = result.stdout + result.stderr
+    for pattern in patterns:
+        assert re.search(pattern, output, re.M), f"no line matches {pattern}:\n{output[-4000:]}"
+    return output
