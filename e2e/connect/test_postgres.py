@@ -177,7 +177,7 @@ def test_verify_full_accepts_only_the_trusted_ca(cluster, connect_worker, tmp_pa
 
 @pytest.mark.parametrize("is_running", [False, True], ids=["stopped", "running"])
 @pytest.mark.expect_warnings(
-    task_reconnects("recreated|does not exist|UNKNOWN_TOPIC"),
+    task_reconnects("recreated|does not exist|The topic or partition|topic ID is unknown"),
     "metadata for topic orders is not available",
     r"offset \d+ does not exist in orders",
 )
