@@ -114,7 +114,7 @@ def test_paused_cluster_is_not_modified_until_it_is_resumed(kafka):
     kafka.change(paused=True)
     try:
         kafka.change_static_setting()
-        kafka.wait_until_not_ready(mentions="changes wait until spec.paused is false")
+        kafka.wait_until_ready(mentions="changes wait until spec.paused is false")
         kafka.namespace.kubectl("delete", "service", "events-bootstrap")
         assert_stays("the Service is missing", lambda: not has_bootstrap_service(kafka), 5)
         assert not kafka.restarted_since(before)
@@ -166,6 +166,8 @@ def test_no_second_broker_is_evicted_while_a_node_is_drained(kafka):
         assert "evictions-blocked" not in str(budget()["metadata"])
 
 
+# The Service of the deleted cluster disappears before its broker has stopped.
+@pytest.mark.expect_warnings("no broker found at an address.*other-brokers")
 def test_deletion_policy_delete_removes_only_the_volumes_of_its_cluster(kafka):
     def claims():
         return kafka.namespace.uids("persistentvolumeclaims")

@@ -8,7 +8,7 @@ from contextlib import contextmanager
 
 import pytest
 from harness import assert_stays
-from harness.faults import BROKER_DECOMMISSIONED, MOVE_INTERRUPTED
+from harness.faults import BROKER_DECOMMISSIONED, MOVE_CANCELLED, MOVE_INTERRUPTED
 
 from .support.kafka import NO_REBALANCE_DELAY, KafkaCluster
 from .support.load import under_load
@@ -138,6 +138,7 @@ def test_reused_broker_id_gets_a_new_volume_and_replicas(kafka, check_clients, f
     check_clients()
 
 
+@pytest.mark.expect_warnings(*MOVE_CANCELLED)
 def test_restoring_the_spec_cancels_a_drain(kafka, check_clients):
     scale_to(kafka, 4)
     wait_until_balanced(kafka, 4)

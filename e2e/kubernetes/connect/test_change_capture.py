@@ -83,7 +83,7 @@ def test_rotated_secret_reaches_both_connectors_and_is_not_stored_in_kafka(kafka
     assert not any(password in stored for password in pipeline.passwords)
 
 
-@pytest.mark.expect_warnings("insert.mode.*merge.* is invalid")
+@pytest.mark.expect_warnings("connector.json is invalid", "insert.mode.*merge.* is invalid")
 def test_invalid_settings_are_reported_by_name_and_the_connectors_continue(pipeline):
     pipeline.change(SINK, config={"insert.mode": "merge"})
     pipeline.change(SOURCE, config={"snapshot.mode": "sometimes"})

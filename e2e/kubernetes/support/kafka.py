@@ -78,8 +78,8 @@ class KafkaCluster:
     def trusted_certificates(self, listener):
         return "\n".join(self.listener(listener)["certificates"])
 
-    def wait_until_ready(self):
-        self.namespace.wait_until_ready("kafkaclusters", self.name)
+    def wait_until_ready(self, **options):
+        self.namespace.wait_until_ready("kafkaclusters", self.name, **options)
 
     def wait_until_not_ready(self, reason="", **options):
         return self.namespace.wait_until_not_ready("kafkaclusters", self.name, reason, **options)

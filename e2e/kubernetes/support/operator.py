@@ -4,7 +4,7 @@ import json
 import re
 from contextlib import contextmanager
 
-from harness import assert_stays, wait_until
+from harness import assert_stays, logs, wait_until
 
 from .commands import CHART, helm
 from .images import TAG
@@ -19,7 +19,12 @@ VALUES = {
     **{image: {"tag": TAG} for image in IMAGES},
     # The operator must keep updating the status while a test stops a worker node.
     "nodeSelector": {CONTROL_PLANE_LABEL: ""},
+    # CPU time is shared in proportion to the requests. With the chart's request, a debug build
+    # beside busy brokers gets too little to renew its lease.
+    "resources": {"requests": {"cpu": "300m"}},
 }
+# Helm deletes the operator's roles and service account before the operator has stopped.
+ACCESS_REVOKED = ("code: 40[13]",)
 # The operator has finished reacting to a change when it has not written for this long.
 SETTLE_S = 3
 
@@ -57,7 +62,9 @@ class Operator:
     @contextmanager
     def uninstalled(self):
         try:
-            self._helm("uninstall", "--wait")
+            with logs.expecting(*ACCESS_REVOKED):
+                self._helm("uninstall", "--wait")
+                self.wait_until_running(0)
             yield
         finally:
             self.install()
