@@ -36,8 +36,8 @@ jobs:
     uses: ./.github/workflows/verify.yml
     with:
       suites: >-
-        kubernetes-chart kubernetes-definitions kubernetes-install kubernetes-changes
-        kubernetes-scaling kubernetes-security kubernetes-gateway
+        kubernetes-chart kubernetes-crds kubernetes-install kubernetes-changes
+        kubernetes-scaling kubernetes-pools kubernetes-security kubernetes-gateway
       shards: '["1/1"]'
 
   # Builds without caches, so that a release depends only on the tagged source.

@@ -11,7 +11,10 @@ from pathlib import Path
 TABLE = "e2e/suites.toml"
 RECORD = "e2e/verified.txt"
 # The prefixes of the environment variables that change what a suite tests, such as a seed.
-PARAMETERS = ("CHAOS_", "FUZZ_", "MILLRACE_", "PYTEST_ADDOPTS", "SOAK_", "UPGRADE_")
+PARAMETERS = (
+    *("CHAOS_", "CLIENTS_", "CONSOLE_", "FAULT_INJECTION_", "FUZZ_", "MILLRACE_", "OLD_PROGRAMS"),
+    *("PYTEST_ADDOPTS", "SEED", "SOAK_", "TOPICS", "UPDATE_", "UPGRADE_"),
+)
 # A crate's own tests are not part of its programs.
 CRATE_TESTS = ("*/tests/*", "*/tests.rs", "*/benches/*")
 
@@ -60,8 +63,10 @@ class Suites:
         if suite.tests:
             # Several suites can share a package. Each depends on all of it but the others' tests.
             packages = [f"e2e/{Path(path).parts[0]}" for path in suite.tests]
-            shared = self.list_files([*packages, *self._common["inputs"]])
-            files |= {path for path in shared if not fnmatch(path, "e2e/*/test_*.py")}
+            all_tests = [f"e2e/{path}" for each in self.all for path in each.tests]
+            shared = self.list_files(packages) - self.list_files(all_tests)
+            files |= {path for path in shared if not path.endswith("README.md")}
+            files |= self.list_files(self._common["inputs"])
             files |= self.list_files([f"e2e/{path}" for path in suite.tests])
             for program in (*self._common["programs"], *suite.programs):
                 for path in self.list_files(self._programs[program]):

@@ -1,5 +1,5 @@
 //! Checks the operator's validation against the cases in `refused/`.
-//! `e2e/kubernetes/definitions.py` checks the same cases against a real API server.
+//! `e2e/kubernetes/crds` checks the same cases against a real API server.
 
 use millrace_operator::api::validation::{
     CLUSTERS, CONNECTORS, CONNECTS, STREAMS, TOPICS, USERS, ValidationError,
