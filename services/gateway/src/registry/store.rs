@@ -196,13 +196,11 @@ impl Store {
 
     async fn create_topic(&self) -> anyhow::Result<millrace_client::Topic> {
         let name = &self.config.topic;
-        let brokers = self.admin.describe_cluster(false).await?.brokers.len();
-        let default_factor = brokers.clamp(1, DEFAULT_REPLICATION_FACTOR) as i16;
         let setting = |name: &str, value: String| (name.to_owned(), Some(value));
-        let topic = NewTopic {
+        let mut topic = NewTopic {
             name: name.clone(),
             partitions: Some(1),
-            replication_factor: Some(self.config.replication_factor.unwrap_or(default_factor)),
+            replication_factor: self.config.replication_factor,
             assignment: Vec::new(),
             configs: vec![
                 setting("cleanup.policy", "compact".to_owned()),
@@ -220,6 +218,9 @@ impl Store {
             results = self.admin.create_topics(&[check], true).await?;
         }
         if results.iter().all(Result::is_ok) {
+            if topic.replication_factor.is_none() {
+                topic.replication_factor = Some(self.default_replication_factor().await?);
+            }
             results = self.admin.create_topics(&[topic], false).await?;
         }
         for result in results {
@@ -229,6 +230,18 @@ impl Store {
             }
         }
         Ok(find_topic(&self.admin, name).await?)
+    }
+
+    /// Brokers that are down count too, because the topic keeps its replication factor for good.
+    async fn default_replication_factor(&self) -> anyhow::Result<i16> {
+        let cluster = match self.admin.describe_cluster(true).await {
+            // Apache Kafka lists fenced brokers only since version 4.0 (KIP-1073).
+            Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => {
+                self.admin.describe_cluster(false).await?
+            }
+            cluster => cluster?,
+        };
+        Ok(cluster.brokers.len().clamp(1, DEFAULT_REPLICATION_FACTOR) as i16)
     }
 }
 
