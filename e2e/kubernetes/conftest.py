@@ -9,7 +9,7 @@ from .support.namespace import Namespace, leftover_namespaces
 from .support.operator import Operator
 from .support.pod_logs import PodLogs
 
-KIND = pytest.StashKey()
+KIND, LAST_ERROR = pytest.StashKey(), pytest.StashKey()
 
 
 @pytest.fixture(scope="session")
@@ -54,14 +54,14 @@ def module_namespace(kind, operator):
 
 
 @pytest.hookimpl(wrapper=True)
-def pytest_runtest_makereport(item):
+def pytest_runtest_makereport(item, call):
     """Saves the state of the cluster after a failure, before the fixtures clean up."""
     report = yield
-    if (
-        report.failed
-        and "kind" in item.fixturenames
-        and (kind := item.config.stash.get(KIND, None))
-    ):
-        directory = kind.save_diagnostics(f"{item.name}-{report.when}")
-        report.sections.append(("objects, events and logs", str(directory)))
+    stash = item.config.stash
+    if report.failed and call.excinfo and KIND in stash:
+        # pytest raises the error of a shared fixture again for each of its tests.
+        if call.excinfo.value is not stash.get(LAST_ERROR, None):
+            stash[LAST_ERROR] = call.excinfo.value
+            directory = stash[KIND].save_diagnostics(f"{item.name}-{report.when}")
+            report.sections.append(("objects, events and logs", str(directory)))
     return report

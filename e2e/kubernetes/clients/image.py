@@ -52,9 +52,11 @@ def load_client_image(kind, node):
 
 
 def _shared_libraries(paths):
+    """Returns the libraries outside `paths` that the programs in `paths` link against."""
     skipped = ["-path", f"{STANDARD_LIBRARY}/site-packages", "-prune", "-o"]
     programs = ["-xtype", "f", "(", "-name", "*.so*", "-o", "-executable", ")", "-print"]
     files = execute("find", *paths, *skipped, *programs).splitlines()
     # ldd fails for the scripts among the files.
     output = subprocess.run(["ldd", *files], capture_output=True, text=True).stdout
-    return sorted({os.path.normpath(path) for path in re.findall(r"(/\S+) \(0x", output)})
+    libraries = {Path(os.path.normpath(path)) for path in re.findall(r"(/\S+) \(0x", output)}
+    return [library for library in libraries if not any(map(library.is_relative_to, paths))]

@@ -24,7 +24,9 @@ class TestJava(ProgramChecks):
     @pytest.fixture(scope="class")
     @classmethod
     def command(cls, in_pod, bootstrap):
-        return [*in_pod, *java_command("Clients"), bootstrap]
+        # The image has no locales, and the name of a check is not ASCII.
+        encoding = "JDK_JAVA_OPTIONS=-Dfile.encoding=UTF-8 -Dstdout.encoding=UTF-8"
+        return [*in_pod, "env", encoding, *java_command("Clients"), bootstrap]
 
 
 class TestSarama(ProgramChecks):

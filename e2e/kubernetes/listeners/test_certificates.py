@@ -16,7 +16,7 @@ SERVER = ("basicConstraints=critical,CA:false", f"subjectAltName=DNS:{HOST}")
 OWN_CERTIFICATE = {"brokerCertChainAndKey": {"secretName": "public-certificate"}}
 LISTENERS = [
     tls_listener("signed", 9094, "nodePort"),
-    tls_listener("given", 9095, "nodePort", configuration=OWN_CERTIFICATE),
+    tls_listener("custom", 9095, "nodePort", configuration=OWN_CERTIFICATE),
 ]
 
 
@@ -65,13 +65,13 @@ def kafka(new_kafka, cert_manager):
 
 
 def served_names(kafka, root):
-    """Returns the issuer on the listener "signed" and the subject on the listener "given"."""
+    """Returns the issuer on the listener "signed" and the subject on the listener "custom"."""
 
     def common_name(listener, field, host=None):
         certificate = served_certificate(kafka.addresses(listener)[0], root, host)
         return dict(pair for part in certificate[field] for pair in part)["commonName"]
 
-    return common_name("signed", "issuer"), common_name("given", "subject", HOST)
+    return common_name("signed", "issuer"), common_name("custom", "subject", HOST)
 
 
 def test_missing_secret_is_reported_by_name(new_kafka):
@@ -81,7 +81,7 @@ def test_missing_secret_is_reported_by_name(new_kafka):
 def test_client_that_trusts_only_the_root_accepts_both_listeners(kafka, cert_manager):
     names = wait_for("TLS works", lambda: served_names(kafka, cert_manager.root))
     assert names == ("intermediate-1", "server-1")
-    for listener in ("signed", "given"):
+    for listener in ("signed", "custom"):
         assert certificates(kafka.trusted_certificates(listener)) == certificates(cert_manager.root)
 
 
