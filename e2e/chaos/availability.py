@@ -53,24 +53,18 @@ def longest(times, begin, end):
 
 
 def table(rows):
-    yield (
-        f"{'fault':<12}{'times':>6}{'gap in the whole cluster':>30}{'in one partition':>20}{'in sync again':>20}"
-    )
-    yield f"{'':<12}{'':>6}{'median, worst, s':>30}{'median, worst, s':>20}{'median, worst, s':>20}"
+    yield f"{'fault':<12}{'times':>6}{'cluster gap':>20}{'partition gap':>20}{'in sync again':>20}"
+    yield " " * 18 + f"{'median, worst, s':>20}" * 3
     for name in sorted({row["fault"] for row in rows}):
         fault_rows = [row for row in rows if row["fault"] == name]
         yield (
             f"{name:<12}{len(fault_rows):>6}"
-            + median_and_max(fault_rows, "longest_gap_s", 30)
-            + median_and_max(fault_rows, "longest_gap_of_a_partition_s", 20)
-            + median_and_max(fault_rows, "in_sync_after_s", 20)
+            + median_and_max(fault_rows, "longest_gap_s")
+            + median_and_max(fault_rows, "longest_gap_of_a_partition_s")
+            + median_and_max(fault_rows, "in_sync_after_s")
         )
 
 
-def median_and_max(rows, key, width):
+def median_and_max(rows, key):
     values = [row[key] for row in rows if row[key] is not None]
-    return (
-        f"{'-':>{width}}"
-        if not values
-        else f"{f'{median(values):.1f}  {max(values):.1f}':>{width}}"
-    )
+    return (f"{median(values):.1f}  {max(values):.1f}" if values else "-").rjust(20)

@@ -29,7 +29,7 @@ Two anomalies are counted but tolerated, because they also occur with Apache Kaf
 
 from bisect import bisect_left
 
-from transaction_checker import check_transactions
+from .transaction_checker import check_transactions
 
 KINDS = (
     "lost",
@@ -45,11 +45,8 @@ KINDS = (
     "unread",
     "unfinished",
     "broken",
-    "aborted_read",
-    "torn",
-    "miscopied",
-    "hanging",
 )
+TRANSACTION_KINDS = ("aborted_read", "torn", "miscopied", "hanging")
 MAX_EXAMPLES = 10
 # A commit that took longer than this may have been retried or delayed in the network.
 SLOW_COMMIT_S = 1.0
@@ -59,7 +56,8 @@ class Findings:
     """The number of violations of each kind, with descriptions of the first few."""
 
     def __init__(self):
-        self.counts, self.examples = dict.fromkeys(KINDS, 0), {kind: [] for kind in KINDS}
+        self.counts = dict.fromkeys(KINDS + TRANSACTION_KINDS, 0)
+        self.examples = {kind: [] for kind in self.counts}
         # Tolerated duplicates and reorderings from producers that had a delivery failure.
         self.excused_after_delivery_failure = 0
         # Tolerated stale offsets that a late commit explains.
@@ -69,6 +67,9 @@ class Findings:
         self.counts[kind] += 1
         if len(self.examples[kind]) < MAX_EXAMPLES:
             self.examples[kind].append(description)
+
+    def describe(self, kind):
+        return "\n    ".join([f"{kind}: {self.counts[kind]}", *self.examples[kind]])
 
     def found(self):
         return {kind: count for kind, count in self.counts.items() if count}

@@ -1,60 +1,51 @@
-"""Usage: external.py BOOTSTRAP --results DIR [--seconds N] [--seed S] [--rate R]
+"""Runs the clients and the checker against an existing cluster. The caller injects the faults.
 
-Runs the clients and the checker of chaos.py against an existing cluster. The caller injects the
-faults. The clients run until the file DIR/enough exists, or for at most N seconds (default 600).
-All partitions are then read once more and the history is checked.
-
-Needs the same environment variables as chaos.py. Exits with 0 if all checks pass, otherwise 1.
+The clients run until the file `enough` exists in the results directory. CLASSPATH must have Apache
+Kafka's jars and the classes of clients/java. The exit code is 0 if all checks pass.
 """
 
 import argparse
-import os
 import sys
 import time
+from pathlib import Path
 
-from admin import Admin
-from chaos import MIN_INSYNC, RATE, REPLICATION, TOPICS, Clients, load_history, log, verify
-from client_pool import ClientPool
+from harness import wait_until
+from harness.client_pool import ClientPool
+from harness.systems import FAST_STARTUP
+
+from .report import Report
+from .scenario import START_TIMEOUT_S
+from .workloads import RATE, Records
 
 
-class ExternalCluster:
-    """A cluster that this script does not manage. Only its bootstrap address is known."""
-
-    def __init__(self, bootstrap):
-        self.bootstrap = bootstrap
+def java(main_class):
+    return ["java", *FAST_STARTUP, main_class]
 
 
 def main():
-    parser = argparse.ArgumentParser()
+    parser = argparse.ArgumentParser(prog="python -m chaos.external", description=__doc__)
     parser.add_argument("bootstrap")
-    parser.add_argument("--results", required=True)
-    parser.add_argument("--seconds", type=float, default=600)
+    parser.add_argument("--results", type=Path, required=True)
+    parser.add_argument("--seconds", type=float, default=600, help="the longest time to run")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--rate", type=float, default=RATE, help="records per second per producer")
     options = parser.parse_args()
-    os.makedirs(options.results, exist_ok=True)
-    cluster = ExternalCluster(options.bootstrap)
-    admin = Admin(cluster)
-    admin.create(TOPICS, REPLICATION, MIN_INSYNC)
-    options.system, options.nodes = options.bootstrap, len(admin.brokers())
-    pool = ClientPool(options.results)
-    clients = Clients(pool, cluster, options.seed, options.rate)
-    try:
-        clients.start()
-        log("clients work")  # The Kubernetes "clients" suite waits for this line.
-        stop_file, deadline = (
-            os.path.join(options.results, "enough"),
-            time.monotonic() + options.seconds,
-        )
-        while not os.path.exists(stop_file) and time.monotonic() < deadline:
-            clients.poll()
+    with ClientPool(options.results.resolve()) as pool:
+        workload = Records(pool, options.bootstrap, java, options.seed, options.rate)
+        workload.create_topics()
+        workload.start_clients()
+        wait_until("all clients are at work", workload.has_started, START_TIMEOUT_S)
+        # The Kubernetes tests wait for this line.
+        print("clients work", flush=True)
+        deadline = time.monotonic() + options.seconds
+        while not (options.results / "enough").exists() and time.monotonic() < deadline:
+            workload.poll()
             time.sleep(0.1)
-        log("stopping the clients")
-        clients.finish()
-    finally:
-        pool.close()
-    return 0 if verify(options, load_history(pool.journals), pool.problems) else 1
+        report = Report(workload.finish(), workload)
+    print(report.summary())
+    if problems := report.problems():
+        sys.exit("\n".join(problems))
 
 
 if __name__ == "__main__":
-    sys.exit(main())
+    main()

@@ -1,420 +1,270 @@
-"""The faults that the nemesis can inject. `inject` starts a fault and `heal` reverts it."""
+"""The faults that the nemesis can inject.
 
-import random
-import time
+A fault is a generator that takes the nemesis, the target nodes and a random number generator. It
+injects the fault, yields for the fault's duration, and then heals it.
+"""
 
-# Range of each fault's duration. Most span Kafka's broker session timeout of 9 seconds.
-DURATIONS_S = {
-    "kill": (1, 15),
-    "pause": (2, 20),
-    "cut": (4, 25),
-    "isolate": (4, 25),
-    "deaf": (4, 25),
-    "mute": (4, 25),
-    "pair": (4, 25),
-    "slow": (5, 20),
-    "restart": (0, 2),
-    "full-disk": (5, 15),
-    "hang": (2, 20),
-    "wipe": (0, 12),
-    "majority": (1, 10),
-    "last-copy": (12, 16),
-    "transfer": (0, 2),
-    "reassign": (0, 2),
-    "drain": (0, 8),
-}
+import itertools
+import signal
+from collections.abc import Callable
+from contextlib import contextmanager
+from typing import NamedTuple
+
+from harness.admin import BALANCER, Admin
+from harness.tools import run
+
+from . import expected_warnings as warnings
+from .cluster import REPLICATION_FACTOR
+
 # A reassignment that takes longer than this is canceled.
 REASSIGNMENT_TIMEOUT_S = 40
 MOVED_PARTITIONS = 4
-# How long LastCopy keeps one replica from receiving writes.
+# How long `last_copy` keeps one replica from receiving writes.
 REPLICA_LAG_S = 4
-# How long each step of Drain may take, and the probability that a node is killed during a drain.
-DRAIN_STEP_TIMEOUT_S, DRAIN_KILL_PROBABILITY = 60, 0.5
+PEER_TIMEOUT = "no data received for"
 
 
-class Fault:
-    # The relative frequency of the fault, and what it needs from the environment.
-    weight, needs_partitions, needs_loop_devices, needs_traffic_control = 1.0, False, False, False
-    # True if the nemesis chooses the target nodes, false if the fault chooses them itself.
-    takes_targets = True
-    # True if the fault needs Millrace's balancer, and more nodes than the replication factor.
-    needs_drain = False
-
-    def __init__(self, nemesis, targets):
-        self.cluster, self.network, self.admin, self.nemesis, self.targets = (
-            nemesis.cluster,
-            nemesis.network,
-            nemesis.admin,
-            nemesis,
-            targets,
-        )
-        # A separate generator, so that this fault's random draws do not affect later faults.
-        self.random = random.Random(nemesis.random.getrandbits(64))
-
-    def inject(self):
-        raise NotImplementedError
-
-    def heal(self):
-        pass
-
-    @property
-    def others(self):
-        return [node for node in self.cluster.nodes if node not in self.targets]
+class Fault(NamedTuple):
+    inject: Callable
+    # The relative frequency. A fault of weight 0 is injected only on request.
+    weight: float
+    # The range of the duration. Most span Kafka's broker session timeout of 9 seconds.
+    duration_s: tuple[int, int]
+    warnings: tuple[str, ...] = warnings.NODE_FAILED
+    # A message in Millrace's log that proves that the fault had an effect.
+    symptom: str | None = None
+    # False if the fault ignores the targets, because it chooses partitions instead.
+    has_targets: bool = True
 
 
-class Kill(Fault):
-    """Kills the targets with SIGKILL and later restarts them."""
-
-    name = "kill"
-    weight = 3.0
-
-    def inject(self):
-        for node in self.targets:
-            self.cluster.kill(node)
-
-    def heal(self):
-        for node in self.targets:
-            self.cluster.start(node)
+FAULTS = {}
 
 
-class Majority(Kill):
-    name = "majority"
-    weight = 0.0  # Selected with --majority.
+def fault(**properties):
+    def register(generator):
+        inject = contextmanager(generator)
+        FAULTS[generator.__name__.replace("_", "-")] = Fault(inject, **properties)
+        return inject
+
+    return register
 
 
-class Pause(Fault):
-    """Suspends the targets with SIGSTOP and later resumes them with SIGCONT."""
-
-    name = "pause"
-    weight = 2.0
-
-    def inject(self):
-        for node in self.targets:
-            self.cluster.pause(node)
-
-    def heal(self):
-        for node in self.targets:
-            self.cluster.resume(node)
+@fault(weight=3, duration_s=(1, 15))
+def kill(nemesis, targets, _random):
+    for node in targets:
+        nemesis.kill(node)
+    yield
+    for node in targets:
+        node.start(wait=False)
 
 
-class Cut(Fault):
-    """Takes the targets' network links down, disconnecting them from brokers and clients."""
-
-    name = "cut"
-    weight, needs_partitions = 1.5, True
-
-    def inject(self):
-        for node in self.targets:
-            self.network.unplug(node)
-
-    def heal(self):
-        for node in self.targets:
-            self.network.plug(node)
+# The nemesis chooses more than half of the nodes as the targets of this fault.
+FAULTS["majority"] = FAULTS["kill"]._replace(weight=0, duration_s=(1, 10))
 
 
-class Isolate(Fault):
+@fault(weight=1.5, duration_s=(0, 2))
+def restart(nemesis, targets, _random):
+    for node in targets:
+        nemesis.stop(node)
+    yield
+    for node in targets:
+        node.start(wait=False)
+
+
+# A pause during a write looks like a stalled disk.
+@fault(weight=2, duration_s=(2, 20), warnings=warnings.DISK_STALLED)
+def pause(_nemesis, targets, _random):
+    for node in targets:
+        node.process.send_signal(signal.SIGSTOP)
+    yield
+    for node in targets:
+        node.process.send_signal(signal.SIGCONT)
+
+
+@fault(weight=1.5, duration_s=(4, 25), symptom=PEER_TIMEOUT)
+def cut(nemesis, targets, _random):
+    """Takes the targets' links down, which disconnects them from brokers and clients."""
+    for node in targets:
+        nemesis.network.unplug(node.id)
+    yield
+    for node in targets:
+        nemesis.network.plug(node.id)
+
+
+@fault(weight=1.5, duration_s=(4, 25), symptom=PEER_TIMEOUT)
+def isolate(nemesis, targets, random):
     """Partitions the targets from the other nodes. Clients can still reach the targets."""
-
-    name = "isolate"
-    weight, needs_partitions = 1.5, True
-
-    def inject(self):
-        for node in self.targets:
-            for other in self.others:
-                self.network.cut(node, other)
-                self.network.cut(other, node)
-
-    def heal(self):
-        self.network.heal()
+    with deaf(nemesis, targets, random), mute(nemesis, targets, random):
+        yield
 
 
-class Deaf(Isolate):
+@fault(weight=0.75, duration_s=(4, 25), symptom=PEER_TIMEOUT)
+def deaf(nemesis, targets, _random):
     """Drops packets from the other nodes to the targets, but not in the opposite direction."""
-
-    name = "deaf"
-    weight = 0.75
-
-    def inject(self):
-        for node in self.targets:
-            for other in self.others:
-                self.network.cut(other, node)
+    yield from _drop_packets(nemesis, itertools.product(nemesis.others(targets), targets))
 
 
-class Mute(Isolate):
+@fault(weight=0.75, duration_s=(4, 25), symptom=PEER_TIMEOUT)
+def mute(nemesis, targets, _random):
     """Drops packets from the targets to the other nodes, but not in the opposite direction."""
-
-    name = "mute"
-    weight = 0.75
-
-    def inject(self):
-        for node in self.targets:
-            for other in self.others:
-                self.network.cut(node, other)
+    yield from _drop_packets(nemesis, itertools.product(targets, nemesis.others(targets)))
 
 
-class Pair(Isolate):
+@fault(weight=1.5, duration_s=(4, 25), symptom=PEER_TIMEOUT)
+def pair(nemesis, targets, random):
     """Partitions two nodes from each other. All other nodes still reach both."""
-
-    name = "pair"
-
-    def inject(self):
-        node, other = self.targets[0], self.random.choice(self.others)
-        self.network.cut(node, other)
-        self.network.cut(other, node)
+    nodes = targets[0], random.choice(nemesis.others(targets))
+    yield from _drop_packets(nemesis, itertools.permutations(nodes))
 
 
-class Slow(Fault):
-    name = "slow"
-    weight, needs_traffic_control = 1.0, True
-
-    def inject(self):
-        for node in self.targets:
-            self.network.slow(node)
-
-    def heal(self):
-        for node in self.targets:
-            self.network.remove_slowdown(node)
+@fault(weight=1, duration_s=(5, 20))
+def slow(nemesis, targets, _random):
+    for node in targets:
+        nemesis.network.slow(node.id)
+    yield
+    for node in targets:
+        nemesis.network.remove_slowdown(node.id)
 
 
-class Restart(Fault):
-    """Shuts the targets down gracefully with SIGTERM and later restarts them."""
-
-    name = "restart"
-    weight = 1.5
-
-    def inject(self):
-        for node in self.targets:
-            if not self.cluster.stop(node):
-                self.nemesis.report_problem(
-                    f"node {node} did not exit after SIGTERM and was killed"
-                )
-
-    def heal(self):
-        for node in self.targets:
-            self.cluster.start(node)
+@fault(weight=1, duration_s=(5, 15), warnings=warnings.DISK_FULL, symptom="disk is nearly full")
+def full_disk(nemesis, targets, _random):
+    for node in targets:
+        nemesis.cluster.disks[node.id].fill()
+    yield
+    for node in targets:
+        nemesis.cluster.disks[node.id].free()
 
 
-class FullDisk(Fault):
-    name = "full-disk"
-    weight, needs_loop_devices = 1.0, True
-
-    def inject(self):
-        for node in self.targets:
-            self.cluster.fill(node)
-
-    def heal(self):
-        for node in self.targets:
-            self.cluster.free(node)
-
-
-class Hang(Fault):
+@fault(weight=1, duration_s=(2, 20), warnings=warnings.DISK_STALLED, symptom="directory stalled")
+def hang(nemesis, targets, _random):
     """Freezes the targets' file systems, so that writes and syncs block without an error."""
-
-    name = "hang"
-    weight, needs_loop_devices = 1.0, True
-
-    def inject(self):
-        for node in self.targets:
-            if reason := self.cluster.freeze(node):
-                self.nemesis.log(f"the disk of node {node} cannot be frozen: {reason}")
-
-    def heal(self):
-        for node in self.targets:
-            self.cluster.thaw(node)
+    for node in targets:
+        nemesis.cluster.disks[node.id].freeze()
+    yield
+    for node in targets:
+        nemesis.cluster.disks[node.id].thaw()
 
 
-class Wipe(Fault):
-    """Kills the targets and restarts them with the same node IDs and empty volumes."""
-
-    name = "wipe"
-    weight = 1.0
-
-    def inject(self):
-        for node in self.targets:
-            self.cluster.kill(node)
-
-    def heal(self):
-        for node in self.targets:
-            self.cluster.wipe(node)
-            self.cluster.start(node)
+@fault(weight=1, duration_s=(0, 12), warnings=warnings.DISK_WIPED, symptom="replicas were lost")
+def wipe(nemesis, targets, random):
+    """Kills the targets, and restarts them with empty disks."""
+    with kill(nemesis, targets, random):
+        yield
+        for node in targets:
+            nemesis.cluster.wipe(node)
 
 
-class LastCopy(Fault):
+@fault(weight=0, duration_s=(12, 16), warnings=warnings.DISK_WIPED, has_targets=False)
+def last_copy(nemesis, _targets, random):
     """Leaves the latest acknowledged records of a partition on a single replica, which is down.
 
     One of the three replicas is partitioned so that it lags. The other two are then killed, and one
-    of them restarts with an empty volume. The empty and the lagging replica form a majority, but
-    neither has the latest records. The replica that has them restarts when the fault heals.
+    of them restarts with an empty disk. The empty and the lagging replica form a majority, but
+    neither has the latest records. The metadata quorum survives this only with five nodes.
     """
-
-    name = "last-copy"
-    # Selected with --only. Needs five nodes, so that three remain for the metadata quorum.
-    weight, needs_partitions, takes_targets = 0.0, True, False
-
-    def inject(self):
-        _, replicas, _ = self.random.choice(sorted(self.admin.topics(self.nemesis.topics).items()))[
-            1
-        ]
-        lagging, wiped, self.last = self.random.sample(replicas, 3)
-        self.targets = [lagging, wiped, self.last]
-        for other in self.cluster.nodes:
-            if other != lagging:
-                self.network.cut(lagging, other)
-                self.network.cut(other, lagging)
-        self.nemesis.wait(REPLICA_LAG_S)
-        self.nemesis.log(
-            f"node {lagging} lags, {wiped} loses its volume, and {self.last} has the last copy"
-        )
-        for node in (wiped, self.last):
-            self.cluster.kill(node)
-        self.network.heal()
-        self.cluster.wipe(wiped)
-        self.cluster.start(wiped)
-
-    def heal(self):
-        self.network.heal()
-        if self.targets:
-            self.cluster.start(self.last)
+    _, state = random.choice(sorted(nemesis.partitions().items()))
+    lagging, wiped, last = (nemesis.cluster.nodes[n] for n in random.sample(state.replicas, 3))
+    nemesis.log(f"node {lagging.id} lags, {wiped.id} is wiped, and {last.id} has the last copy")
+    with isolate(nemesis, [lagging], random):
+        nemesis.sleep(REPLICA_LAG_S)
+        nemesis.kill(wiped)
+        nemesis.kill(last)
+    nemesis.cluster.wipe(wiped)
+    wiped.start(wait=False)
+    yield
+    last.start(wait=False)
 
 
-class Transfer(Fault):
-    """Changes the preferred leader of some partitions and elects it. No node fails."""
-
-    name = "transfer"
-    weight, takes_targets = 1.0, False
-
-    def inject(self):
-        state = self.admin.topics(self.nemesis.topics)
-        # A partition that the balancer is moving lists both its old and its new replicas.
-        # Reassigning it to that list would raise its replication factor.
-        settled = sorted(p for p in state if len(state[p][1]) <= self.nemesis.replication)
-        moves = {}
-        for partition in self.random.sample(settled, min(MOVED_PARTITIONS, len(settled))):
-            _, replicas, _ = state[partition]
-            rotation = self.random.randrange(1, len(replicas)) if len(replicas) > 1 else 0
-            moves[partition] = replicas[rotation:] + replicas[:rotation]
-        if self.nemesis.accepted("a reassignment", self.admin.reassign(moves)):
-            self.nemesis.accepted("an election", self.admin.elect_preferred())
+@fault(weight=1, duration_s=(0, 2), warnings=warnings.REPLICAS_MOVED, has_targets=False)
+def transfer(nemesis, _targets, random):
+    transfer_leaders(nemesis, random)
+    yield
 
 
-class Reassign(Fault):
+@fault(weight=1, duration_s=(0, 2), warnings=warnings.REPLICAS_MOVED, has_targets=False)
+def reassign(nemesis, _targets, random):
     """Moves replicas to other nodes. Without spare nodes, removes a replica and adds it back."""
+    chosen = random.sample(sorted(nemesis.partitions()), MOVED_PARTITIONS)
+    nodes = list(nemesis.cluster.nodes)
+    has_spare_nodes = len(nodes) > REPLICATION_FACTOR
+    # Only adding or removing replicas does not pin a topic, so the balancer may move the partition
+    # again before the next poll.
+    compared = sorted if has_spare_nodes else len
 
-    name = "reassign"
-    weight, takes_targets = 1.0, False
+    def move(replica_count):
+        moves = {partition: random.sample(nodes, replica_count) for partition in chosen}
 
-    def inject(self):
-        self.chosen, self.factor = [], self.nemesis.replication
-        state = self.admin.topics(self.nemesis.topics)
-        chosen = self.random.sample(sorted(state), min(MOVED_PARTITIONS, len(state)))
-        self.chosen, nodes = chosen, sorted(self.cluster.nodes)
-        self.move(
-            {
-                partition: self.random.sample(nodes, self.factor - (len(nodes) == self.factor))
-                for partition in chosen
-            }
-        )
+        def is_finished():
+            states = nemesis.partitions()
+            return all(compared(states[key].replicas) == compared(moves[key]) for key in moves)
 
-    def move(self, moves):
-        if not self.nemesis.accepted("a reassignment", self.admin.reassign(moves)):
-            return
-        # Only adding or removing replicas does not pin a topic, so the balancer may move the
-        # partition again before the next poll.
-        compared = len if len(self.cluster.nodes) == self.factor else sorted
-        deadline = time.monotonic() + REASSIGNMENT_TIMEOUT_S
-        while time.monotonic() < deadline:
-            state = self.nemesis.try_admin_call(lambda: self.admin.topics(self.nemesis.topics))
-            if state and all(
-                compared(state[partition][1]) == compared(replicas)
-                for partition, replicas in moves.items()
-            ):
-                return
-            time.sleep(0.5)
-        self.nemesis.log(
-            f"a reassignment did not finish within {REASSIGNMENT_TIMEOUT_S} s; canceling it"
-        )
-        self.nemesis.accepted("canceling a reassignment", self.admin.reassign(dict.fromkeys(moves)))
+        if nemesis.try_request(nemesis.admin.reassign, moves):
+            try:
+                nemesis.wait_until("the reassignment ends", is_finished, REASSIGNMENT_TIMEOUT_S)
+            except TimeoutError as error:
+                nemesis.log(f"{error}; canceling it")
+                nemesis.try_request(nemesis.admin.reassign, dict.fromkeys(moves))
 
-    def heal(self):
-        nodes = sorted(self.cluster.nodes)
-        if self.chosen and len(nodes) == self.factor:
-            self.move(
-                {partition: self.random.sample(nodes, self.factor) for partition in self.chosen}
-            )
+    move(REPLICATION_FACTOR if has_spare_nodes else REPLICATION_FACTOR - 1)
+    yield
+    if not has_spare_nodes:
+        move(REPLICATION_FACTOR)
 
 
-class Drain(Fault):
+@fault(weight=2, duration_s=(0, 8))
+def drain(nemesis, targets, random):
     """Drains the targets and later uncordons them, so that the balancer moves replicas back.
 
     A short fault cancels the drain midway. Half of the time, a node is also killed and restarted.
     """
+    drained = {node.id for node in targets[: len(nemesis.cluster.nodes) - REPLICATION_FACTOR]}
+    assert drained, f"a drain requires more than {REPLICATION_FACTOR} nodes"
+    brokers = ",".join(map(str, drained))
 
-    name = "drain"
-    weight, needs_drain = 2.0, True
+    def balancer(*arguments):
+        command = Admin(nemesis.cluster).command(BALANCER, *arguments)
+        description = f"`{BALANCER} {' '.join(arguments)}` succeeds"
+        nemesis.wait_until(description, lambda: run(command, check=False).returncode == 0)
 
-    def __init__(self, nemesis, targets):
-        super().__init__(nemesis, targets[: len(nemesis.cluster.nodes) - nemesis.replication])
-        self.brokers = ",".join(map(str, self.targets))
+    def have_replicas():
+        return drained <= {n for state in nemesis.partitions().values() for n in state.in_sync}
 
-    def inject(self):
-        self.balancer("drain", "--brokers", self.brokers, "--no-wait")
-        if self.random.random() < DRAIN_KILL_PROBABILITY:
-            self.nemesis.wait(self.random.random())
-            node = self.random.choice([self.targets[0], self.random.choice(self.others)])
-            if self.cluster.nodes[node].running():
-                self.nemesis.log(f"killing node {node} during the drain")
-                self.cluster.kill(node)
-                self.nemesis.wait(self.random.random())
-                self.cluster.start(node)
-
-    def heal(self):
-        self.balancer("uncordon", "--brokers", self.brokers)
-        # Transfer and Reassign pin the topics that they change.
-        for topic in self.nemesis.topics:
-            self.balancer("unpin", "--topic", topic)
-        self.require(f"nodes {self.brokers} have replicas again", self.targets_have_replicas)
-
-    def targets_have_replicas(self):
-        state = self.admin.topics(self.nemesis.topics)
-        return {node for _, _, in_sync in state.values() for node in in_sync} >= set(self.targets)
-
-    def balancer(self, *arguments):
-        self.require(
-            f"millrace-balancer {' '.join(arguments)} succeeds",
-            lambda: self.admin.tool("millrace-balancer", *arguments),
-        )
-
-    def require(self, description, attempt):
-        """Repeats `attempt` until its result is truthy. A timeout fails the test."""
-        deadline = time.monotonic() + DRAIN_STEP_TIMEOUT_S
-        while not self.nemesis.try_admin_call(attempt):
-            if time.monotonic() > deadline:
-                self.nemesis.report_problem(
-                    f"timed out after {DRAIN_STEP_TIMEOUT_S} s waiting until {description}"
-                )
-                return
-            self.nemesis.wait(0.5)
+    balancer("drain", "--brokers", brokers, "--no-wait")
+    if random.random() < 0.5:
+        nemesis.sleep(random.random())
+        node = random.choice([targets[0], random.choice(nemesis.others(targets))])
+        nemesis.log(f"killing node {node.id} during the drain")
+        with kill(nemesis, [node], random):
+            nemesis.sleep(random.random())
+    yield
+    balancer("uncordon", "--brokers", brokers)
+    # `transfer` and `reassign` pin the topics that they change.
+    for topic in nemesis.topics:
+        balancer("unpin", "--topic", topic)
+    nemesis.wait_until(f"the nodes {brokers} have replicas again", have_replicas)
 
 
-FAULTS = {
-    fault.name: fault
-    for fault in (
-        Kill,
-        Pause,
-        Cut,
-        Isolate,
-        Deaf,
-        Mute,
-        Pair,
-        Slow,
-        Restart,
-        FullDisk,
-        Hang,
-        Wipe,
-        LastCopy,
-        Transfer,
-        Reassign,
-        Drain,
-        Majority,
-    )
-}
+def transfer_leaders(nemesis, random):
+    """Changes the preferred leader of some partitions, and elects it."""
+
+    def rotate_replicas():
+        states = nemesis.admin.partitions(nemesis.topics)
+        # A partition that the balancer is moving lists both its old and its new replicas.
+        # Reassigning it to that list would raise its replication factor.
+        settled = sorted(key for key in states if len(states[key].replicas) <= REPLICATION_FACTOR)
+        moves = {}
+        for partition in random.sample(settled, min(MOVED_PARTITIONS, len(settled))):
+            replicas = states[partition].replicas
+            rotation = random.randrange(1, len(replicas))
+            moves[partition] = replicas[rotation:] + replicas[:rotation]
+        return nemesis.admin.reassign(moves)
+
+    if nemesis.try_request(rotate_replicas):
+        nemesis.try_request(nemesis.admin.elect_preferred)
+
+
+def _drop_packets(nemesis, paths):
+    for sender, receiver in paths:
+        nemesis.network.cut(sender.id, receiver.id)
+    yield
+    nemesis.network.heal()

@@ -1,4 +1,4 @@
-"""Parses the history that the clients and the driver record, with one event per line.
+"""Parses the history that the clients and the nemesis record, with one event per line.
 
 Times are seconds on the machine's monotonic clock, which all processes share. A partition is
 written as TOPIC-NUMBER. A record is identified by its producer and its sequence number, which each
@@ -77,23 +77,14 @@ class Commit:
     __slots__ = ("offset", "began", "ended", "client")
 
     def __init__(self, offset, began, ended, client):
-        self.offset, self.began, self.ended, self.client = (
-            int(offset),
-            float(began),
-            float(ended),
-            client,
-        )
+        self.offset, self.client = int(offset), client
+        self.began, self.ended = float(began), float(ended)
 
 
 class Fault:
     def __init__(self, name, targets, began):
-        self.name, self.targets, self.began, self.ended, self.healed = (
-            name,
-            targets,
-            began,
-            None,
-            None,
-        )
+        self.name, self.targets, self.began = name, targets, began
+        self.ended = self.healed = None
 
 
 class Transaction:
@@ -119,7 +110,6 @@ class History:
         # `transactions` is keyed by the producer number, the others by partition.
         self.transactions, self.final_offsets, self.end_states = {}, {}, {}
         self.stale_requests = Counter()
-        self.lines = 0
 
     # Packs a record's identity into one integer. No run sends 2**32 records from one producer to
     # one partition.
@@ -143,7 +133,6 @@ class History:
             if not line.endswith("\n"):
                 break
             self.add(line.split())
-            self.lines += 1
         return self
 
     def add(self, event):

@@ -1,227 +1,173 @@
-"""Injects and heals faults in an order that the seed determines.
+"""Injects and heals faults, one at a time, in an order that the seed determines.
 
 After each fault, the nemesis waits until all replicas are in sync. Acknowledged records must
 survive the failure of a minority of the nodes, but only if the others have fully recovered.
 """
 
-import random
+import subprocess
 import time
+from contextlib import suppress
+from random import Random
 
-from admin import AdminError
-from faults import DURATIONS_S, FAULTS, Majority, Transfer, Wipe
+from harness import wait_until
+from harness.wire_admin import WireAdmin
 
-# Time for all replicas to be in sync after a fault. It covers Kafka's session timeout and the start
-# of a JVM on a busy machine.
+from .clients.journal import now
+from .cluster import REPLICATION_FACTOR
+from .faults import FAULTS, transfer_leaders
+
+# This covers Kafka's session timeout and the start of a JVM on a busy machine.
 RECOVERY_TIMEOUT_S = 180
 # A node that is still out of sync this long after a full disk is restarted, because Kafka takes the
 # log directory offline until then.
 RESTART_AFTER_FULL_DISK_S = 20
 BETWEEN_FAULTS_S = (1, 5)
-# The probabilities that a fault targets a leader or coordinator, and that leaders are transferred
-# during a fault.
-KEY_NODE_PROBABILITY, TRANSFER_PROBABILITY = 0.6, 0.2
+# The limit for a short fault. It is enough for Millrace to detect a failure and to elect leaders.
+SHORT_FAULT_S = 4
+# The probability that a fault targets the active controller, a coordinator or a partition leader.
+KEY_NODE_PROBABILITY = 0.6
+# The probability that leaders are transferred during another fault.
+TRANSFER_PROBABILITY = 0.2
+POLL_INTERVAL_S = 0.2
 
 
 class Nemesis:
-    def __init__(
-        self,
-        cluster,
-        admin,
-        topics,
-        replication,
-        groups,
-        journal,
-        seed,
-        weights,
-        majority,
-        target_count=None,
-    ):
-        self.cluster, self.network, self.admin, self.topics, self.replication = (
-            cluster,
-            cluster.network,
-            admin,
-            topics,
-            replication,
-        )
-        self.groups, self.journal, self.random, self.majority, self.target_count = (
-            groups,
-            journal,
-            random.Random(seed),
-            majority,
-            target_count,
-        )
-        self.weights = {
-            name: weights.get(name, fault.weight)
-            for name, fault in FAULTS.items()
-            if self.is_supported(fault)
-        }
+    def __init__(self, scenario, cluster, workload, journal):
+        self.cluster, self.network, self.admin = cluster, cluster.network, WireAdmin(cluster)
+        self.topics = [*workload.topics, *workload.INTERNAL_TOPICS]
+        # Descriptions of the nodes that exited, ignored SIGTERM or did not recover.
         self.problems = []
+        self._scenario, self._workload, self._journal = scenario, workload, journal
+        self._random = Random(scenario.seed)
 
-    def is_supported(self, fault):
-        can_drain = self.cluster.system.has_balancer and len(self.cluster.nodes) > self.replication
-        return (
-            (self.network.can_partition or not fault.needs_partitions)
-            and (self.cluster.disks or not fault.needs_loop_devices)
-            and (self.network.can_slow() or not fault.needs_traffic_control)
-            and (can_drain or not fault.needs_drain)
-        )
+    def schedule(self):
+        """Yields the names of the faults to inject."""
+        scenario = self._scenario
+        deadline = time.monotonic() + scenario.seconds
+        yield from self._random.sample(scenario.faults, len(scenario.faults))
+        weights = {name: fault.weight for name, fault in FAULTS.items()}
+        if self.cluster.system.name != "millrace" or scenario.nodes <= REPLICATION_FACTOR:
+            del weights["drain"]
+        weights |= scenario.weights
+        while time.monotonic() < deadline:
+            yield from self._random.choices(list(weights), list(weights.values()))
+
+    def run_fault(self, name):
+        """Injects a fault and heals it. Raises TimeoutError if the cluster does not recover."""
+        # The draws that depend on the cluster's responses must not affect later faults.
+        fault, random = FAULTS[name], Random(self._random.getrandbits(64))
+        duration_s, rest_s = random.uniform(*fault.duration_s), random.uniform(*BETWEEN_FAULTS_S)
+        if not self._scenario.seconds:
+            duration_s = max(min(duration_s, SHORT_FAULT_S), min(fault.duration_s))
+            rest_s = min(BETWEEN_FAULTS_S)
+        transfers_leaders = fault.has_targets and random.random() < TRANSFER_PROBABILITY
+        targets = self._choose_targets(name, random) if fault.has_targets else []
+        target_ids = ",".join(str(node.id) for node in targets) or "-"
+
+        self.log(f"{name} {target_ids} for {duration_s:.0f} s")
+        self._journal.write("n", name, "begin", now(), target_ids)
+        with fault.inject(self, targets, random):
+            heal_at = time.monotonic() + duration_s
+            if transfers_leaders:
+                self.sleep(duration_s / 3)
+                self.log("transferring leaders during the fault")
+                transfer_leaders(self, random)
+            self.sleep(heal_at - time.monotonic())
+        self._journal.write("n", name, "end", now())
+        self.await_recovery(had_full_disk=targets if name == "full-disk" else ())
+        self._journal.write("n", name, "healed", now())
+        self.sleep(rest_s)
+
+    def await_recovery(self, had_full_disk=()):
+        def is_recovered():
+            for node in self.cluster.nodes.values():
+                if node.process.poll() is not None:
+                    if node not in had_full_disk:
+                        self._check_running(node)
+                    node.start(wait=False)
+            return not self.admin.sync_problem(self.topics)
+
+        description = "all replicas are in sync"
+        if had_full_disk:
+            try:
+                self.wait_until(description, is_recovered, RESTART_AFTER_FULL_DISK_S)
+            except TimeoutError:
+                for node in had_full_disk:
+                    self.log(f"restarting node {node.id}, which is not in sync after a full disk")
+                    self.stop(node)
+        self.wait_until(description, is_recovered, RECOVERY_TIMEOUT_S)
 
     def log(self, text):
-        print("#", time.strftime("%H:%M:%S"), text, flush=True)
+        print(time.strftime("%T"), text, flush=True)
 
-    def report_problem(self, description):
-        """Records a misbehavior of the cluster, which fails the test."""
-        self.log(description)
-        self.problems.append(description)
+    def wait_until(self, description, condition, timeout_s=60):
+        """Waits while the workload goes on starting and stopping its clients."""
 
-    def accepted(self, description, errors):
-        """Returns whether a request succeeded, and logs its errors otherwise.
+        def poll():
+            self._workload.poll()
+            return condition()
 
-        Errors are expected during faults and do not fail the test. An unsupported request shows up
-        in the log as an error on every attempt.
-        """
+        return wait_until(description, poll, timeout_s, POLL_INTERVAL_S)
+
+    def sleep(self, seconds):
+        end = time.monotonic() + seconds
+        while time.monotonic() < end:
+            self._workload.poll()
+            time.sleep(POLL_INTERVAL_S)
+
+    def others(self, targets):
+        return [node for node in self.cluster.nodes.values() if node not in targets]
+
+    def kill(self, node):
+        self._check_running(node)
+        node.kill()
+
+    def stop(self, node):
+        self._check_running(node)
+        try:
+            node.stop()
+        except subprocess.TimeoutExpired:
+            self.problems.append(f"node {node.id} did not exit after SIGTERM")
+            node.kill()
+
+    def partitions(self):
+        def describe():
+            with suppress(OSError):
+                return self.admin.partitions(self.topics)
+
+        return self.wait_until("a broker describes the topics", describe)
+
+    def try_request(self, request, *arguments):
+        """Returns whether an admin request succeeded. Errors are normal during a fault."""
+        try:
+            errors = request(*arguments)
+        except OSError as error:
+            errors = [error]
         if errors:
-            self.log(
-                f"{description} was rejected: {errors[0]}"
-                + (f", and {len(errors) - 1} more" if len(errors) > 1 else "")
-            )
+            self.log(f"{request.__name__} had {len(errors)} errors, such as {errors[0]}")
         return not errors
 
-    def try_admin_call(self, call):
-        try:
-            return call()
-        except AdminError as error:
-            self.log(f"an admin request failed: {error}")
-            return None
+    def _check_running(self, node):
+        if (code := node.process.poll()) is not None:
+            self.problems.append(f"node {node.id} exited with {code}:\n{node.log_tail(5)}")
 
-    def write(self, *fields):
-        self.journal.write("n", *fields)
-        self.journal.flush()
-
-    def run(self, seconds, on_tick):
-        """Injects faults for `seconds`, calling `on_tick` regularly. Returns their count."""
-        self.on_tick, until = on_tick, time.monotonic() + seconds
-        count = 0
-        while time.monotonic() < until:
-            self.run_one_fault()
-            count += 1
-            self.wait(self.random.uniform(*BETWEEN_FAULTS_S))
-        return count
-
-    def run_without_faults(self, seconds, on_tick):
-        self.on_tick = on_tick
-        self.wait(seconds)
-        return 0
-
-    def wait(self, seconds):
-        until = time.monotonic() + seconds
-        while time.monotonic() < until:
-            self.on_tick()
-            time.sleep(min(0.2, max(0.0, until - time.monotonic())))
-
-    def run_one_fault(self):
-        # The random draws do not depend on the cluster's responses, so a seed always produces the
-        # same sequence of faults.
-        if self.random.random() < self.majority:
-            kind, size = Majority, len(self.cluster.nodes) // 2 + 1
-        else:
-            kind = FAULTS[self.random.choices(list(self.weights), list(self.weights.values()))[0]]
-            size = self.random.randint(1, max(1, (len(self.cluster.nodes) - 1) // 2))
-        if kind is Wipe:
+    def _choose_targets(self, name, random):
+        nodes = random.sample(list(self.cluster.nodes.values()), len(self.cluster.nodes))
+        if name == "majority":
+            count = len(nodes) // 2 + 1
+        elif name == "wipe":
             # A minority of the nodes can hold a majority of a partition's replicas. Wiping all of
             # those could legitimately lose records.
-            size = min(size, max(1, (self.replication - 1) // 2))
-        if self.target_count:
-            size = min(self.target_count, len(self.cluster.nodes))
-        duration, target_draw, transfer_draw = (
-            self.random.uniform(*DURATIONS_S[kind.name]),
-            self.random.random(),
-            self.random.random(),
+            count = (REPLICATION_FACTOR - 1) // 2
+        else:
+            count = random.randint(1, (len(nodes) - 1) // 2)
+        lookups = (
+            self.admin.active_controller,
+            lambda: self.admin.coordinator(next(iter(self._workload.GROUPS))),
+            lambda: self.partitions()[self.topics[0], 0].leader,
         )
-        order = self.random.sample(sorted(self.cluster.nodes), len(self.cluster.nodes))
-        target = self.pick_key_node(target_draw) or order[0]
-        targets = [target, *(node for node in order if node != target)][:size]
-        fault = kind(self, targets if kind.takes_targets else [])
-        target_list = ",".join(map(str, sorted(fault.targets))) or "-"
-        self.log(f"{kind.name} {target_list} for {duration:.0f} s")
-        self.write(kind.name, "begin", f"{time.monotonic():.6f}", target_list)
-        started = time.monotonic()
-        try:
-            self.try_admin_call(fault.inject)
-            if kind.takes_targets and transfer_draw < TRANSFER_PROBABILITY:
-                self.wait(duration / 3)
-                self.log("transferring leaders during the fault")
-                self.try_admin_call(Transfer(self, []).inject)
-            self.wait(duration - (time.monotonic() - started))
-        finally:
-            self.check_unexpected_exits(fault)
-            fault.heal()
-        self.write(kind.name, "end", f"{time.monotonic():.6f}")
-        self.recover(fault)
-        self.write(kind.name, "healed", f"{time.monotonic():.6f}")
-
-    def pick_key_node(self, draw):
-        """Returns the active controller, a group coordinator or a partition leader.
-
-        Returns None if the draw calls for a random node, or if the lookup fails.
-        """
-        if draw >= KEY_NODE_PROBABILITY:
-            return None
-        choice = int(draw / KEY_NODE_PROBABILITY * 3)
-        try:
-            if choice == 0:
-                return self.admin.metadata_leader()
-            if choice == 1:
-                return self.admin.coordinator(self.groups[0])
-            leader, _, _ = next(iter(self.admin.topics(self.topics[:1]).values()))
-            return leader if leader in self.cluster.nodes else None
-        except AdminError:
-            return None
-
-    def check_unexpected_exits(self, fault):
-        for number, node in self.cluster.nodes.items():
-            if node.process.poll() is not None and not (
-                number in fault.targets
-                and fault.name in ("kill", "majority", "restart", "wipe", "last-copy")
-            ):
-                if fault.name == "full-disk" and number in fault.targets:
-                    self.log(
-                        f"node {number} exited with {node.process.returncode} while its disk was "
-                        "full"
-                    )
-                else:
-                    self.report_problem(
-                        f"node {number} exited unexpectedly with {node.process.returncode} during "
-                        f"{fault.name} {fault.targets}"
-                    )
-
-    def recover(self, fault):
-        started, restarted = time.monotonic(), False
-        while True:
-            for number, node in self.cluster.nodes.items():
-                if not node.running():
-                    if fault.name != "full-disk":
-                        self.report_problem(
-                            f"node {number} exited unexpectedly with {node.process.returncode} "
-                            f"after {fault.name} {fault.targets}"
-                        )
-                    self.cluster.start(number)
-            self.on_tick()
-            problem = self.admin.sync_problem(self.topics)
-            elapsed = time.monotonic() - started
-            if not problem:
-                self.log(f"in sync again after {elapsed:.1f} s")
-                return
-            if fault.name == "full-disk" and elapsed > RESTART_AFTER_FULL_DISK_S and not restarted:
-                restarted = True
-                self.log("still not in sync after freeing disk space; restarting the node")
-                for number in fault.targets:
-                    self.cluster.stop(number)
-                    self.cluster.start(number)
-            if elapsed > RECOVERY_TIMEOUT_S:
-                self.report_problem(
-                    f"not in sync within {RECOVERY_TIMEOUT_S} s of the end of {fault.name} "
-                    f"{fault.targets}: {problem}"
-                )
-                return
-            time.sleep(0.3)
+        if random.random() < KEY_NODE_PROBABILITY:
+            with suppress(OSError):
+                key_node_id = random.choice(lookups)()
+                nodes.sort(key=lambda node: node.id != key_node_id)
+        return nodes[: self._scenario.targets or count]

@@ -1,9 +1,11 @@
 """Injects each kind of violation into a small history and expects exactly those findings."""
 
-import unittest
+import pytest
 
-from checker import check
-from history import History
+from .checker import check
+from .history import History
+
+pytestmark = pytest.mark.quick
 
 # Two records that are acknowledged, read by a consumer and present in the final read.
 VALID = """
@@ -39,177 +41,207 @@ def replaced(line, to, text=VALID):
     return text.replace(line + "\n", to + "\n")
 
 
-class Checker(unittest.TestCase):
-    def assert_valid(self, text):
-        self.assertEqual({}, violations(text))
+def test_valid_history_passes():
+    assert violations(VALID) == {}
 
-    def assert_finds(self, text, **expected):
-        self.assertEqual(expected, violations(text))
 
-    def test_valid_history_passes(self):
-        self.assert_valid(VALID)
-
-    def test_record_with_unknown_outcome_may_be_present_or_absent(self):
-        unknown = VALID + "s t-0 a 2\nu t-0 a 2 3.0 timed out\n"
-        self.assert_valid(unknown)
-        self.assert_valid(
-            replaced("e last t-0 2 9.0", "r last t-0 2 a 2\ne last t-0 3 9.0", unknown)
-        )
-
-    def test_an_acknowledged_record_that_is_absent_is_lost(self):
-        self.assert_finds(VALID + "s t-0 a 2\na t-0 a 2 2 3.0\n", lost=1)
-
-    def test_acknowledged_record_missing_from_the_final_read_is_lost(self):
-        self.assert_finds(without("r last t-0 0 a 0"), lost=1, vanished=1, skipped=1)
-
-    def test_another_record_in_place_of_an_acknowledged_one_is_a_loss(self):
-        text = without(
-            "r reader t-0 1 a 1",
-            replaced("r last t-0 1 a 1", "r last t-0 1 b 0", VALID + "s t-0 b 0\n"),
-        )
-        self.assert_finds(text, lost=1, inconsistent=1)
-
-    def test_duplicate_acknowledged_without_an_offset_must_be_in_the_log(self):
-        self.assert_valid(replaced("a t-0 a 1 1 2.0", "w t-0 a 1 2.0"))
-        self.assert_finds(VALID + "s t-0 a 2\nw t-0 a 2 3.0\n", lost=1)
-
-    def test_a_record_at_two_offsets_is_duplicated(self):
-        self.assert_finds(
-            replaced("e last t-0 2 9.0", "r last t-0 2 a 1\ne last t-0 3 9.0"), duplicated=1
-        )
-
-    def test_acknowledgment_at_another_offset_is_a_duplicate_and_a_loss(self):
-        self.assert_finds(replaced("a t-0 a 1 1 2.0", "a t-0 a 1 7 2.0"), duplicated=1, lost=1)
-
-    def test_delivery_failure_excuses_duplicates_but_not_loss(self):
-        text = (
-            replaced("e last t-0 2 9.0", "r last t-0 2 a 1\ne last t-0 3 9.0")
-            + "s t-1 a 0\nu t-1 a 0 3.0 timed out\ne last t-1 0 9.0\n"
-        )
-        self.assert_valid(text)
-        self.assert_finds(text + "s t-0 a 2\na t-0 a 2 3 4.0\n", lost=1)
-
-    def test_a_read_that_differs_from_another_is_inconsistent(self):
-        self.assert_finds(
-            replaced("r reader t-0 1 a 1", "r reader t-0 1 b 0", VALID + "s t-0 b 0\n"),
-            inconsistent=1,
-        )
-
-    def test_read_record_missing_from_the_final_read_has_vanished(self):
-        self.assert_finds(
-            VALID + "s t-0 a 2\nu t-0 a 2 3.0 timed out\nr reader t-0 2 a 2\n", vanished=1
-        )
-
-    def test_a_later_record_before_an_earlier_one_is_reordered(self):
-        text = VALID
-        for line in ("r reader t-0 0 a 0", "r last t-0 0 a 0"):
-            text = replaced(line, line.replace("a 0", "a 2"), text)
-        text = without("a t-0 a 0 0 1.0", text) + "s t-0 a 2\n"
-        self.assert_finds(text, reordered=1)
-
-    def test_acknowledgments_out_of_order_are_reordered(self):
-        text = replaced(
-            "a t-0 a 0 0 1.0", "a t-0 a 0 1 1.0", replaced("a t-0 a 1 1 2.0", "a t-0 a 1 0 2.0")
-        )
-        self.assert_finds(text, reordered=1, lost=2, inconsistent=2, duplicated=2)
-
-    def test_order_is_checked_per_producer(self):
-        self.assert_valid(VALID.replace(" a 1", " b 0"))
-
-    def test_a_reader_that_goes_back_is_not_monotonic(self):
-        self.assert_finds(VALID + "r reader t-0 0 a 0\n", non_monotonic_read=1)
-
-    def test_reader_that_misses_a_record_has_skipped_it(self):
-        self.assert_finds(without("r reader t-0 0 a 0"), skipped=1)
-
-    def test_a_reader_that_begins_later_skips_nothing(self):
-        self.assert_valid(
-            replaced("p reader t-0 0", "p reader t-0 1", without("r reader t-0 0 a 0"))
-        )
-
-    def test_offset_that_never_held_a_record_is_not_skipped(self):
-        text = VALID
-        for line in ("r reader t-0 1 a 1", "r last t-0 1 a 1", "a t-0 a 1 1 2.0"):
-            text = replaced(
-                line, line.replace("1 a 1", "2 a 1").replace("a 1 1 2.0", "a 1 2 2.0"), text
-            )
-        self.assert_valid(replaced("e last t-0 2 9.0", "e last t-0 3 9.0", text))
-
-    def test_final_reader_must_reach_the_end(self):
-        self.assert_finds(without("e last t-0 2 9.0"), unfinished=1)
-        self.assert_finds(VALID.split("o last final")[0], unfinished=1)
-
-    def test_record_that_was_never_sent_is_a_phantom(self):
-        self.assert_finds(without("s t-0 a 1"), phantom=1)
-
-    def test_record_whose_send_failed_is_a_phantom(self):
-        self.assert_finds(
-            replaced("a t-0 a 1 1 2.0", "f t-0 a 1 2.0 not enough replicas"), phantom=1
-        )
-
-    def test_out_of_range_position_is_a_reset(self):
-        self.assert_finds(VALID + "x reader t-0 2 3.0 out of range\n", reset=1)
-
-    def test_violation_detected_by_a_client_is_reported(self):
-        self.assert_finds(VALID + "v 3.0 t-0 at 7: corrupt record\n", broken=1)
-
-    def test_incomplete_last_line_is_ignored(self):
-        self.assertEqual(
-            {},
-            check(
-                History().read((VALID.strip() + "\na t-0 a 1").splitlines(keepends=True))
-            ).found(),
-        )
-
-    # Consumer groups
-
-    GROUP = (
-        VALID
-        + "o m group:g\np m t-0 0\nr m t-0 0 a 0\nr m t-0 1 a 1\nc g t-0 1 3.0 3.1 m\nc g t-0 2 4.0 4.1 m\n"
+def test_record_with_unknown_outcome_may_be_present_or_absent():
+    unknown = VALID + "s t-0 a 2\nu t-0 a 2 3.0 timed out\n"
+    assert violations(unknown) == {}
+    assert (
+        violations(replaced("e last t-0 2 9.0", "r last t-0 2 a 2\ne last t-0 3 9.0", unknown))
+        == {}
     )
 
-    def test_group_that_reads_and_commits_passes(self):
-        self.assert_valid(self.GROUP + "g g t-0 2 5.0 5.1 n\n")
 
-    def test_an_offset_below_an_acknowledged_commit_is_stale(self):
-        self.assert_finds(self.GROUP + "g g t-0 1 5.0 5.1 n\n", stale_commit=1)
+def test_an_acknowledged_record_that_is_absent_is_lost():
+    assert violations(VALID + "s t-0 a 2\na t-0 a 2 2 3.0\n") == {"lost": 1}
 
-    def test_no_offset_at_all_after_a_commit_is_stale(self):
-        self.assert_finds(self.GROUP + "g g t-0 -1 5.0 5.1 n\n", stale_commit=1)
 
-    def test_fetch_concurrent_with_a_commit_may_return_either_offset(self):
-        self.assert_valid(self.GROUP + "g g t-0 1 4.05 5.1 n\n")
-        self.assert_valid(self.GROUP + "g g t-0 2 4.05 5.1 n\n")
+def test_acknowledged_record_missing_from_the_final_read_is_lost():
+    assert violations(without("r last t-0 0 a 0")) == {"lost": 1, "vanished": 1, "skipped": 1}
 
-    def test_an_older_commit_that_is_acknowledged_later_does_not_hide_the_newer(self):
-        self.assert_finds(self.GROUP + "c g t-0 1 5.0 5.1 m\ng g t-0 1 6.0 6.1 n\n", stale_commit=1)
 
-    def test_a_commit_that_was_sent_again_may_come_late(self):
-        resent = replaced("c g t-0 1 3.0 3.1 m", "c g t-0 1 2.0 3.1 m", self.GROUP)
-        self.assert_valid(resent + "g g t-0 1 6.0 6.1 n\n")
-        self.assert_finds(resent + "g g t-0 0 6.0 6.1 n\n", stale_commit=1)
+def test_another_record_in_place_of_an_acknowledged_one_is_a_loss():
+    text = without(
+        "r reader t-0 1 a 1",
+        replaced("r last t-0 1 a 1", "r last t-0 1 b 0", VALID + "s t-0 b 0\n"),
+    )
+    assert violations(text) == {"lost": 1, "inconsistent": 1}
 
-    def test_commits_before_a_late_commit_are_ignored(self):
-        resent = replaced("c g t-0 1 3.0 3.1 m", "c g t-0 1 2.0 3.1 m", self.GROUP)
-        rewound = resent + "g g t-0 1 6.0 6.1 n\nc g t-0 1 6.2 6.3 n\ng g t-0 1 6.4 6.5 n\n"
-        self.assert_valid(rewound)
-        self.assert_finds(rewound + "g g t-0 0 6.6 6.7 n\n", stale_commit=1)
 
-    def test_a_commit_that_was_not_acknowledged_may_come_late(self):
-        self.assert_valid(self.GROUP + "d g t-0 0 3.5 3.6 m\ng g t-0 0 6.0 6.1 n\n")
-        self.assert_finds(self.GROUP + "d g t-0 0 7.0 7.1 m\ng g t-0 0 6.0 6.1 n\n", stale_commit=1)
+def test_duplicate_acknowledged_without_an_offset_must_be_in_the_log():
+    assert violations(replaced("a t-0 a 1 1 2.0", "w t-0 a 1 2.0")) == {}
+    assert violations(VALID + "s t-0 a 2\nw t-0 a 2 3.0\n") == {"lost": 1}
 
-    def test_commit_beyond_the_end_of_the_log_is_reported(self):
-        self.assert_finds(self.GROUP + "c g t-0 3 5.0 5.1 m\n", stale_commit=1)
 
-    def test_committed_record_that_no_member_received_is_unread(self):
-        self.assert_finds(
-            replaced("p m t-0 0", "p m t-0 1", without("r m t-0 0 a 0", self.GROUP)), unread=1
+def test_a_record_at_two_offsets_is_duplicated():
+    assert violations(replaced("e last t-0 2 9.0", "r last t-0 2 a 1\ne last t-0 3 9.0")) == {
+        "duplicated": 1
+    }
+
+
+def test_acknowledgment_at_another_offset_is_a_duplicate_and_a_loss():
+    assert violations(replaced("a t-0 a 1 1 2.0", "a t-0 a 1 7 2.0")) == {
+        "duplicated": 1,
+        "lost": 1,
+    }
+
+
+def test_delivery_failure_excuses_duplicates_but_not_loss():
+    text = (
+        replaced("e last t-0 2 9.0", "r last t-0 2 a 1\ne last t-0 3 9.0")
+        + "s t-1 a 0\nu t-1 a 0 3.0 timed out\ne last t-1 0 9.0\n"
+    )
+    assert violations(text) == {}
+    assert violations(text + "s t-0 a 2\na t-0 a 2 3 4.0\n") == {"lost": 1}
+
+
+def test_a_read_that_differs_from_another_is_inconsistent():
+    assert violations(
+        replaced("r reader t-0 1 a 1", "r reader t-0 1 b 0", VALID + "s t-0 b 0\n")
+    ) == {"inconsistent": 1}
+
+
+def test_read_record_missing_from_the_final_read_has_vanished():
+    assert violations(VALID + "s t-0 a 2\nu t-0 a 2 3.0 timed out\nr reader t-0 2 a 2\n") == {
+        "vanished": 1
+    }
+
+
+def test_a_later_record_before_an_earlier_one_is_reordered():
+    text = VALID
+    for line in ("r reader t-0 0 a 0", "r last t-0 0 a 0"):
+        text = replaced(line, line.replace("a 0", "a 2"), text)
+    text = without("a t-0 a 0 0 1.0", text) + "s t-0 a 2\n"
+    assert violations(text) == {"reordered": 1}
+
+
+def test_acknowledgments_out_of_order_are_reordered():
+    text = replaced(
+        "a t-0 a 0 0 1.0", "a t-0 a 0 1 1.0", replaced("a t-0 a 1 1 2.0", "a t-0 a 1 0 2.0")
+    )
+    assert violations(text) == {"reordered": 1, "lost": 2, "inconsistent": 2, "duplicated": 2}
+
+
+def test_order_is_checked_per_producer():
+    assert violations(VALID.replace(" a 1", " b 0")) == {}
+
+
+def test_a_reader_that_goes_back_is_not_monotonic():
+    assert violations(VALID + "r reader t-0 0 a 0\n") == {"non_monotonic_read": 1}
+
+
+def test_reader_that_misses_a_record_has_skipped_it():
+    assert violations(without("r reader t-0 0 a 0")) == {"skipped": 1}
+
+
+def test_a_reader_that_begins_later_skips_nothing():
+    assert (
+        violations(replaced("p reader t-0 0", "p reader t-0 1", without("r reader t-0 0 a 0")))
+        == {}
+    )
+
+
+def test_offset_that_never_held_a_record_is_not_skipped():
+    text = VALID
+    for line in ("r reader t-0 1 a 1", "r last t-0 1 a 1", "a t-0 a 1 1 2.0"):
+        text = replaced(
+            line, line.replace("1 a 1", "2 a 1").replace("a 1 1 2.0", "a 1 2 2.0"), text
         )
-
-    def test_uncommitted_records_need_not_be_read(self):
-        self.assert_valid(without("c g t-0 2 4.0 4.1 m", without("r m t-0 1 a 1", self.GROUP)))
+    assert violations(replaced("e last t-0 2 9.0", "e last t-0 3 9.0", text)) == {}
 
 
-if __name__ == "__main__":
-    unittest.main()
+def test_final_reader_must_reach_the_end():
+    assert violations(without("e last t-0 2 9.0")) == {"unfinished": 1}
+    assert violations(VALID.split("o last final")[0]) == {"unfinished": 1}
+
+
+def test_record_that_was_never_sent_is_a_phantom():
+    assert violations(without("s t-0 a 1")) == {"phantom": 1}
+
+
+def test_record_whose_send_failed_is_a_phantom():
+    assert violations(replaced("a t-0 a 1 1 2.0", "f t-0 a 1 2.0 not enough replicas")) == {
+        "phantom": 1
+    }
+
+
+def test_out_of_range_position_is_a_reset():
+    assert violations(VALID + "x reader t-0 2 3.0 out of range\n") == {"reset": 1}
+
+
+def test_violation_detected_by_a_client_is_reported():
+    assert violations(VALID + "v 3.0 t-0 at 7: corrupt record\n") == {"broken": 1}
+
+
+def test_incomplete_last_line_is_ignored():
+    assert (
+        check(History().read((VALID.strip() + "\na t-0 a 1").splitlines(keepends=True))).found()
+        == {}
+    )
+
+
+# Consumer groups
+
+GROUP = f"""{VALID}
+o m group:g
+p m t-0 0
+r m t-0 0 a 0
+r m t-0 1 a 1
+c g t-0 1 3.0 3.1 m
+c g t-0 2 4.0 4.1 m
+"""
+
+
+def test_group_that_reads_and_commits_passes():
+    assert violations(GROUP + "g g t-0 2 5.0 5.1 n\n") == {}
+
+
+def test_an_offset_below_an_acknowledged_commit_is_stale():
+    assert violations(GROUP + "g g t-0 1 5.0 5.1 n\n") == {"stale_commit": 1}
+
+
+def test_no_offset_at_all_after_a_commit_is_stale():
+    assert violations(GROUP + "g g t-0 -1 5.0 5.1 n\n") == {"stale_commit": 1}
+
+
+def test_fetch_concurrent_with_a_commit_may_return_either_offset():
+    assert violations(GROUP + "g g t-0 1 4.05 5.1 n\n") == {}
+    assert violations(GROUP + "g g t-0 2 4.05 5.1 n\n") == {}
+
+
+def test_an_older_commit_that_is_acknowledged_later_does_not_hide_the_newer():
+    assert violations(GROUP + "c g t-0 1 5.0 5.1 m\ng g t-0 1 6.0 6.1 n\n") == {"stale_commit": 1}
+
+
+def test_a_commit_that_was_sent_again_may_come_late():
+    resent = replaced("c g t-0 1 3.0 3.1 m", "c g t-0 1 2.0 3.1 m", GROUP)
+    assert violations(resent + "g g t-0 1 6.0 6.1 n\n") == {}
+    assert violations(resent + "g g t-0 0 6.0 6.1 n\n") == {"stale_commit": 1}
+
+
+def test_commits_before_a_late_commit_are_ignored():
+    resent = replaced("c g t-0 1 3.0 3.1 m", "c g t-0 1 2.0 3.1 m", GROUP)
+    rewound = resent + "g g t-0 1 6.0 6.1 n\nc g t-0 1 6.2 6.3 n\ng g t-0 1 6.4 6.5 n\n"
+    assert violations(rewound) == {}
+    assert violations(rewound + "g g t-0 0 6.6 6.7 n\n") == {"stale_commit": 1}
+
+
+def test_a_commit_that_was_not_acknowledged_may_come_late():
+    assert violations(GROUP + "d g t-0 0 3.5 3.6 m\ng g t-0 0 6.0 6.1 n\n") == {}
+    assert violations(GROUP + "d g t-0 0 7.0 7.1 m\ng g t-0 0 6.0 6.1 n\n") == {"stale_commit": 1}
+
+
+def test_commit_beyond_the_end_of_the_log_is_reported():
+    assert violations(GROUP + "c g t-0 3 5.0 5.1 m\n") == {"stale_commit": 1}
+
+
+def test_committed_record_that_no_member_received_is_unread():
+    assert violations(replaced("p m t-0 0", "p m t-0 1", without("r m t-0 0 a 0", GROUP))) == {
+        "unread": 1
+    }
+
+
+def test_uncommitted_records_need_not_be_read():
+    assert violations(without("c g t-0 2 4.0 4.1 m", without("r m t-0 1 a 1", GROUP))) == {}

@@ -66,6 +66,13 @@ def ensure_installed(dependency):
     execute(REPOSITORY / "tools" / "deps.sh", dependency)
 
 
+def cargo(arguments, workspace=REPOSITORY, **variables):
+    """Runs cargo with the workspace's toolchain, and with further environment variables."""
+    toolchain = f"RUSTUP_TOOLCHAIN={execute(workspace / 'tools' / 'toolchain.sh')}"
+    assignments = [f"{name}={value}" for name, value in variables.items()]
+    execute("env", toolchain, *assignments, "cargo", *arguments.split(), cwd=workspace)
+
+
 def conda_prefix(package, version):
     return execute(REPOSITORY / "tools" / "conda.sh", package, version)
 

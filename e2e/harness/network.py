@@ -66,7 +66,10 @@ class Namespaces:
         return f"10.99.0.{node_id or 254}"
 
     def command(self, node_id, command):
-        return ["nsenter", f"--target={self._holders[node_id].pid}", "--net", *command]
+        # The process dies with the thread that starts it, even if the test is killed. It would
+        # otherwise keep its namespace and its file system alive.
+        enter = ["nsenter", f"--target={self._holders[node_id].pid}", "--net"]
+        return ["setpriv", "--pdeathsig=KILL", *enter, *command]
 
     def cut(self, sender, receiver):
         """Drops all packets from `sender` to `receiver`."""

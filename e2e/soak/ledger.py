@@ -41,7 +41,8 @@ class ReadLedger:
         """Checks and records one range that a member reported."""
         number, begin, end = event["partition"], event["begin"], event["end"]
         state = self.partitions[number]
-        context = f"partition {number}, offsets {begin} to {end}, {member} in generation {event['generation']}"
+        generation = event["generation"]
+        context = f"partition {number}, offsets {begin}-{end}, {member} in generation {generation}"
         self.check_owner(state, member, event, context)
         known = state.ends.get(begin)
         expired = False

@@ -1,112 +1,93 @@
-"""Samples the broker's resource usage from /proc and its metrics, and writes samples.csv."""
+"""Samples the broker's resource usage from /proc and from its metrics."""
 
-import csv
 import os
 import re
 import time
-import urllib.request
+from collections import Counter
+from contextlib import suppress
+from pathlib import Path
+from statistics import median
 
-COLUMNS = [
-    "second",
-    "rss_anon_mib",
-    "rss_mib",
-    "fds",
-    "threads",
-    "disk_mib",
-    "cpu_cores",
-    "produced_per_s",
-    "consumed_per_s",
-    "topics",
-    "partitions",
-    "connections",
-    "log_mib",
-    "families_mib",
-]
+from harness.server import http
+
 MIB = 1 << 20
-SERIES = re.compile(r"(\w+)(\{.*\})? (\S+)")
 PRODUCED = "millrace_topic_produced_records_total"
 # Count only topics that exist for the whole test, because deleting a topic removes its counter.
 LONG_LIVED_TOPICS = 'topic="soak-'
 
 
-def disk_bytes(directory):
+def disk_mib(node):
     """Sums allocated blocks instead of file lengths, because log segments are preallocated."""
-    total = 0
-    for parent, _, names in os.walk(directory):
+    blocks = 0
+    for parent, _, names in os.walk(node.settings["log.dirs"]):
         for name in names:
-            try:
-                total += os.lstat(os.path.join(parent, name)).st_blocks * 512
-            except FileNotFoundError:
-                pass  # The file was deleted during the walk.
-    return total
+            with suppress(FileNotFoundError):
+                blocks += Path(parent, name).lstat().st_blocks
+    return blocks * 512 / MIB
 
 
-class Broker:
-    def __init__(self, process_id, metrics, data):
-        self.process_id, self.metrics, self.data = process_id, metrics, data
-
-    def status(self):
-        with open(f"/proc/{self.process_id}/status") as lines:
-            return dict(line.rstrip("\n").split(":\t", 1) for line in lines if ":\t" in line)
-
-    def cpu_s(self):
-        with open(f"/proc/{self.process_id}/stat") as line:
-            # Fields 14 and 15 are the CPU times. Split after the name, which may contain spaces.
-            fields = line.read().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-    def scrape(self):
-        """Returns the metrics by name, summed over all labels."""
-        sums = {}
-        with urllib.request.urlopen(f"http://{self.metrics}/metrics", timeout=30) as response:
-            for line in response.read().decode().splitlines():
-                series = SERIES.fullmatch(line)
-                if series and (series[1] != PRODUCED or LONG_LIVED_TOPICS in series[2]):
-                    sums[series[1]] = sums.get(series[1], 0) + float(series[3])
-        return sums
-
-    def produced(self):
-        return self.scrape().get(PRODUCED, 0)
+def scrape(node):
+    """Returns the metrics by name, summed over all labels."""
+    text = http(f"http://{node.settings['millrace.metrics.listener']}/metrics").decode()
+    sums = Counter()
+    for name, labels, value in re.findall(r"^(\w+)(\{.*\})? (\S+)$", text, re.M):
+        if name != PRODUCED or LONG_LIVED_TOPICS in labels:
+            sums[name] += float(value)
+    return sums
 
 
 class Samples:
-    def __init__(self, broker, path):
-        self.broker, self.file = broker, open(path, "w", newline="")
-        self.rows, self.writer = [], csv.DictWriter(self.file, COLUMNS)
-        self.writer.writeheader()
-        self.started = self.sampled_at = time.monotonic()
-        self.cpu_s, self.produced, self.consumed = broker.cpu_s(), broker.produced(), None
+    """A table with a row for each call of `take`, which is also written to a CSV file."""
 
-    def take(self, consumed):
-        """Records one sample. `consumed` is the total number of records read so far."""
-        now, cpu_s, metrics, status = (
-            time.monotonic(),
-            self.broker.cpu_s(),
-            self.broker.scrape(),
-            self.broker.status(),
-        )
-        produced, elapsed = metrics.get(PRODUCED, 0), now - self.sampled_at
-        before = consumed if self.consumed is None else self.consumed
+    def __init__(self, node, workload, path):
+        self.rows = []
+        self._node, self._workload, self._path = node, workload, path
+        self._process = Path(f"/proc/{node.process.pid}")
+        self._started = self._sampled_at = time.monotonic()
+        self._totals = self._read_totals(scrape(node))
+
+    def take(self):
+        metrics, now = scrape(self._node), time.monotonic()
+        totals, elapsed_s = self._read_totals(metrics), now - self._sampled_at
+        status = dict(re.findall(r"(\w+):\s+(\d+)", (self._process / "status").read_text()))
         row = {
-            "second": round(now - self.started),
-            "rss_anon_mib": int(status["RssAnon"].split()[0]) / 1024,
-            "rss_mib": int(status["VmRSS"].split()[0]) / 1024,
-            "fds": len(os.listdir(f"/proc/{self.broker.process_id}/fd")),
+            "second": now - self._started,
+            "rss_anon_mib": int(status["RssAnon"]) / 1024,
+            "rss_mib": int(status["VmRSS"]) / 1024,
+            "open_files": len(os.listdir(self._process / "fd")),
             "threads": int(status["Threads"]),
-            "disk_mib": disk_bytes(self.broker.data) / MIB,
-            "cpu_cores": (cpu_s - self.cpu_s) / elapsed,
-            # The counter drops when the topics are deleted at the end of the test.
-            "produced_per_s": max(0, produced - self.produced) / elapsed,
-            "consumed_per_s": (consumed - before) / elapsed,
-            "topics": metrics.get("millrace_topics"),
-            "partitions": metrics.get("millrace_partitions"),
-            "connections": metrics.get("millrace_connections"),
-            "log_mib": metrics.get("millrace_log_size_bytes", 0) / MIB,
-            "families_mib": metrics.get("millrace_column_family_size_bytes", 0) / MIB,
+            "disk_mib": disk_mib(self._node),
+            **{f"{name}_per_s": (totals[name] - self._totals[name]) / elapsed_s for name in totals},
+            "topics": metrics["millrace_topics"],
+            "partitions": metrics["millrace_partitions"],
+            "connections": metrics["millrace_connections"],
+            "log_mib": metrics["millrace_log_size_bytes"] / MIB,
+            "families_mib": metrics["millrace_column_family_size_bytes"] / MIB,
         }
-        self.sampled_at, self.cpu_s, self.produced, self.consumed = now, cpu_s, produced, consumed
+        with self._path.open("a") as file:
+            if not self.rows:
+                print(*row, sep=",", file=file)
+            print(*(round(value, 2) for value in row.values()), sep=",", file=file)
         self.rows.append(row)
-        self.writer.writerow(
-            {k: round(v, 2) if isinstance(v, float) else v for k, v in row.items()}
-        )
-        self.file.flush()
+        self._sampled_at, self._totals = now, totals
+
+    def column(self, name):
+        return [row[name] for row in self.rows]
+
+    def quarter_medians(self, name):
+        values, count = self.column(name), len(self.rows)
+        return [median(values[n * count // 4 : (n + 1) * count // 4]) for n in range(4)]
+
+    def print_summary(self):
+        print("The median of each quarter of the run:")
+        for name in self.rows[0]:
+            print(f"{name:>16}", *(f"{value:12.2f}" for value in self.quarter_medians(name)))
+
+    def _read_totals(self, metrics):
+        # Fields 14 and 15 are the CPU times. Split after the name, which may contain spaces.
+        fields = (self._process / "stat").read_text().rpartition(")")[2].split()
+        return {
+            "cpu_s": (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK"),
+            "produced": metrics[PRODUCED],
+            "consumed": sum(self._workload.consumed()),
+        }

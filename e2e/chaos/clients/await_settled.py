@@ -1,4 +1,4 @@
-"""Usage: await_settled.py BOOTSTRAP JOURNAL NAME GROUP INPUT OUTPUT SECONDS
+"""Arguments: BOOTSTRAP JOURNAL NAME GROUP INPUT OUTPUT SECONDS
 
 Waits for at most SECONDS until the group has consumed all input and no transaction is open. Then
 records the state of every partition and the group's offsets, whether or not they have settled.
@@ -7,8 +7,9 @@ records the state of every partition and the group's offsets, whether or not the
 import sys
 import time
 
-from wire import WireClient
-from worker import Journal, partitions_of
+from harness.wire_client import WireClient
+
+from .journal import Journal, partitions_of
 
 BOOTSTRAP, JOURNAL, NAME, GROUP, INPUT, OUTPUT = sys.argv[1:7]
 deadline = time.monotonic() + float(sys.argv[7])

@@ -1,4 +1,4 @@
-"""Usage: copy_librdkafka.py BOOTSTRAP JOURNAL NAME TRANSACTIONAL_ID GROUP INPUT OUTPUT
+"""Arguments: BOOTSTRAP JOURNAL NAME TRANSACTIONAL_ID GROUP INPUT OUTPUT
 
 Writes one output record for each input record, and commits the input offsets in the same
 transaction (protocol V1). It aborts some transactions on purpose. After an error, it replaces its
@@ -13,16 +13,10 @@ from collections import Counter
 from contextlib import closing
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
-from worker import (
-    ABORT_PROBABILITY,
-    REQUEST_TIMEOUT_S,
-    TRANSACTION_TIMEOUT_S,
-    Journal,
-    encode,
-    partitions_of,
-    stopping,
-    watch_stdin,
-)
+from harness.client_pool import stopping, watch_stdin
+
+from .journal import Journal, encode, partitions_of
+from .settings import ABORT_PROBABILITY, REQUEST_TIMEOUT_S, TRANSACTION_TIMEOUT_S
 
 BOOTSTRAP, JOURNAL, NAME, TRANSACTIONAL_ID, GROUP, INPUT, OUTPUT = sys.argv[1:8]
 BATCH_S, MAX_BATCH_RECORDS = 0.2, 200

@@ -1,20 +1,19 @@
-"""Usage: load.py BOOTSTRAP JOURNAL TOPIC PARTITIONS MB_PER_SECOND
+"""Arguments: BOOTSTRAP TOPIC PARTITIONS MB_PER_SECOND
 
 Generates background load: writes 1 KB records to all partitions with acks=all.
 """
 
 import random
 import sys
-import time
 
 from confluent_kafka import Producer
-from worker import stopping, watch_stdin
+from harness.client_pool import Throttle, stopping, watch_stdin
 
-BOOTSTRAP, _, TOPIC = sys.argv[1:4]
-PARTITIONS, RATE = int(sys.argv[4]), float(sys.argv[5]) * 1000
+BOOTSTRAP, TOPIC = sys.argv[1:3]
+PARTITIONS, RATE = int(sys.argv[3]), float(sys.argv[4]) * 1000
 VALUE = random.Random(42).randbytes(1000)
-# Records are sent in ticks. After a stall, at most one second of missed ticks is made up.
-TICK_S = 0.02
+# The records are sent in bursts, 50 times per second.
+BURST = max(1, int(RATE / 50))
 
 watch_stdin()
 # Idempotence is off. With it, librdkafka allows only five requests in flight and busy-waits until
@@ -28,16 +27,15 @@ producer = Producer(
         "queue.buffering.max.kbytes": 16384,
     }
 )
-partition, due = 0, time.monotonic()
+partition, throttle = 0, Throttle(RATE, max_backlog_s=1)
 while not stopping.is_set():
-    for _ in range(int(RATE * TICK_S)):
+    for _ in range(BURST):
         try:
             producer.produce(TOPIC, VALUE, partition=partition)
         except BufferError:
             break
         partition = (partition + 1) % PARTITIONS
     producer.poll(0)
-    due = max(due + TICK_S, time.monotonic() - 1)
-    time.sleep(max(0.0, due - time.monotonic()))
+    throttle.wait(BURST)
 producer.purge()
 producer.flush(10)

@@ -1,4 +1,4 @@
-"""Usage: member.py BOOTSTRAP JOURNAL NAME TOPICS GROUP ASSIGNOR
+"""Arguments: BOOTSTRAP JOURNAL NAME TOPICS GROUP ASSIGNOR
 
 A consumer group member. ASSIGNOR is range, cooperative-sticky, or consumer (the KIP-848 protocol).
 The member fetches the committed offsets itself, so that it can journal where it starts reading. It
@@ -10,10 +10,12 @@ import sys
 import time
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-from worker import REQUEST_TIMEOUT_S, Journal, decode, now, partitions_of, stopping, watch_stdin
+from harness.client_pool import member_settings, stopping, watch_stdin
+
+from .journal import Journal, now, partitions_of
+from .settings import REQUEST_TIMEOUT_S, consumer_settings
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, GROUP, ASSIGNOR = sys.argv[1:7]
-CONSUMER_PROTOCOL = ASSIGNOR == "consumer"
 INCREMENTAL = ASSIGNOR != "range"
 COMMIT_INTERVAL_S = 0.5
 
@@ -105,27 +107,7 @@ def on_lost(_, partitions):
 
 watch_stdin()
 journal, partitions, owned, sessions = Journal(JOURNAL), partitions_of(TOPICS), {}, 0
-settings = {
-    "bootstrap.servers": BOOTSTRAP,
-    "group.id": GROUP,
-    "client.id": NAME,
-    "enable.auto.commit": False,
-    "auto.offset.reset": "error",
-    "check.crcs": True,
-    "fetch.wait.max.ms": 200,
-    "socket.timeout.ms": REQUEST_TIMEOUT_S * 1000,
-    "topic.metadata.refresh.interval.ms": 5000,
-    "log_level": 3,
-}
-settings |= (
-    {"group.protocol": "consumer"}
-    if CONSUMER_PROTOCOL
-    else {
-        "partition.assignment.strategy": ASSIGNOR,
-        "session.timeout.ms": 6000,
-        "heartbeat.interval.ms": 1000,
-    }
-)
+settings = consumer_settings(BOOTSTRAP, GROUP) | member_settings(ASSIGNOR) | {"client.id": NAME}
 if debug := os.environ.get("MEMBERS_DEBUG"):
     settings["debug"] = debug
 consumer = Consumer(settings)
@@ -150,17 +132,9 @@ while not stopping.is_set():
             print(f"{NAME}: {error}", file=sys.stderr, flush=True)
             if error.fatal():
                 sys.exit(f"{NAME} had a fatal error: {error}")
-        else:
-            name = f"{message.topic()}-{message.partition()}"
-            owner, record = owned.get(name), decode(name, message.value())
-            if record is None:
-                journal.violation(
-                    f"{NAME} read a corrupt record at offset {message.offset()} of {name}: "
-                    f"{message.value()[:60]}"
-                )
-            elif owner is not None:
-                journal.write("r", owner.session, name, message.offset(), *record)
-                owner.next = message.offset() + 1
+        elif owner := owned.get(f"{message.topic()}-{message.partition()}"):
+            journal.record_read(owner.session, message)
+            owner.next = message.offset() + 1
     if time.monotonic() > commit_at:
         commit()
         commit_at = time.monotonic() + COMMIT_INTERVAL_S

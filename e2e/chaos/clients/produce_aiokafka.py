@@ -1,4 +1,4 @@
-"""Usage: produce_aiokafka.py BOOTSTRAP JOURNAL NAME TOPICS RATE
+"""Arguments: BOOTSTRAP JOURNAL NAME TOPICS RATE
 
 Runs an idempotent aiokafka producer, and periodically replaces it with a new instance.
 """
@@ -9,17 +9,10 @@ import sys
 import time
 
 from aiokafka import AIOKafkaProducer
-from worker import (
-    LIFETIME_S,
-    PENDING_LIMIT,
-    REQUEST_TIMEOUT_S,
-    Journal,
-    RecordTracker,
-    Throttle,
-    partitions_of,
-    stopping,
-    watch_stdin,
-)
+from harness.client_pool import Throttle, stopping, watch_stdin
+
+from .journal import Journal, RecordTracker, partitions_of
+from .settings import LIFETIME_S, PENDING_LIMIT, REQUEST_TIMEOUT_S
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS = sys.argv[1:5]
 RATE = float(sys.argv[5])
@@ -91,12 +84,9 @@ async def main():
             count += 1
             current = await start_session(count)
             continue
-        remaining = throttle.next - time.monotonic()
-        if current.records.pending < PENDING_LIMIT and remaining <= 0:
+        await asyncio.sleep(throttle.reserve())
+        if current.records.pending < PENDING_LIMIT:
             await current.send()
-            throttle.record_sent()
-        else:
-            await asyncio.sleep(min(max(remaining, 0.01), 0.1))
         journal.flush()
     if current is not None:
         await current.stop()

@@ -1,4 +1,4 @@
-"""Usage: produce_kafka_python.py BOOTSTRAP JOURNAL NAME TOPICS RATE
+"""Arguments: BOOTSTRAP JOURNAL NAME TOPICS RATE
 
 Runs an idempotent kafka-python producer, and periodically replaces it with a new instance.
 """
@@ -7,18 +7,11 @@ import random
 import sys
 import time
 
+from harness.client_pool import Throttle, stopping, watch_stdin
 from kafka import KafkaProducer
-from worker import (
-    LIFETIME_S,
-    PENDING_LIMIT,
-    REQUEST_TIMEOUT_S,
-    Journal,
-    RecordTracker,
-    Throttle,
-    partitions_of,
-    stopping,
-    watch_stdin,
-)
+
+from .journal import Journal, RecordTracker, partitions_of
+from .settings import LIFETIME_S, PENDING_LIMIT, REQUEST_TIMEOUT_S
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS = sys.argv[1:5]
 RATE = float(sys.argv[5])
@@ -81,10 +74,10 @@ while not stopping.is_set():
         count += 1
         current = start_session(count)
         continue
-    if current.records.pending < PENDING_LIMIT and throttle.wait():
+    if current.records.pending < PENDING_LIMIT:
+        throttle.wait()
         current.send()
-        throttle.record_sent()
-    elif current.records.pending >= PENDING_LIMIT:
+    else:
         time.sleep(0.1)
     journal.flush()
 if current is not None:

@@ -1,4 +1,4 @@
-"""Usage: produce_librdkafka.py BOOTSTRAP JOURNAL NAME TOPICS RATE
+"""Arguments: BOOTSTRAP JOURNAL NAME TOPICS RATE
 
 Runs an idempotent librdkafka producer, and periodically replaces it with a new instance.
 """
@@ -8,17 +8,14 @@ import sys
 import time
 
 from confluent_kafka import KafkaException, Producer
-from worker import (
+from harness.client_pool import Throttle, stopping, watch_stdin
+
+from .journal import Journal, RecordTracker, partitions_of
+from .settings import (
     DELIVERY_TIMEOUT_S,
     LIFETIME_S,
     PENDING_LIMIT,
     REQUEST_TIMEOUT_S,
-    Journal,
-    RecordTracker,
-    Throttle,
-    partitions_of,
-    stopping,
-    watch_stdin,
 )
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS = sys.argv[1:5]
@@ -30,11 +27,8 @@ class ProducerSession:
 
     def __init__(self, number):
         self.records = RecordTracker(journal, f"{NAME}.{number}", partitions)
-        self.until, self.dead, self.had_delivery_failure = (
-            time.monotonic() + random.uniform(*LIFETIME_S),
-            False,
-            False,
-        )
+        self.until = time.monotonic() + random.uniform(*LIFETIME_S)
+        self.dead = self.had_delivery_failure = False
         self.producer = Producer(
             {
                 "bootstrap.servers": BOOTSTRAP,
@@ -101,9 +95,9 @@ while not stopping.is_set():
         count += 1
         sessions.append(ProducerSession(count))
         continue
-    if current.records.pending < PENDING_LIMIT and throttle.wait():
+    if current.records.pending < PENDING_LIMIT:
+        throttle.wait()
         current.send()
-        throttle.record_sent()
     for session in sessions:
         session.poll(0 if current.records.pending < PENDING_LIMIT else 0.1)
     sessions = [session for session in sessions if session is current or session.records.pending]

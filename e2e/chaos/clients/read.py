@@ -1,4 +1,4 @@
-"""Usage: read.py BOOTSTRAP JOURNAL NAME TOPICS ISOLATION RACK
+"""Arguments: BOOTSTRAP JOURNAL NAME TOPICS ISOLATION RACK
 
 Tails all partitions. The consumer is periodically replaced with a new one, which starts at the
 beginning or at an offset that was already read. RACK is the client.rack setting, or "-" for none.
@@ -9,16 +9,10 @@ import sys
 import time
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
-from worker import (
-    LIFETIME_S,
-    REQUEST_TIMEOUT_S,
-    Journal,
-    decode,
-    now,
-    partitions_of,
-    stopping,
-    watch_stdin,
-)
+from harness.client_pool import stopping, watch_stdin
+
+from .journal import Journal, now, partitions_of
+from .settings import LIFETIME_S, consumer_settings
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, ISOLATION, RACK = sys.argv[1:7]
 # The probability that a session starts at offset 0. It decreases once the average partition has
@@ -26,23 +20,6 @@ BOOTSTRAP, JOURNAL, NAME, TOPICS, ISOLATION, RACK = sys.argv[1:7]
 FULL_READ_PROBABILITY, SMALL_PARTITION_RECORDS = 0.4, 2000
 # Other sessions start up to this many records before the highest offset read so far.
 MAX_REWIND = 1000
-
-
-def settings():
-    rack = {} if RACK == "-" else {"client.rack": RACK}
-    return rack | {
-        "bootstrap.servers": BOOTSTRAP,
-        "group.id": NAME,
-        "enable.auto.commit": False,
-        "isolation.level": "read_" + ISOLATION,
-        # Retention is off, so an out-of-range position means a dirty read or a wrong response.
-        "auto.offset.reset": "error",
-        "check.crcs": True,
-        "fetch.wait.max.ms": 200,
-        "socket.timeout.ms": REQUEST_TIMEOUT_S * 1000,
-        "topic.metadata.refresh.interval.ms": 5000,
-        "log_level": 3,
-    }
 
 
 def start_offsets(count):
@@ -66,7 +43,8 @@ def run_session(count):
     starts = start_offsets(count)
     for partition, offset in starts.items():
         journal.write("p", name, partition, offset)
-    consumer = Consumer(settings())
+    rack = {} if RACK == "-" else {"client.rack": RACK}
+    consumer = Consumer(consumer_settings(BOOTSTRAP, NAME, ISOLATION) | rack)
     consumer.assign(
         [TopicPartition(*partitions[partition], offset) for partition, offset in starts.items()]
     )
@@ -82,14 +60,7 @@ def run_session(count):
                     )
                     until = 0
                 continue
-            record = decode(partition, message.value())
-            if record is None:
-                journal.violation(
-                    f"{name} read a corrupt record at offset {message.offset()} of {partition}: "
-                    f"{message.value()[:60]}"
-                )
-                continue
-            journal.write("r", name, partition, message.offset(), *record)
+            journal.record_read(name, message)
             reached[partition] = message.offset() + 1
             ends[partition] = max(ends.get(partition, 0), message.offset() + 1)
         journal.flush()

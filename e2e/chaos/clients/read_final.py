@@ -1,4 +1,4 @@
-"""Usage: read_final.py BOOTSTRAP JOURNAL NAME TOPICS ISOLATION SECONDS
+"""Arguments: BOOTSTRAP JOURNAL NAME TOPICS ISOLATION SECONDS
 
 Reads every partition once, from offset 0 to the high watermark, within SECONDS.
 """
@@ -7,7 +7,9 @@ import sys
 import time
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-from worker import REQUEST_TIMEOUT_S, Journal, decode, now, partitions_of
+
+from .journal import Journal, now, partitions_of
+from .settings import REQUEST_TIMEOUT_S, consumer_settings
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, ISOLATION = sys.argv[1:6]
 deadline = time.monotonic() + float(sys.argv[6])
@@ -26,18 +28,7 @@ def high_watermark(partition):
 
 
 journal, partitions = Journal(JOURNAL), partitions_of(TOPICS)
-consumer = Consumer(
-    {
-        "bootstrap.servers": BOOTSTRAP,
-        "group.id": NAME,
-        "enable.auto.commit": False,
-        "isolation.level": "read_" + ISOLATION,
-        "auto.offset.reset": "error",
-        "check.crcs": True,
-        "socket.timeout.ms": REQUEST_TIMEOUT_S * 1000,
-        "log_level": 3,
-    }
-)
+consumer = Consumer(consumer_settings(BOOTSTRAP, NAME, ISOLATION))
 ends = {
     partition: high_watermark(topic_partition) for partition, topic_partition in partitions.items()
 }
@@ -54,14 +45,7 @@ while remaining and time.monotonic() < deadline:
             continue
         if message.offset() >= ends[partition]:
             continue
-        record = decode(partition, message.value())
-        if record is None:
-            journal.violation(
-                f"{NAME} read a corrupt record at offset {message.offset()} of {partition}: "
-                f"{message.value()[:60]}"
-            )
-            continue
-        journal.write("r", NAME, partition, message.offset(), *record)
+        journal.record_read(NAME, message)
     # Use the consumer's position, because the last offsets may hold no record.
     for position in consumer.position(
         [TopicPartition(*partitions[partition]) for partition in remaining]

@@ -1,4 +1,4 @@
-"""Usage: transact_raw.py BOOTSTRAP JOURNAL NAME TOPICS v1|v2
+"""Arguments: BOOTSTRAP JOURNAL NAME TOPICS v1|v2
 
 Runs transactions with raw requests. After each transaction it sends stale requests, as a slow
 network would deliver them: batches that were already written, a batch that was withheld until after
@@ -16,17 +16,11 @@ import time
 from collections import Counter
 from functools import partial
 
-from wire import TRANSACTION_KEY, WireClient, transactional_batch
-from worker import (
-    ABORT_PROBABILITY,
-    REQUEST_TIMEOUT_S,
-    TRANSACTION_TIMEOUT_S,
-    Journal,
-    encode,
-    partitions_of,
-    stopping,
-    watch_stdin,
-)
+from harness.client_pool import stopping, watch_stdin
+from harness.wire_client import TRANSACTION_KEY, WireClient, transactional_batch
+
+from .journal import Journal, encode, partitions_of
+from .settings import ABORT_PROBABILITY, REQUEST_TIMEOUT_S, TRANSACTION_TIMEOUT_S
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS = sys.argv[1:5]
 IS_V2 = sys.argv[5] == "v2"

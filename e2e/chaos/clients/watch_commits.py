@@ -1,4 +1,4 @@
-"""Usage: watch_commits.py BOOTSTRAP JOURNAL NAME TOPICS GROUPS
+"""Arguments: BOOTSTRAP JOURNAL NAME TOPICS GROUPS
 
 Repeatedly fetches and journals the committed offsets of the groups, without joining them.
 """
@@ -6,23 +6,13 @@ Repeatedly fetches and journals the committed offsets of the groups, without joi
 import sys
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-from worker import REQUEST_TIMEOUT_S, Journal, now, partitions_of, stopping, watch_stdin
+from harness.client_pool import stopping, watch_stdin
+
+from .journal import Journal, now, partitions_of
+from .settings import REQUEST_TIMEOUT_S, consumer_settings
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, GROUPS = sys.argv[1:6]
 INTERVAL_S = 0.5
-
-
-def create_consumer(group):
-    # This consumer never subscribes, so it can query the coordinator without becoming a member.
-    return Consumer(
-        {
-            "bootstrap.servers": BOOTSTRAP,
-            "group.id": group,
-            "enable.auto.commit": False,
-            "socket.timeout.ms": REQUEST_TIMEOUT_S * 1000,
-            "log_level": 3,
-        }
-    )
 
 
 def record_committed_offsets(group, consumer):
@@ -38,7 +28,8 @@ def record_committed_offsets(group, consumer):
 
 watch_stdin()
 journal, partitions = Journal(JOURNAL), list(partitions_of(TOPICS).values())
-watched = {group: create_consumer(group) for group in GROUPS.split(",")}
+# These consumers never subscribe, so they query the coordinator without becoming members.
+watched = {group: Consumer(consumer_settings(BOOTSTRAP, group)) for group in GROUPS.split(",")}
 while not stopping.wait(INTERVAL_S):
     for group, consumer in watched.items():
         try:

@@ -24,7 +24,7 @@ import org.apache.kafka.common.serialization.StringSerializer;
  * Usage: Copy BOOTSTRAP JOURNAL NAME TRANSACTIONAL_ID GROUP INPUT OUTPUT
  *
  * <p>Does the same as copy_librdkafka.py with protocol V2. The constants are explained there and in
- * worker.py.
+ * settings.py.
  */
 final class Copy {
     private static final double ABORT_PROBABILITY = 0.3;

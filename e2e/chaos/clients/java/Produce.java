@@ -18,7 +18,7 @@ import org.apache.kafka.common.serialization.ByteArraySerializer;
  * Usage: Produce BOOTSTRAP JOURNAL NAME TOPICS RATE
  *
  * <p>Runs an idempotent Java producer, and periodically replaces it with a new instance. The
- * constants are explained in worker.py.
+ * constants are explained in settings.py and journal.py.
  */
 final class Produce {
     private static final int VALUE_BYTES = 64;
@@ -132,7 +132,7 @@ final class Produce {
         }
     }
 
-    /** Returns a record's value, like encode in worker.py. */
+    /** Returns a record's value, like encode in journal.py. */
     static String encode(String producer, String partition, int sequence) {
         return producer + " " + partition + " " + sequence + " "
                 + ".".repeat(VALUE_BYTES + sequence * 37 % VALUE_EXTRA_BYTES);

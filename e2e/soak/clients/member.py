@@ -1,10 +1,10 @@
-"""Usage: member.py BOOTSTRAP GROUP TOPIC ASSIGNOR
+"""Arguments: BOOTSTRAP GROUP TOPIC ASSIGNOR
 
 A consumer group member. ASSIGNOR is range, cooperative-sticky, or consumer (the KIP-848 protocol).
 
-The member reports ranges to the driver (see ledger.py). A range is a contiguous span of offsets
+The member reports ranges to the test (see ledger.py). A range is a contiguous span of offsets
 that it read from one partition in one generation. Each range is reported before it is committed, so
-the driver knows of everything committed even if the member is killed between the two steps.
+the test knows of everything committed even if the member is killed between the two steps.
 """
 
 import struct
@@ -12,18 +12,11 @@ import sys
 import time
 
 from confluent_kafka import Consumer, KafkaException, TopicPartition
-from worker import (
-    HEADER,
-    client_config,
-    consumer_config,
-    emit,
-    report_violation,
-    stopping,
-    watch_stdin,
-)
+from harness.client_pool import member_settings, stopping, watch_stdin
+
+from .worker import HEADER, consumer_config, emit, report_violation
 
 BOOTSTRAP, GROUP, TOPIC, ASSIGNOR = sys.argv[1:5]
-CONSUMER_PROTOCOL = ASSIGNOR == "consumer"
 INCREMENTAL = ASSIGNOR != "range"
 REPORT_INTERVAL_S = 1.0
 
@@ -43,6 +36,7 @@ def report(commit_asynchronously=None):
     for partition, r in nonempty:
         emit(
             "range",
+            assignor=ASSIGNOR,
             generation=generation,
             partition=partition,
             begin=r.begin,
@@ -59,7 +53,7 @@ def report(commit_asynchronously=None):
             )
         except KafkaException as error:
             # The member was removed from the group. The new owner will read these records again.
-            emit("uncommitted", why=error.args[0].name())
+            emit("commit failed", error=error.args[0].name())
 
 
 def current_generation():
@@ -94,7 +88,7 @@ def on_lost(_, partitions):
 def process(messages):
     for message in messages:
         if message.error():
-            emit("refused", why=message.error().name())
+            emit("consumer error", error=message.error().name())
             if message.error().fatal():
                 report_violation(f"a member of {GROUP} had a fatal error: {message.error()}")
                 stopping.set()
@@ -121,18 +115,8 @@ def process(messages):
         r.end = offset + 1
 
 
-settings = consumer_config(BOOTSTRAP, GROUP)
-if CONSUMER_PROTOCOL:
-    settings |= {"group.protocol": "consumer"}
-else:
-    settings |= client_config(
-        BOOTSTRAP,
-        partition_assignment_strategy=ASSIGNOR,
-        session_timeout_ms=6000,
-        heartbeat_interval_ms=1000,
-    )
 watch_stdin()
-consumer = Consumer(settings)
+consumer = Consumer(consumer_config(BOOTSTRAP, GROUP) | member_settings(ASSIGNOR))
 consumer.subscribe([TOPIC], on_assign=on_assign, on_revoke=on_revoke, on_lost=on_lost)
 report_at = 0.0
 while not stopping.is_set():

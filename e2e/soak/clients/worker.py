@@ -1,16 +1,16 @@
 """Shared code for the soak clients.
 
-Each client is a process that runs until its standard input is closed, and prints events as lines of
-JSON. The driver closes the input to stop a client gracefully. The input also closes if the driver
-dies, so no client outlives it.
+All clients append their events, as lines of JSON, to the file that SOAK_EVENTS names. The test
+therefore sees the events in the order in which they happened.
 """
 
 import json
+import os
 import random
 import struct
-import sys
-import threading
 import time
+
+from confluent_kafka import Producer
 
 # The start of each value: the producer's ID and its sequence number in the partition. In the
 # compacted topic, it is the key and its version.
@@ -22,27 +22,26 @@ PADDING = random.Random(42).randbytes(VALUE_BYTES - HEADER.size)
 CHUNK = 64
 # How long a client waits for acknowledgments and responses.
 TIMEOUT_S = 60
-
-stopping = threading.Event()
+# A new producer ID every minute exposes a broker that never expires producer state.
+PRODUCER_LIFETIME_S = 60
+# A producer drops a larger backlog, so that a stall shows in the average rate.
+MAX_BACKLOG_S = 5
 
 
 def emit(kind, **fields):
-    sys.stdout.write(json.dumps({"kind": kind, **fields}) + "\n")
-    sys.stdout.flush()
+    event = {"kind": kind, "client": os.environ["SOAK_CLIENT"], **fields}
+    # A single write keeps the lines of different processes apart.
+    with open(os.environ["SOAK_EVENTS"], "ab", buffering=0) as events:
+        events.write(json.dumps(event).encode() + b"\n")
 
 
-def report_violation(what):
-    """Reports a violation to the driver, which fails the test."""
-    emit("broken", what=what)
+def report_violation(description):
+    emit("violation", description=description)
 
 
-def _wait_for_eof():
-    sys.stdin.buffer.read()
-    stopping.set()
-
-
-def watch_stdin():
-    threading.Thread(target=_wait_for_eof, daemon=True).start()
+def wait_for_all(futures):
+    for future in futures.values():
+        future.result(TIMEOUT_S)
 
 
 def client_config(bootstrap, **settings):
@@ -81,44 +80,19 @@ def consumer_config(bootstrap, group):
     )
 
 
-class Throttle:
-    """Limits the send rate. A rate of 0 means unlimited.
-
-    A backlog of more than a few seconds is dropped, so that a stall shows in the average rate.
-    """
-
-    MAX_BACKLOG_S = 5
-
-    def __init__(self, rate):
-        self.rate, self.started, self.sent = rate, time.monotonic(), 0
-
-    def due(self, count):
-        if not self.rate:
-            return True
-        now = time.monotonic()
-        backlog = (now - self.started) * self.rate - self.sent
-        if backlog > self.MAX_BACKLOG_S * self.rate:
-            self.started, self.sent = now, 0
-        return backlog >= count
-
-
 class Sender:
-    """An idempotent librdkafka producer that counts failed sends and is periodically recreated."""
+    """An idempotent librdkafka producer that reports failed sends and is periodically recreated."""
 
-    def __init__(self, bootstrap, producer_class, lifetime_s):
-        self.bootstrap, self.producer_class, self.lifetime_s = bootstrap, producer_class, lifetime_s
-        self.failed = 0
+    def __init__(self, bootstrap):
+        self.bootstrap = bootstrap
         self.open()
 
     def open(self):
-        self.producer, self.reopen_at = (
-            self.producer_class(producer_config(self.bootstrap)),
-            time.monotonic() + self.lifetime_s,
-        )
+        self.producer = Producer(producer_config(self.bootstrap))
+        self.reopen_at = time.monotonic() + PRODUCER_LIFETIME_S
 
     def on_error(self, error, _):
         if error is not None:
-            self.failed += 1
             report_violation(f"a send failed: {error}")
 
     def send(self, topic, value, partition, key=None):
@@ -131,8 +105,8 @@ class Sender:
             except BufferError:
                 self.producer.poll(0.1)
 
-    def poll(self, seconds):
-        self.producer.poll(seconds)
+    def poll(self):
+        self.producer.poll(0)
         if time.monotonic() > self.reopen_at:
             self.flush()
             self.open()
@@ -140,5 +114,4 @@ class Sender:
     def flush(self):
         """Waits until all records are acknowledged, since only failures trigger the callback."""
         if pending := self.producer.flush(TIMEOUT_S):
-            self.failed += pending
             report_violation(f"{pending} records were not acknowledged within {TIMEOUT_S} s")

@@ -1,15 +1,10 @@
-"""Sends raw requests to partition leaders and coordinators, with the differential tests' codec."""
+"""Sends raw requests to partition leaders and coordinators."""
 
-import glob
-import os
 import random
-import sys
 
-from worker import REQUEST_TIMEOUT_S
+from .protocol import Connection, batch, kafka_protocol
 
-sys.path.append(os.path.join(os.path.dirname(__file__), "..", "..", "differential"))
-from protocol import Connection, Protocol, batch
-
+TIMEOUT_S = 10
 GROUP_KEY, TRANSACTION_KEY = 0, 1
 TRANSACTIONAL_ATTRIBUTE = 0x10
 
@@ -25,14 +20,13 @@ class WireClient:
     """
 
     def __init__(self, bootstrap):
-        (jar,) = glob.glob(os.path.join(os.environ["KAFKA_JARS"], "kafka-clients-*.jar"))
-        self.protocol, self.bootstrap, self.addresses = Protocol(jar), bootstrap.split(","), {}
+        self.protocol, self.bootstrap, self.addresses = kafka_protocol(), bootstrap.split(","), {}
 
     def forget_addresses(self):
         self.addresses.clear()
 
     def send(self, address, api, version, body):
-        with Connection(address, REQUEST_TIMEOUT_S) as connection:
+        with Connection(address, TIMEOUT_S) as connection:
             connection.send(self.protocol.request(api, version, body))
             response = connection.receive()
         if isinstance(response, str):

@@ -8,7 +8,8 @@ import struct
 import time
 
 from confluent_kafka import OFFSET_BEGINNING, KafkaException, TopicPartition
-from worker import HEADER, TIMEOUT_S
+
+from .worker import HEADER, TIMEOUT_S
 
 KEY = struct.Struct("<I")
 TOMBSTONE_EVERY = 20

@@ -1,4 +1,4 @@
-"""Usage: replay.py BOOTSTRAP DELETED COMPACTED PARTITIONS COMPACTED_PARTITIONS
+"""Arguments: BOOTSTRAP DELETED COMPACTED PARTITIONS COMPACTED_PARTITIONS
 
 Reads old records while retention and compaction run. Each round reads the oldest records of one
 partition of the topic DELETED, and then the whole topic COMPACTED.
@@ -7,9 +7,11 @@ partition of the topic DELETED, and then the whole topic COMPACTED.
 import random
 import sys
 
-import compacted
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, TopicPartition
-from worker import HEADER, TIMEOUT_S, consumer_config, emit, report_violation, stopping, watch_stdin
+from harness.client_pool import stopping, watch_stdin
+
+from . import compacted
+from .worker import HEADER, TIMEOUT_S, consumer_config, emit, report_violation
 
 BOOTSTRAP, DELETED, COMPACTED = sys.argv[1:4]
 PARTITIONS, COMPACTED_PARTITIONS = int(sys.argv[4]), int(sys.argv[5])

@@ -1,4 +1,4 @@
-"""Usage: churn.py BOOTSTRAP
+"""Arguments: BOOTSTRAP
 
 Continuously creates, writes, reads, expands and deletes topics, each with its own consumer group.
 """
@@ -11,15 +11,16 @@ from collections import deque
 
 from confluent_kafka import OFFSET_BEGINNING, Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions, NewTopic
-from worker import (
+from harness.client_pool import stopping, watch_stdin
+
+from .worker import (
     TIMEOUT_S,
     client_config,
     consumer_config,
     emit,
     producer_config,
     report_violation,
-    stopping,
-    watch_stdin,
+    wait_for_all,
 )
 
 (BOOTSTRAP,) = sys.argv[1:]
@@ -36,11 +37,6 @@ CONFIGS = [
     {"retention.ms": "5000"},
     {"compression.type": "zstd"},
 ]
-
-
-def wait_for_all(futures):
-    for future in futures.values():
-        future.result(TIMEOUT_S)
 
 
 def write(topic, partitions, first):
@@ -106,8 +102,8 @@ def cycle(topic):
         write(topic, range(partitions, grown), 0)
         if "retention.ms" not in config:
             read(topic, written | dict.fromkeys(range(partitions, grown), RECORDS_EACH))
-        counts["grown"] += 1
-    counts["created"] += 1
+        emit("topic expanded")
+    emit("topic created")
     if len(live) > MAX_TOPICS:
         delete(live.popleft())
 
@@ -118,11 +114,11 @@ def delete(topic):
     if group in known:
         wait_for_all(admin.delete_consumer_groups([group]))
     wait_for_all(admin.delete_topics([topic]))
-    counts["deleted"] += 1
+    emit("topic deleted")
 
 
 watch_stdin()
-live, counts, number = deque(), {"created": 0, "grown": 0, "deleted": 0}, 0
+live, number = deque(), 0
 while not stopping.is_set():
     if number % REOPEN_CYCLES == 0:
         admin, producer = (
@@ -138,4 +134,3 @@ while not stopping.is_set():
     stopping.wait(max(0, INTERVAL_S - (time.monotonic() - started)))
 while live:
     delete(live.popleft())
-emit("churned", **counts)

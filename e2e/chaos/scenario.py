@@ -1,0 +1,113 @@
+"""The parameters and the stages of one chaos run."""
+
+import os
+from contextlib import ExitStack, closing
+from dataclasses import dataclass, field, replace
+from functools import partial
+from pathlib import Path
+
+from harness import logs, wait_until
+from harness.client_pool import STOP_TIMEOUT_S, ClientPool
+from harness.installed import java_classes
+from harness.network import Namespaces
+from harness.systems import java
+from harness.wire_admin import WireAdmin
+
+from .clients.journal import Journal
+from .cluster import ChaosCluster
+from .faults import FAULTS
+from .nemesis import Nemesis
+from .report import Report
+from .workloads import RATE, Records
+
+JAVA_SOURCES = Path(__file__).parent / "clients" / "java"
+START_TIMEOUT_S = 120
+# How long the clients go on after the last fault.
+FAULT_FREE_S = 3
+
+
+@dataclass(frozen=True)
+class Scenario:
+    """The docstring of the package explains the fields that have a CHAOS_* variable."""
+
+    # These faults are injected first, in random order. They are short if `seconds` is 0.
+    faults: tuple[str, ...] = ()
+    # Random faults then fill the rest of this time. `weights` overrides their frequencies.
+    seconds: int = 0
+    weights: dict = field(default_factory=dict)
+    workload: type = Records
+    seed: int = 1
+    nodes: int = 3
+    targets: int | None = None
+    rate: float = RATE
+    load: float = 0
+    settings: dict = field(default_factory=dict)
+    producer_stop_timeout_s: int = STOP_TIMEOUT_S
+
+    def with_environment(self):
+        """Returns a copy with the changes that the CHAOS_* variables ask for."""
+        parsers = {
+            **dict.fromkeys(("seed", "seconds", "nodes", "targets"), int),
+            **dict.fromkeys(("rate", "load"), float),
+            "settings": lambda text: dict(setting.split("=", 1) for setting in text.split()),
+        }
+        changes = {
+            name: parse(text)
+            for name, parse in parsers.items()
+            if (text := os.environ.get(f"CHAOS_{name.upper()}"))
+        }
+        if text := os.environ.get("CHAOS_FAULTS"):
+            weights = {}
+            for name, _, weight in (part.partition("=") for part in text.split(",")):
+                assert name in FAULTS, f"CHAOS_FAULTS: {name} is not one of {', '.join(FAULTS)}"
+                weights[name] = float(weight or FAULTS[name].weight or 1)
+            changes |= {"faults": tuple(weights), "weights": dict.fromkeys(FAULTS, 0) | weights}
+        return replace(self, **changes)
+
+    def run(self, start_cluster, **cluster_options):
+        """Returns the `Report`, after it has stopped the cluster and left its namespace."""
+        print(self)
+        # Nothing can be downloaded inside the namespace.
+        java_command = partial(java, classes=java_classes(JAVA_SOURCES.glob("*.java")))
+        options = {"nodes": self.nodes, "settings": self.settings, **cluster_options}
+        with (
+            ExitStack() as expected_warnings,
+            Namespaces(range(1, self.nodes + 1)) as network,
+            closing(start_cluster(ChaosCluster, network=network, **options)) as cluster,
+            ClientPool(cluster.directory / "clients") as pool,
+        ):
+            workload = self.workload(pool, cluster.bootstrap, java_command, self.seed, self.rate)
+            self._start_workload(cluster, workload)
+            problems = self._inject_faults(cluster, workload, expected_warnings)
+            history = workload.finish(self.producer_stop_timeout_s)
+            broker_logs = "".join(node.log() for node in cluster.nodes.values())
+        report = Report(history, workload, problems, broker_logs)
+        print(report.summary())
+        return report
+
+    def _start_workload(self, cluster, workload):
+        admin = WireAdmin(cluster)
+        admin.wait_until_in_sync([])
+        workload.create_topics()
+        admin.wait_until_in_sync(workload.topics)
+        workload.start_clients()
+        if self.load:
+            workload.start_background_load(self.load)
+        wait_until("all clients are at work", workload.has_started, START_TIMEOUT_S)
+        admin.wait_until_in_sync([*workload.topics, *workload.INTERNAL_TOPICS])
+
+    def _inject_faults(self, cluster, workload, expected_warnings):
+        journal = Journal(workload.pool.directory / "nemesis.journal")
+        nemesis = Nemesis(self, cluster, workload, journal)
+        with journal.file:
+            try:
+                for name in nemesis.schedule():
+                    # The warnings stay expected, because a timeout can expire after the recovery.
+                    expected_warnings.enter_context(logs.expecting(*FAULTS[name].warnings))
+                    nemesis.run_fault(name)
+                nemesis.sleep(FAULT_FREE_S)
+                nemesis.await_recovery()
+            except TimeoutError as error:
+                # Further faults could legitimately lose records, but the history so far is valid.
+                nemesis.problems.append(f"{error}: {nemesis.admin.sync_problem(nemesis.topics)}")
+        return nemesis.problems

@@ -1,0 +1,74 @@
+"""Runs each scenario once, and reports each property of the run as a test."""
+
+import os
+import random
+from dataclasses import replace
+
+import pytest
+
+from .checker import KINDS, TRANSACTION_KINDS
+from .faults import FAULTS
+from .scenario import Scenario
+from .workloads import Transactions
+
+LONG_RUN_S = 300
+
+
+class ChaosRun:
+    """The tests of every scenario. A subclass sets `scenario`."""
+
+    @pytest.fixture(scope="class")
+    @classmethod
+    def report(cls, start_module_cluster, is_long):
+        scenario = cls.scenario
+        if is_long and not scenario.seconds:
+            scenario = replace(scenario, seconds=LONG_RUN_S)
+        return scenario.with_environment().run(start_module_cluster)
+
+    def test_brokers_stay_up_and_recover(self, report):
+        assert not report.cluster_problems, "\n".join(report.cluster_problems)
+
+    def test_no_client_fails(self, report):
+        assert not report.client_problems, "\n".join(report.client_problems)
+
+    def test_clients_make_progress(self, report):
+        assert not report.missing_activity()
+
+    @pytest.mark.millrace_only("the symptoms are Millrace's log messages")
+    def test_faults_take_effect(self, report):
+        assert report.history.faults
+        symptoms = {FAULTS[fault.name].symptom for fault in report.history.faults} - {None}
+        assert not [symptom for symptom in symptoms if symptom not in report.broker_logs]
+
+    @pytest.mark.parametrize("kind", KINDS)
+    def test_history_has_no_violation(self, report, kind):
+        assert not report.findings.counts[kind], report.findings.describe(kind)
+
+
+# Together, the first three scenarios inject every fault that has a weight.
+class TestRecords(ChaosRun):
+    scenario = Scenario(
+        ("kill", "isolate", "deaf", "slow", "full-disk", "hang", "wipe", "transfer")
+    )
+
+
+class TestTransactions(ChaosRun):
+    scenario = Scenario(
+        ("kill", "restart", "pause", "cut", "isolate", "mute", "transfer", "reassign"),
+        workload=Transactions,
+    )
+
+    @pytest.mark.parametrize("kind", TRANSACTION_KINDS)
+    def test_transactions_have_no_violation(self, report, kind):
+        assert not report.findings.counts[kind], report.findings.describe(kind)
+
+
+@pytest.mark.millrace_only("Apache Kafka has no balancer")
+class TestDrain(ChaosRun):
+    scenario = Scenario(("drain",) * 4 + ("pair", "reassign"), weights={"drain": 10}, nodes=4)
+
+
+class TestFiveNodes(ChaosRun):
+    # This scenario has no brief form.
+    __test__ = os.environ.get("LONG") == "1"
+    scenario = Scenario(seconds=3600, nodes=5, load=1, seed=random.getrandbits(32))
