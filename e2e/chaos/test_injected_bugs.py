@@ -79,7 +79,7 @@ def broker():
 @pytest.mark.expect_warnings(*BROKEN_INVARIANT)
 @pytest.mark.parametrize("bug", EXPOSED_BY)
 def test_bug_is_detected(start_cluster, broker, bug):
-    # After a loss of records, a producer may retry in vain until its delivery timeout.
+    # After a loss of records, a producer may keep retrying until its delivery timeout.
     scenario = replace(SCENARIOS[EXPOSED_BY[bug]], producer_stop_timeout_s=15)
     report = scenario.run(start_cluster, system=FaultInjectionBuild(broker, bug))
     assert report.findings.found()
