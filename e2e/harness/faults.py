@@ -6,7 +6,7 @@ A group belongs here if several suites inject its fault. A test names the groups
 import re
 
 # Every test accepts these reports of a latency, because speed is never an assertion in a test.
-SLOW_MACHINE = ('"message":"slow request"',)
+SLOW_MACHINE = ('"message":"slow request"', 'log directory stalled or full.*"is_full":false')
 
 # Every test also accepts the alert with which Java closes a TLS connection (JDK-8323517). Only
 # debug builds of rustls log it.
