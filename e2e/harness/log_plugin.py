@@ -50,6 +50,9 @@ def _check_after(item, phase):
     try:
         result = yield
     except (Exception, pytest.fail.Exception):
+        if phase == "call" and item.get_closest_marker("xfail"):
+            # An expected failure would hide the warnings, so the teardown's check reports them.
+            raise
         # The warnings may explain the failure, but must not replace it.
         item.add_report_section(phase, "unexpected log lines", _describe_problems(item))
         raise

@@ -59,12 +59,14 @@ class Member:
         self._reader.start()
 
     def leave(self):
+        assert self.process.poll() is None, f"{self.name} exited with {self.process.returncode}"
         self.process.stdin.close()
         self.wait_for_exit()
 
     def kill(self):
         self.process.kill()
-        self.leave()
+        self.process.stdin.close()
+        self.wait_for_exit()
 
     def wait_for_exit(self):
         self.process.wait(TIMEOUT_S)

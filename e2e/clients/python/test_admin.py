@@ -96,6 +96,9 @@ def test_invalid_or_only_validated_topic_is_not_created(client, topic, name):
     if client.name == "aiokafka":
         with client.raises(KafkaError.INVALID_PARTITIONS):
             client.create_topic(name, partitions=0)
+    if client.name == "kafka-python":
+        # A bare name asks for the broker's default partition count and replication factor.
+        client.admin.create_topics([name], validate_only=True)
     client.create_topic(name, validate_only=True)
     assert name not in client.topics()
 

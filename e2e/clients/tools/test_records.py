@@ -116,6 +116,7 @@ def test_producers_of_a_partition_are_described(tools, filled_topic):
 def test_producer_perf_test_sends_in_transactions(tools, topic, name):
     line = f"{PERF_TEST} --topic {topic} --num-records 100 --transactional-id {name}"
     tools.succeeds(line, "^100 records sent")
+    tools.succeeds("transactions list", f"^{name} *\t.*\tCompleteCommit")
 
 
 def test_transactional_id_is_listed_by_a_pattern(tools, transactional_id, broker_id):
