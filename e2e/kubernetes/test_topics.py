@@ -126,7 +126,7 @@ def test_topic_is_deleted_only_with_the_deletion_policy_delete(kafka, shop):
     set_access(kafka, allowed=["shop"])
     kafka.add("KafkaTopic", "retained", shop)
     kafka.add("KafkaTopic", "deleted", shop, deletionPolicy="Delete")
-    shop.kubectl("delete", "kafkatopics", "retained", "deleted")
+    shop.kubectl("delete", "kafkatopics", "retained", "deleted", "--timeout=60s")
     assert kafka.topics() & {"retained", "deleted"} == {"retained"}
 
 
@@ -174,9 +174,12 @@ def test_host_access_in_a_pod_template_needs_the_consent_of_the_installation(ope
         kafka.apply(**spec)
     # Without the admission policy, the operator's own check must reject the cluster.
     kubectl("delete", "validatingadmissionpolicybinding", "millrace-millrace-system-pod-overrides")
-    wait_for("the API server accepts the cluster", lambda: kafka.apply(**spec))
-    kafka.wait_until_not_ready(mentions=field)
-    assert not namespace.list("statefulsets")
-    # The namespace's Pod Security Standard still keeps the pod from being created.
-    with operator.configured(allowPrivilegedPods=True):
+    try:
+        wait_for("the API server accepts the cluster", lambda: kafka.apply(**spec))
+        kafka.wait_until_not_ready(mentions=field)
+        assert not namespace.list("statefulsets")
+        # The namespace's Pod Security Standard still keeps the pod from being created.
+        operator.install(allowPrivilegedPods=True)
         wait_for("the StatefulSet exists", lambda: namespace.list("statefulsets"))
+    finally:
+        operator.install()

@@ -34,7 +34,8 @@ def load_client_image(kind, node):
     native = [java_home, sys.prefix, STANDARD_LIBRARY, *utilities, *go_command("sarama")]
     java_files = [jars, KAFKA_FILES, chaos_classes, java_classes(E2E.glob("clients/java/*.java"))]
     # The path of an installation in the cache contains a hash of its sources.
-    image = NodeImage(kind, IMAGE, [Path(__file__), *map(str, native + java_files)], [node])
+    inputs = [Path(__file__), *sorted(KAFKA_FILES.glob("*.yaml")), *map(str, native + java_files)]
+    image = NodeImage(kind, IMAGE, inputs, [node])
     if image.is_current():
         return
     search_path = ":".join({f"{java_home}/bin", *(str(path.parent) for path in utilities)})

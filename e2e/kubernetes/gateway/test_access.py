@@ -100,9 +100,9 @@ def test_connector_decodes_avro_and_appears_read_only_in_the_console(gateway, av
     assert gateway.pods() == avro_sink
 
 
-def test_idle_operator_writes_nothing(operator, gateway, avro_sink, is_long):
+def test_idle_operator_writes_nothing(operator, gateway, avro_sink):
     # The operator polls every 15 seconds, and compares all objects again every minute.
-    operator.assert_no_writes(80 if is_long else 16)
+    operator.assert_no_writes(80)
 
 
 def test_cluster_with_only_client_certificates_is_rejected_with_the_remedy(kafka):

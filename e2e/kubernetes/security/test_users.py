@@ -24,7 +24,7 @@ def batch(kafka, credentials):
 
 
 def delete_user(kafka, name):
-    kafka.namespace.kubectl("delete", "kafkauser", name, "--ignore-not-found")
+    kafka.namespace.kubectl("delete", "kafkauser", name, "--ignore-not-found", "--timeout=60s")
     kafka.namespace.wait_until_gone("secrets", name)
 
 

@@ -3,7 +3,7 @@
 import re
 
 from ..support.host_clients import AUTHENTICATION_FAILED, Credentials, wait_for_login
-from ..support.wait import wait_for, wait_for_value
+from ..support.wait import EVENT_TIMEOUT_S, wait_for, wait_for_value
 
 SCRAM, TLS = {"type": "scram-sha-512"}, {"type": "tls"}
 NO_STATE = (set(), {})
@@ -48,8 +48,8 @@ def state(kafka, user):
 
 
 def wait_for_state(kafka, user, expected):
-    # The limit is below the interval of the periodic reconcile, which would hide a missed event.
-    wait_for_value(f"the state of {user}", lambda: state(kafka, user), expected, timeout_s=60)
+    subject = f"the state of {user}"
+    wait_for_value(subject, lambda: state(kafka, user), expected, timeout_s=EVENT_TIMEOUT_S)
 
 
 def wait_until_revoked(kafka, credentials):

@@ -28,12 +28,13 @@ def open_transactions(kafka):
     return [line for line in table.splitlines() if "Ongoing" in line]
 
 
-def rejection_of(job, sql):
+def rejection_of(job, orders, sql):
     """Returns the message for invalid SQL, and checks that the job continues in the same pods."""
     pods, valid_sql = set(job.pods()), job.spec()["sql"]
     job.change(sql=sql)
     try:
         message = job.wait_for_rejection("ValidationFailed")
+        orders.assert_exactly_once()
         assert (job.status()["phase"], set(job.pods())) == ("Running", pods)
     finally:
         job.change(sql=valid_sql)
@@ -41,19 +42,19 @@ def rejection_of(job, sql):
 
 
 def test_example_runs_and_writes_checkpoints(job, orders, s3):
-    wait_for("S3 has a checkpoint", lambda: any("_metadata" in key for key in s3.keys("totals/")))
+    # A job is Running only after its first checkpoint.
+    assert any(key.endswith("_metadata") for key in s3.keys("totals/"))
     orders.assert_exactly_once()
 
 
-def test_invalid_sql_is_reported_with_its_position(job):
-    message = rejection_of(job, SQL.replace("SUM(amount)", "SUM(price)"))
+def test_invalid_sql_is_reported_with_its_position(job, orders):
+    message = rejection_of(job, orders, SQL.replace("SUM(amount)", "SUM(price)"))
     assert message.startswith("spec.sql:7:41: Column 'price' not found")
 
 
 def test_sql_that_would_lose_state_is_not_started(job, orders):
-    message = rejection_of(job, INCOMPATIBLE_SQL)
+    message = rejection_of(job, orders, INCOMPATIBLE_SQL)
     assert "GroupAggregate" in message and "spec.allowStateLoss" in message
-    orders.assert_exactly_once()
 
 
 def test_compatible_sql_and_a_higher_parallelism_take_over_through_a_savepoint(job, orders):

@@ -63,10 +63,12 @@ def load_images(kind, *names):
 
 
 def _inputs(name):
-    patterns = ["Dockerfile", "tools/*image*.sh"]
+    patterns = ["Dockerfile", ".dockerignore", "tools/*image*.sh"]
     if name in PROGRAMS:
         patterns += ["bin/*", "config/image/*"]
     else:
         patterns += ["services/java/*", f"services/{name}/**/*"]
     files = [path for pattern in patterns for path in REPOSITORY.glob(pattern) if path.is_file()]
-    return [*sorted(files), *map(Millrace().program, PROGRAMS.get(name, []))]
+    # The names count too, because the files in bin/ are links to one script.
+    names = sorted(str(path.relative_to(REPOSITORY)) for path in files)
+    return [*names, *sorted(files), *map(Millrace().program, PROGRAMS.get(name, []))]

@@ -8,7 +8,7 @@ from harness import logs
 
 from .commands import kubectl, kubectl_listener
 from .pod_logs import PodLogs
-from .wait import wait_for, wait_for_value
+from .wait import EVENT_TIMEOUT_S, wait_for, wait_for_value
 
 TEST_LABEL = "millrace.dev/e2e"
 API_PATHS = {
@@ -152,6 +152,8 @@ class Namespace:
 
         Returns the message.
         """
+        if plural in ("kafkatopics", "kafkausers"):
+            options.setdefault("timeout_s", EVENT_TIMEOUT_S)
         return self._wait_for_condition(plural, name, "False", reason, **options)["message"]
 
     def wait_until_gone(self, plural, name, **options):

@@ -15,6 +15,10 @@ from .wait import wait_for
 RELEASE = "millrace"
 PODS = "app.kubernetes.io/component=operator"
 IMAGES = ("image", "brokerImage", "streamsImage", "connectImage", "connectJvmImage", "gatewayImage")
+CHART_RESOURCES = (
+    *("serviceaccounts", "roles", "rolebindings", "clusterroles", "clusterrolebindings"),
+    *("validatingadmissionpolicies", "validatingadmissionpolicybindings"),
+)
 VALUES = {
     **{image: {"tag": TAG} for image in IMAGES},
     # The operator must keep updating the status while a test stops a worker node.
@@ -41,14 +45,15 @@ class Operator:
         self.wait_until_running(values.get("replicas", 1))
 
     def discard_installation(self):
-        """Stops the operator and deletes Helm's records of the release.
+        """Stops the operator and deletes the release, except for the CRDs.
 
-        Helm refuses to upgrade a release whose last operation was interrupted. Without the records,
-        it installs the release again and adopts the objects that exist.
+        Helm refuses to upgrade a release whose last operation was interrupted. Without its records,
+        it installs the release again, but cannot delete objects that the chart no longer has.
         """
         self.namespace.kubectl("delete", "secrets", "--selector=owner=helm")
         self.namespace.kubectl("delete", "deployments,jobs", "--all")
         self.wait_until_running(0)
+        self.namespace.kubectl("delete", ",".join(CHART_RESOURCES), "--selector", PODS)
 
     @contextmanager
     def configured(self, **values):

@@ -3,6 +3,8 @@
 from harness import wait_until
 
 TIMEOUT_S = 240
+# Shorter than the periodic reconcile of topics and users, which would hide a missed event.
+EVENT_TIMEOUT_S = 60
 
 
 def wait_for(
