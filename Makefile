@@ -120,7 +120,7 @@ check: deps ## Check formatting, lints and dependency licenses
 
 .PHONY: test
 test: check test-rust sql-deps ## Run `check`, the Rust tests and the quick end-to-end tests, as CI does
-	e2e/pytest.sh -m quick
+	e2e/pytest.sh -m quick -n 3 --dist loadscope
 
 .PHONY: test-rust
 test-rust: deps console

@@ -161,6 +161,12 @@ ensure_packages() { # description of what is missing, then its Debian packages
     install_packages "${@:2}"
 }
 
+# Suites call this script concurrently, and apt-get fails instead of waiting for its lock.
+if command -v flock >/dev/null; then
+    exec 9<tools/deps.sh
+    flock 9
+fi
+
 case ${1-build} in
 build)
     ensure_system_packages

@@ -55,11 +55,13 @@ jobs:
         run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" make verify FORCE=1
       - name: Make the caches and the logs readable again
         if: always()
-        run: sudo chown --recursive "$USER" ~/.cache ~/.cargo target
+        run: sudo chown --recursive "$USER" ~/.cache ~/.cargo target /tmp/verify-* || true
       - name: Save the logs
         if: failure()
         uses: actions/upload-artifact@v6
         with:
           name: verify-logs-${{ strategy.job-index }}-${{ github.run_attempt }}
-          path: target/verify
+          path: |
+            target/verify
+            /tmp/verify-*/**/*.log
           retention-days: 7

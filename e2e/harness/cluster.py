@@ -71,6 +71,7 @@ class Node:
         command = self.system.server_command(self._write_properties())
         self.process = self._spawn(self._network.command(self.id, command), self.log_path)
         if self.system.name == "millrace":
+            self.checked_log.processes.append(self.process)
             logs.watch(self.checked_log)
         if wait:
             self.wait_until_serving()
@@ -84,7 +85,8 @@ class Node:
         return self.process.wait(STOP_TIMEOUT_S)
 
     def kill(self):
-        if self.process:
+        if self.process and self.process.poll() is None:
+            self.checked_log.expect_exit(self.process)
             self.process.kill()
             self.process.wait(STOP_TIMEOUT_S)
 

@@ -1,7 +1,7 @@
 """A pytest plugin that fails a test for unexpected lines in its processes' logs. See logs.py.
 
 A test's processes are those that it or one of its fixtures has started. The logs are checked after
-the test function and again after its teardown, so each line counts for exactly one test.
+the test function and again after its teardown, so no line counts for two tests.
 """
 
 import re

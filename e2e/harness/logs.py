@@ -15,10 +15,14 @@ lists those of the common faults. There are three ways to declare them:
 
 import json
 import re
+import signal
 import threading
 from contextlib import contextmanager
 
 from .faults import JAVA_TLS_CLOSE, SLOW_MACHINE
+
+# These signals end a process without a log line. SIGKILL may come from the OOM killer.
+CRASH_SIGNALS = (signal.SIGBUS, signal.SIGFPE, signal.SIGILL, signal.SIGKILL, signal.SIGSEGV)
 
 # The plugin's state. Tests may start and stop processes from several threads.
 _lock = threading.RLock()
@@ -45,6 +49,12 @@ class FileLog(Log):
     def __init__(self, path, expected=()):
         super().__init__(str(path), expected)
         self._path, self._position = path, 0
+        # The processes whose crash counts as a line of this log.
+        self.processes = []
+
+    def expect_exit(self, process):
+        with _lock:
+            self.processes = [other for other in self.processes if other is not process]
 
     def read_new_lines(self):
         with self._path.open("rb") as file:
@@ -52,7 +62,12 @@ class FileLog(Log):
             content = file.read()
         complete = content[: content.rfind(b"\n") + 1]
         self._position += len(complete)
-        return complete.decode(errors="replace").split("\n")[:-1]
+        lines = complete.decode(errors="replace").split("\n")[:-1]
+        for process in list(self.processes):
+            if (code := process.poll()) and -code in CRASH_SIGNALS:
+                self.processes.remove(process)
+                lines.append(f"the process died of {signal.Signals(-code).name}")
+        return lines
 
 
 def watch(log):

@@ -61,15 +61,17 @@ class Server:
                 stdin=subprocess.DEVNULL,
                 stdout=log,
                 stderr=log,
-                start_new_session=True,
+                process_group=0,
                 user=self.user,
             )
         if self.is_log_checked:
+            self.checked_log.processes.append(self.process)
             logs.watch(self.checked_log)
         wait_until(f"{type(self).__name__} is up", self._is_up, START_TIMEOUT_S, interval_s=0.2)
 
     def kill(self):
         if self.process and self.process.poll() is None:
+            self.checked_log.expect_exit(self.process)
             os.killpg(self.process.pid, signal.SIGKILL)
             self.process.wait()
 

@@ -9,7 +9,7 @@ from .installed import E2E
 pytestmark = pytest.mark.quick
 
 SAMPLES = """
-import json, pytest
+import json, pytest, subprocess
 from harness import logs
 
 def process(directory, is_silent=False):
@@ -55,6 +55,12 @@ def test_fails_before_a_block(own):
 def test_fails_after_a_block(own):
     with logs.expecting("disk full"): pass
     own("disk full")
+
+@pytest.mark.xfail(raises=KeyError)
+def test_fails_for_a_warning_beside_an_expected_failure(own): own("disk full"); raise KeyError
+def test_fails_for_a_silent_crash(own):
+    (child := subprocess.Popen("kill -KILL $$", shell=True)).wait()
+    logs._watched[-1].processes.append(child)
 """
 
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 from .record import PASSED, Record
 from .runner import Runner
-from .suites import RECORD, Suites
+from .suites import RECORD, Suites, parameters
 
 
 def parse_arguments():
@@ -60,7 +60,9 @@ def run(runner, pending, options):
     if any(suite.tests for suite in pending):
         subprocess.run(["make", "--silent", "build-tests"], cwd=options.root, check=True)
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        signal.signal(number, lambda *_: runner.interrupted.set())
+        # nohup ignores SIGHUP so that the run outlives its terminal.
+        if number != signal.SIGHUP or signal.getsignal(number) != signal.SIG_IGN:
+            signal.signal(number, lambda *_: runner.interrupted.set())
     runner.run_all(pending, options.jobs)
     if any(suite.is_kubernetes for suite in pending) and os.environ.get("KEEP") != "1":
         # An idle kind cluster still uses CPU time.
@@ -69,12 +71,14 @@ def run(runner, pending, options):
 
 def main():
     options = parse_arguments()
-    suites, record = Suites(options.root), Record(options.root / RECORD)
+    suites, log_directory = Suites(options.root), options.root / "target" / "verify"
+    # A run with other binaries or parameters must not replace the result for the sources.
+    record = Record(log_directory / "verified.txt" if parameters() else options.root / RECORD)
     if not (selected := suites.select(options.suites)[options.shard]):
         raise ValueError("the shard has no suites; use fewer shards")
     length = "long" if options.long else "brief"
     digests = {suite.name: suites.digest(suite) for suite in selected}
-    runner = Runner(suites, digests, record, length, options.root / "target" / "verify")
+    runner = Runner(suites, digests, record, length, log_directory)
     if not options.status:
         pending = [
             suite

@@ -1,14 +1,17 @@
-"""Runs suites, each in its own process group and with its output in a log file."""
+"""Runs suites, each in its own session and with its output in a log file."""
 
 import os
 import re
+import shutil
 import signal
 import subprocess
 import sys
+import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
+from pathlib import Path
 
 from .record import FAILED, PASSED, Result
 
@@ -19,6 +22,8 @@ POLL_INTERVAL_S = 0.1
 FAILURE_LINES_SHOWN = 20
 # The counts in the summary lines of pytest and nextest.
 COUNT = re.compile(r"\b[1-9]\d* (?:subtests )?(?:passed|failed|errors?|skipped|xfailed)\b")
+# The line that pytest, pytest-xdist or nextest prints as soon as a test fails.
+FAILED_TEST = re.compile(r"(::.*|%\]) (FAILED|ERROR|SUBFAILED)|^ +FAIL \[")
 
 
 class Runner:
@@ -45,12 +50,16 @@ class Runner:
         log_path = self._log_directory / f"{suite.name}.log"
         print(f"{suite.name}: running, see {log_path}", flush=True)
         started = time.monotonic()
-        exit_code = self._execute(suite, log_path, started + TIMEOUTS_S[self._length])
+        # pytest's default directory would lose the servers' logs when three more suites have run.
+        scratch = tempfile.mkdtemp(prefix=f"verify-{suite.name}-")
+        exit_code = self._execute(suite, log_path, scratch, started + TIMEOUTS_S[self._length])
         seconds = round(time.monotonic() - started)
         lines = log_path.read_text(errors="replace").splitlines()
         counts = _test_counts(lines)
         # An interruption must not hide a test that had already failed.
-        has_failed_test = suite.tests and re.search(r"\b(failed|error)", counts)
+        has_failed_test = any(FAILED_TEST.search(line) for line in lines)
+        if not has_failed_test:
+            shutil.rmtree(scratch, ignore_errors=True)
         if exit_code is None and self.interrupted.is_set() and not has_failed_test:
             return
         has_passed = exit_code == 0 and (not suite.tests or "passed" in counts)
@@ -65,12 +74,12 @@ class Runner:
         heading = f"{suite.name}: {result.outcome} after {seconds} s"
         print("\n    ".join([heading, *details]), flush=True)
 
-    def _execute(self, suite, log_path, deadline):
+    def _execute(self, suite, log_path, scratch, deadline):
         """Returns the suite's exit code, or None after an interruption or a timeout."""
         is_long = self._length == "long"
         if suite.tests:
-            command = [sys.executable, "-m", "pytest", "--color=no", "--durations=10"]
-            command += [*suite.options.split(), *suite.tests]
+            command = [sys.executable, "-m", "pytest", "--verbose", "--color=no", "--durations=10"]
+            command += [f"--basetemp={scratch}", *suite.options.split(), *suite.tests]
         else:
             command = ["bash", "-ec", (is_long and suite.long_command) or suite.command]
         with log_path.open("w") as log:
@@ -91,10 +100,19 @@ class Runner:
             (os.kill if suite.tests else os.killpg)(process.pid, signal.SIGINT)
             with suppress(subprocess.TimeoutExpired):
                 process.wait(CLEANUP_TIMEOUT_S)
-        with suppress(ProcessLookupError):
-            os.killpg(process.pid, signal.SIGKILL)
+        _kill_session(process.pid)
         process.wait()
         return exit_code
+
+
+def _kill_session(session):
+    """Kills what a suite has left running, including servers with their own process groups."""
+    with suppress(ProcessLookupError):
+        os.killpg(session, signal.SIGKILL)
+    for path in Path("/proc").glob("[0-9]*"):
+        with suppress(ProcessLookupError, PermissionError):
+            if os.getsid(int(path.name)) == session:
+                os.kill(int(path.name), signal.SIGKILL)
 
 
 def _test_counts(lines):

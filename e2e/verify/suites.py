@@ -13,7 +13,7 @@ RECORD = "e2e/verified.txt"
 # The prefixes of the environment variables that change what a suite tests, such as a seed.
 PARAMETERS = (
     *("CHAOS_", "CLIENTS_", "CONSOLE_", "FAULT_INJECTION_", "FUZZ_", "MILLRACE_", "OLD_PROGRAMS"),
-    *("PYTEST_ADDOPTS", "SEED", "SOAK_", "TOPICS", "UPDATE_", "UPGRADE_"),
+    *("PROGRAMS", "PYTEST_ADDOPTS", "SEED", "SOAK_", "TOPICS", "UPDATE_", "UPGRADE_"),
 )
 # A crate's own tests are not part of its programs.
 CRATE_TESTS = ("*/tests/*", "*/tests.rs", "*/benches/*")
@@ -75,10 +75,8 @@ class Suites:
         return sorted(files - {RECORD})
 
     def digest(self, suite):
-        parameters = {name: os.environ[name] for name in os.environ if name.startswith(PARAMETERS)}
-        parameters.pop("MILLRACE_CACHE_DIR", None)
         parts = [suite.tests, suite.options, suite.command, suite.long_command]
-        parts += sorted(parameters.items())
+        parts += sorted(parameters().items())
         parts += [(path, _fingerprint(self.root / path)) for path in self.files(suite)]
         if programs := os.environ.get("PROGRAMS"):
             # These binaries may not have been built from the sources, so their results must not
@@ -94,6 +92,12 @@ class Suites:
         command = ["git", "ls-files", "-z", "--cached", "--others", "--exclude-standard", "--"]
         output = subprocess.check_output([*command, *pathspecs], cwd=self.root, text=True)
         return {path for path in output.split("\0")[:-1] if os.path.lexists(self.root / path)}
+
+
+def parameters():
+    """Returns the environment variables that are set and change what a suite tests."""
+    names = {name for name in os.environ if name.startswith(PARAMETERS)} - {"MILLRACE_CACHE_DIR"}
+    return {name: os.environ[name] for name in names}
 
 
 def _fingerprint(path):

@@ -9,6 +9,8 @@ import pytest
 from harness import wait_until
 from harness.installed import E2E
 
+from .suites import parameters
+
 pytestmark = pytest.mark.quick
 
 TABLE = """
@@ -63,7 +65,9 @@ def finish(process):
 
 
 @pytest.fixture
-def repository(tmp_path):
+def repository(tmp_path, monkeypatch):
+    for name in parameters():
+        monkeypatch.delenv(name)
     return Repository(tmp_path)
 
 
@@ -128,7 +132,26 @@ def test_result_with_other_binaries_or_parameters_does_not_count(repository, mon
     monkeypatch.setenv(variable, "other")
     repository.verify("first")
     monkeypatch.delenv(variable)
-    assert repository.verify("first", "--status") == (1, ["outdated"])
+    assert repository.verify("first", "--status") == (1, ["not run"])
+
+
+def test_run_with_parameters_does_not_erase_a_failure(repository, monkeypatch):
+    repository.write("behavior", "false")
+    repository.verify("second")
+    repository.write("behavior", "true")
+    monkeypatch.setenv("MILLRACE_LOG", "debug")
+    repository.verify("second")
+    monkeypatch.delenv("MILLRACE_LOG")
+    assert repository.verify("second") == (1, ["flaky"])
+
+
+def test_hangup_does_not_interrupt_a_run_under_nohup(repository):
+    repository.write("behavior", "kill -HUP $PPID")
+    handler = signal.signal(signal.SIGHUP, signal.SIG_IGN)
+    try:
+        assert repository.verify("second") == (0, ["passed"])
+    finally:
+        signal.signal(signal.SIGHUP, handler)
 
 
 def test_shard_runs_its_part(repository):
