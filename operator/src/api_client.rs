@@ -7,6 +7,7 @@
 use crate::lease::Fence;
 use crate::metrics::Metrics;
 use axum::http::{Method, Request};
+use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::{self, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
 use kube::client::retry::RetryPolicy;
@@ -33,11 +34,15 @@ pub fn transport(config: &Config) -> anyhow::Result<Client> {
     );
     let mut connector = HttpConnector::new();
     connector.enforce_http(false);
+    // The timeout must cover the TLS handshake, because a watcher's list request has no other.
+    let connector = config.rustls_https_connector_with_connector(connector)?;
+    let mut connector = TimeoutConnector::new(connector);
     connector.set_connect_timeout(config.connect_timeout);
+    connector.set_write_timeout(config.write_timeout);
     let http = legacy::Client::builder(TokioExecutor::new())
         .pool_timer(TokioTimer::new())
         .pool_idle_timeout(IDLE_TIMEOUT)
-        .build::<_, Body>(config.rustls_https_connector_with_connector(connector)?);
+        .build::<_, Body>(connector);
     let service = ServiceBuilder::new()
         .layer(config.base_uri_layer())
         .option_layer(config.auth_layer()?)

@@ -40,14 +40,16 @@ impl StatusReporter {
         }
     }
 
-    /// Writes the status if it differs from `before`. With `version`, the write succeeds only if
-    /// the object still has that resource version.
+    /// Writes the status if it differs from `before`.
+    ///
+    /// The write succeeds only if the object still has the resource version that was read. A status
+    /// holds state, such as a cluster ID, a scale-down's phase or the ID of the topic to delete. A
+    /// stale read must neither undo that state nor pass it on to a new object of the same name.
     pub async fn report<K, S>(
         &self,
         object: &K,
         before: Option<&S>,
         status: &S,
-        version: Option<String>,
     ) -> Result<(), kube::Error>
     where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
@@ -60,15 +62,12 @@ impl StatusReporter {
             return Ok(());
         }
         let key = ObjectKey::of(object);
-        let mut patch = json!({
+        let patch = json!({
             "apiVersion": K::api_version(&()),
             "kind": K::kind(&()),
-            "metadata": { "name": key.name },
+            "metadata": { "name": key.name, "resourceVersion": object.meta().resource_version },
             "status": status,
         });
-        if let Some(version) = version {
-            patch["metadata"]["resourceVersion"] = json!(version);
-        }
         let api: Api<K> = Api::namespaced(self.client.clone(), &key.namespace);
         let parameters = PatchParams::apply(self.manager).force();
         api.patch_status(&key.name, &parameters, &Patch::Apply(&patch))

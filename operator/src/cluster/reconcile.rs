@@ -22,7 +22,6 @@ use crate::objects::{ClusterPlan, Kind, PlannedPool, TlsMode};
 use crate::observed::ClusterSnapshot;
 use crate::pki::Certificate;
 use jiff::Timestamp;
-use kube::ResourceExt as _;
 use kube::runtime::controller::Action;
 use std::time::Duration;
 
@@ -131,12 +130,8 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
             scale_down: scale_down.as_ref(),
         };
         let status = status_inputs.status(Timestamp::now());
-        // The write is conditional. Otherwise, two reconciles could store different cluster IDs, a
-        // stale read could replace the phase of a scale-down, and a slow reconcile of a deleted
-        // cluster could mark a new cluster of the same name as ready.
-        let version = cluster.resource_version();
         self.reporter
-            .report(cluster, status::stored(cluster).as_ref(), &status, version)
+            .report(cluster, status::stored(cluster).as_ref(), &status)
             .await?;
         let is_synced = is_read_only || self.sync_with_brokers(&plan, &pod_states, &snapshot).await;
         let is_waiting =
@@ -162,11 +157,9 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
     async fn report_failure(&self, cluster: &KafkaCluster, error: &Error) {
         let status = status::failing(cluster, error, Timestamp::now());
         let before = status::stored(cluster);
-        // The status repeats fields of a read that may be stale.
-        let version = cluster.resource_version();
         if let Err(error) = self
             .reporter
-            .report(cluster, before.as_ref(), &status, version)
+            .report(cluster, before.as_ref(), &status)
             .await
         {
             tracing::debug!(

@@ -68,7 +68,7 @@ impl Reconciler<KafkaConnect> for ConnectReconciler {
         self.context
             .runtime
             .reporter
-            .report(connect, connect.status.as_ref(), &status, None)
+            .report(connect, connect.status.as_ref(), &status)
             .await?;
         Ok(workload::requeue(&outcome))
     }

@@ -113,12 +113,10 @@ impl Reconciler<KafkaConnector> for ConnectorReconciler {
             status.observed_generation,
             Timestamp::now(),
         );
-        // The write is conditional, so that a stale view never undoes `status.resetOffsets`.
-        let version = connector.metadata.resource_version.clone();
         self.context
             .runtime
             .reporter
-            .report(connector, connector.status.as_ref(), &status, version)
+            .report(connector, connector.status.as_ref(), &status)
             .await?;
         Ok(workload::requeue(&outcome))
     }

@@ -203,10 +203,8 @@ impl GatewayReconciler {
         let before = OwnStatus {
             gateway: cluster.gateway_status().cloned(),
         };
-        // The write is conditional, because the status repeats fields of a read that may be stale.
-        let version = cluster.metadata.resource_version.clone();
         let status = OwnStatus { gateway };
-        let reported = (self.reporter).report(cluster, Some(&before), &status, version);
+        let reported = (self.reporter).report(cluster, Some(&before), &status);
         Ok(reported.await?)
     }
 }

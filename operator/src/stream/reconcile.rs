@@ -88,12 +88,7 @@ impl Reconciler<KafkaStream> for StreamReconciler {
         );
         let reporter = &self.context.runtime.reporter;
         reporter
-            .report(
-                stream,
-                stream.status.as_ref(),
-                &status,
-                stream.resource_version(),
-            )
+            .report(stream, stream.status.as_ref(), &status)
             .await?;
         Ok(workload::requeue(&outcome))
     }

@@ -290,7 +290,7 @@ impl TopicReconciler {
     ) -> Result<Action, Error> {
         let status = status::build(topic, state, outcome, Timestamp::now());
         self.reporter
-            .report(topic, topic.status.as_ref(), &status, None)
+            .report(topic, topic.status.as_ref(), &status)
             .await?;
         Ok(outcome.requeue())
     }

@@ -437,9 +437,7 @@ impl UserReconciler {
             Timestamp::now(),
         );
         let before = user.status.as_ref();
-        self.reporter
-            .report(user, before, &status, user.resource_version())
-            .await?;
+        self.reporter.report(user, before, &status).await?;
         Ok(match outcome {
             Outcome::Rejected {
                 reason: INVALID_SECRET,

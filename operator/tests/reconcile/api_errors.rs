@@ -37,21 +37,6 @@ async fn conflicts_and_throttling_are_retried_without_a_warning() {
     }
 }
 
-/// The API server ignores the UID in a write of the status, so only the resource version keeps the
-/// status of a deleted cluster away from a new cluster of the same name.
-#[tokio::test(start_paused = true)]
-async fn cluster_status_is_written_only_to_the_version_that_was_read() {
-    let harness = Harness::without_broker();
-    harness.api.inject(|request| {
-        let is_unconditional = request.body["metadata"]["resourceVersion"].is_null();
-        (request.is_status && is_unconditional).then_some(SERVER_ERROR)
-    });
-    harness.create(CLUSTER, json!({}));
-    harness.wait_for_object(STATEFUL_SET).await;
-    harness.run_for_secs(5).await;
-    assert!(harness.get(CLUSTER)["status"]["certificateAuthorities"][0].is_object());
-}
-
 #[tokio::test(start_paused = true)]
 async fn lost_responses_do_not_replace_generated_keys() {
     let mut harness = Harness::without_broker();

@@ -38,7 +38,7 @@ pub struct ApiRequest {
     pub is_status: bool,
     is_apply: bool,
     query: HashMap<String, String>,
-    pub body: Value,
+    body: Value,
 }
 
 impl FakeApiServer {
@@ -115,6 +115,11 @@ impl ServerState {
                 // A write of the status never creates an object, and owns its fields separately.
                 if request.is_status {
                     store.get(key)?;
+                    // Kubernetes would accept this write even for a new object of the same name,
+                    // because it ignores the UID here. No reconciler may depend on that.
+                    if body["metadata"]["resourceVersion"].is_null() {
+                        return Err(StatusCode::BAD_REQUEST);
+                    }
                     manager.push_str("/status");
                 }
                 store.apply(key, manager, body)
