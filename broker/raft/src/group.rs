@@ -78,9 +78,9 @@ pub(super) struct RaftGroup<L: GroupLog, S: StateMachine> {
     /// A second snapshot is held here until the first is durable and restored, because raft would
     /// otherwise confuse the two.
     pub(super) held_snapshot: Option<Message>,
-    /// The leader's request to take over is held here until all committed entries are applied.
-    /// Raft drops the request if one of them is a membership change, as it is when the leader has
-    /// removed itself. The group would then have no leader for an election timeout.
+    /// The leader's request to take over is held here until a committed membership change is
+    /// applied, such as the removal of that leader. Raft would drop the request, and the group
+    /// would have no leader for an election timeout.
     pub(super) held_timeout_now: Option<Message>,
     /// The newest hard state that raft has emitted. The next two fields are the newest hard state
     /// included in a write and the term of the newest durable one.

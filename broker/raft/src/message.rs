@@ -27,7 +27,9 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 self.held_snapshot = Some(message);
                 return Ok(true);
             }
-            MessageType::MsgTimeoutNow if log.applied < log.committed => {
+            MessageType::MsgTimeoutNow
+                if log.applied < log.committed.min(self.last_change_index) =>
+            {
                 self.held_timeout_now = Some(message);
                 return Ok(true);
             }

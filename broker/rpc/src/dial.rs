@@ -98,9 +98,6 @@ struct AddressState {
     /// Whether to try plaintext next, because the peer closed the connection during the TLS
     /// handshake.
     use_plaintext: bool,
-    /// Whether the certificate must name this address itself next, because the TLS handshake has
-    /// failed with the host from [`certified_host`].
-    verify_own_host: bool,
     last_error: String,
 }
 
@@ -132,13 +129,17 @@ impl Dialer<'_> {
         self.address_states
             .resize(addresses.len(), AddressState::default());
         for (index, address) in addresses.iter().enumerate() {
-            let state = &self.address_states[index];
-            let host = if state.verify_own_host {
-                address.host.as_str()
-            } else {
-                certified_host(addresses, index)
-            };
-            match self.try_address(address, host, state.use_plaintext).await {
+            let use_plaintext = self.address_states[index].use_plaintext;
+            let host = certified_host(addresses, index);
+            let mut result = self.try_address(address, host, use_plaintext).await;
+            // The certificate may name the IP address instead. If not, the first error is reported.
+            if host != address.host && matches!(result, Err(HandshakeError::Tls(_))) {
+                match self.try_address(address, &address.host, false).await {
+                    Err(HandshakeError::Tls(_)) => {}
+                    retried => result = retried,
+                }
+            }
+            match result {
                 Ok(connected) => {
                     // The next process at this address may run another release or have other
                     // settings.
@@ -240,7 +241,6 @@ impl Dialer<'_> {
         let closed_during_tls = matches!(error, HandshakeError::ClosedDuringTls);
         let state = &mut self.address_states[index];
         state.use_plaintext = allows_plaintext && closed_during_tls;
-        state.verify_own_host = matches!(error, HandshakeError::Tls(_));
         let (broker, lane) = (self.peer.id, self.lane);
         let reason = error.to_string();
         if reason == state.last_error {

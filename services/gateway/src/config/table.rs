@@ -56,8 +56,9 @@ pub const SETTINGS: &[(&str, &str, &str)] = &[
       `bootstrap.servers` and `client.*`."),
     ("kafkastore.topic", "_schemas", "The compacted topic that stores the schemas."),
     ("kafkastore.topic.replication.factor", "",
-     "Its replication factor. By default 3, or the number of brokers if that is lower. The \
-      registry waits until there are enough brokers for their `default.replication.factor`."),
+     "Its replication factor. By default 3, or the number of brokers if that is lower. \
+      Stopped and cordoned brokers count. The registry waits until there are enough brokers for \
+      their `default.replication.factor`."),
     ("schema.compatibility.level", "BACKWARD", "The level until one is set through the API."),
     ("request.max.bytes", "8388608", "The largest request body, or record in a v3 stream."),
     ("consumer.instances.max", "1000", "The most v2 consumer instances on one replica."),
