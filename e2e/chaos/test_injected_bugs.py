@@ -39,6 +39,8 @@ BROKEN_INVARIANT = (
     "panic",
     '"target":"raft"',
     "taking (replica|raft worker) offline",
+    "replica is corrupt; rebuilding it",
+    "deleted the data of a replica that was replaced",
     "broker has a stale disk",
     '"message":"stopping( this broker)?: ',
 )
