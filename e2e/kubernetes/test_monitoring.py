@@ -5,11 +5,10 @@ the labels that the Prometheus operator derives from the PodMonitors.
 """
 
 import itertools
-from pathlib import Path
 
 import pytest
 from harness.faults import BROKER_DOWN
-from harness.installed import E2E, execute
+from monitoring import conftest as monitoring_fixtures
 from monitoring.definitions import DASHBOARDS, JOB, NAMESPACE, VARIABLES
 from monitoring.prometheus import Prometheus
 from monitoring.workload import run_workload
@@ -27,6 +26,8 @@ INTERVAL_S = 3
 # The selector of the chart's PodMonitor.
 OPERATOR_PODS = "app.kubernetes.io/name=millrace-operator,app.kubernetes.io/instance=millrace"
 
+programs = monitoring_fixtures.programs
+
 
 @pytest.fixture(scope="module")
 def kafka(kind, operator):
@@ -40,8 +41,7 @@ def kafka(kind, operator):
 
 
 @pytest.fixture(scope="module")
-def prometheus(operator, kafka, tmp_path_factory):
-    programs = Path(execute(E2E / "monitoring" / "install-prometheus.sh"))
+def prometheus(programs, operator, kafka, tmp_path_factory):
     with kubectl_listener("proxy", "--port=0") as proxy:
         jobs = {
             JOB: list(targets(proxy, kafka.namespace, kafka.selector)),

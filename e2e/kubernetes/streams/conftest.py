@@ -77,7 +77,10 @@ class Job:
         self.namespace.change(*self._key, **spec)
 
     def pods(self, components="jobmanager,taskmanager"):
-        return self.namespace.list("pods", f"app.kubernetes.io/component in ({components})")
+        """Returns Flink's pods, without those that have ended and only await their removal."""
+        pods = self.namespace.list("pods", f"app.kubernetes.io/component in ({components})")
+        ended = ("Succeeded", "Failed")
+        return {name: pod for name, pod in pods.items() if pod["status"]["phase"] not in ended}
 
     def warnings(self):
         reasons = {event["reason"] for event in self.namespace.list("events").values()}
