@@ -122,7 +122,9 @@ class ProgramChecks:
 
     def pytest_generate_tests(self, metafunc):
         if "check" in metafunc.fixturenames:
-            metafunc.parametrize("check", self._list_path().read_text().splitlines())
+            checks = self._list_path().read_text().splitlines()
+            # Without explicit IDs, pytest replaces a long name with its index.
+            metafunc.parametrize("check", checks, ids=checks)
 
     @pytest.fixture(scope="class")
     @classmethod

@@ -9,6 +9,8 @@ pytest.register_assert_rewrite("clients.check_program", "clients.groups.group")
 
 # All other settings keep their defaults, because the tests check those defaults.
 SETTINGS = {
+    # A check of DescribeConfigs expects this setting to come from the properties file.
+    "num.partitions": 1,
     # Each step of a rebalance in the consumer protocol waits for a heartbeat.
     "group.consumer.heartbeat.interval.ms": 500,
     "group.consumer.min.heartbeat.interval.ms": 500,

@@ -19,7 +19,7 @@ def table(report):
         if case.find("failure") is not None or case.find("error") is not None:
             sys.exit(f"{PAGE} is unchanged, because {case.get('name')} failed")
         client = case.find("properties/property[@name='client']")
-        if client is None or "[millrace" not in case.get("name"):
+        if client is None or "millrace" not in case.get("name"):
             continue
         if (xfail := case.find("skipped")) is None:
             passed[client.get("value")] += 1

@@ -412,7 +412,8 @@ final class Kip848Groups {
                 () -> {
                     String topic = broker.topic("remove", 2);
                     String group = broker.name("group");
-                    for (boolean isStatic : List.of(true, false)) {
+                    // The static case is last, because its member keeps a partition after closing.
+                    for (boolean isStatic : List.of(false, true)) {
                         List<String> events = new ArrayList<>();
                         Object[] extraSettings = isStatic
                                 ? new Object[] {"group.instance.id", "one"}

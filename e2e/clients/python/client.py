@@ -71,7 +71,9 @@ class Client(ExitStack):
 
         def has_leaders():
             with suppress(self.error_type):
-                return self.list_offsets(topic, LATEST, partitions) == [0] * partitions
+                # librdkafka's offset request would wait in vain for a topic that is not yet known.
+                is_known = len(self.partitions(topic)) == partitions
+                return is_known and self.list_offsets(topic, LATEST, partitions) == [0] * partitions
 
         wait_until("every partition has a leader", has_leaders)
         return topic

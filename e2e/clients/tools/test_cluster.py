@@ -72,7 +72,9 @@ def test_feature_is_upgraded_to_its_current_level(tools):
 
 
 def test_unknown_feature_is_rejected(tools):
-    error = r"Could not upgrade no.such to 1\. .*Invalid update version 1 for feature no.such"
+    # Kafka and Millrace word the reason differently.
+    reason = "Invalid update version 1 for feature no.such|This feature is unknown"
+    error = rf"Could not upgrade no.such to 1\. .*({reason})"
     tools.fails("features upgrade --feature no.such=1", error)
 
 

@@ -7,10 +7,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"iter"
+	"maps"
 	"math/rand"
 	"os"
 	"reflect"
 	"runtime/debug"
+	"slices"
 	"strings"
 	"time"
 )
@@ -65,6 +68,17 @@ func RunCheck(what string, body func(ctx context.Context)) {
 		fmt.Println("FAIL", strings.ReplaceAll(fmt.Sprint(failure), "\n", " "))
 	}()
 	body(ctx)
+}
+
+// Sorted iterates over a map by key, because the checks must be offered in a fixed order.
+func Sorted[V any](cases map[string]V) iter.Seq2[string, V] {
+	return func(yield func(string, V) bool) {
+		for _, key := range slices.Sorted(maps.Keys(cases)) {
+			if !yield(key, cases[key]) {
+				return
+			}
+		}
+	}
 }
 
 func Expect(what string, expected, actual any) {

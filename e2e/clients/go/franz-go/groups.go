@@ -250,8 +250,9 @@ func checkClassicGroups() {
 			ExpectNoError(lags.Error())
 			Expect("state and lag", "Stable 6", fmt.Sprint(lags.State, " ", lags.Lag[topicName][0].Lag))
 		})
-	for name, balancer := range map[string]kgo.GroupBalancer{"range": kgo.RangeBalancer(),
-		"roundrobin": kgo.RoundRobinBalancer(), "sticky": kgo.StickyBalancer(), "cooperative-sticky": kgo.CooperativeStickyBalancer()} {
+	for name, balancer := range Sorted(map[string]kgo.GroupBalancer{
+		"range":      kgo.RangeBalancer(),
+		"roundrobin": kgo.RoundRobinBalancer(), "sticky": kgo.StickyBalancer(), "cooperative-sticky": kgo.CooperativeStickyBalancer()}) {
 		RunCheck("groups, classic: "+name+" spreads the partitions of two topics evenly over three members",
 			func(ctx context.Context) {
 				one := createTestTopic(ctx, "assignor", 3, nil)

@@ -179,14 +179,14 @@ func checkProduce() {
 				bytes.Equal(value, read(ctx, topicName, 1, 1)[0].Value))
 		})
 	}
-	for label, options := range map[string][]kgo.Opt{
+	for label, options := range Sorted(map[string][]kgo.Opt{
 		"acks=1": {kgo.RequiredAcks(kgo.LeaderAck()),
 			kgo.DisableIdempotentWrite()},
 		"acks=all": {kgo.RequiredAcks(kgo.AllISRAcks()),
 			kgo.DisableIdempotentWrite()},
 		"idempotent":                        {},
 		"idempotent, one request in flight": {kgo.MaxProduceRequestsInflightPerBroker(1)},
-	} {
+	}) {
 		RunCheck(label+": reported offsets are consecutive and records keep their order",
 			func(ctx context.Context) {
 				topicName := createTestTopic(ctx, "acks", 1, nil)
@@ -382,9 +382,10 @@ func checkFetch() {
 				read(ctx, topicName, 1, 1, startAt(topicName, 1, kgo.NewOffset().At(1_000)),
 					kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()))[0].Offset)
 		})
-	for label, option := range map[string]kgo.Opt{"read_committed": kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	for label, option := range Sorted(map[string]kgo.Opt{
+		"read_committed":         kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		"without fetch sessions": kgo.DisableFetchSessions(),
-		"regex subscription":     kgo.ConsumeRegex()} {
+		"regex subscription":     kgo.ConsumeRegex()}) {
 		RunCheck(label+": all non-transactional records are returned", func(ctx context.Context) {
 			topicName := createTestTopic(ctx, "plain", 3, nil)
 			for p := range int32(3) {

@@ -55,8 +55,9 @@ func checkGroups() {
 		defer two.Close()
 		Expect("first record", int64(7), poll(ctx, two, 1)[0].Offset)
 	})
-	for name, balancer := range map[string]kafka.GroupBalancer{"range": kafka.RangeGroupBalancer{},
-		"roundrobin": kafka.RoundRobinGroupBalancer{}} {
+	for name, balancer := range Sorted(map[string]kafka.GroupBalancer{
+		"range":      kafka.RangeGroupBalancer{},
+		"roundrobin": kafka.RoundRobinGroupBalancer{}}) {
 		RunCheck("groups: "+name+": a second member takes half of the partitions and releases them when it leaves; all records are consumed",
 			func(ctx context.Context) {
 				topicName := createTestTopic(ctx, "shared", 4)

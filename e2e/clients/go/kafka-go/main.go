@@ -186,8 +186,9 @@ func checkProduce() {
 				bytes.Equal(value, read(ctx, topicName, 0, 1)[0].Value))
 		})
 	}
-	for label, acks := range map[string]kafka.RequiredAcks{"acks=0": kafka.RequireNone,
-		"acks=1": kafka.RequireOne, "acks=all": kafka.RequireAll} {
+	for label, acks := range Sorted(map[string]kafka.RequiredAcks{
+		"acks=0": kafka.RequireNone,
+		"acks=1": kafka.RequireOne, "acks=all": kafka.RequireAll}) {
 		RunCheck(label+": records keep their order across many produce requests",
 			func(ctx context.Context) {
 				topicName := createTestTopic(ctx, "acks", 1)
@@ -199,8 +200,9 @@ func checkProduce() {
 				}
 			})
 	}
-	for label, balancer := range map[string]kafka.Balancer{"CRC32": kafka.CRC32Balancer{},
-		"murmur2": kafka.Murmur2Balancer{}, "hash": &kafka.Hash{}} {
+	for label, balancer := range Sorted(map[string]kafka.Balancer{
+		"CRC32":   kafka.CRC32Balancer{},
+		"murmur2": kafka.Murmur2Balancer{}, "hash": &kafka.Hash{}}) {
 		RunCheck(label+": each key maps to one partition, and the keys cover all partitions",
 			func(ctx context.Context) {
 				topicName := createTestTopic(ctx, "keys", 4)

@@ -86,8 +86,9 @@ func committed(group, topicName string, partition int32) string {
 }
 
 func checkGroups() {
-	for name, strategy := range map[string]sarama.BalanceStrategy{"range": sarama.NewBalanceStrategyRange(),
-		"roundrobin": sarama.NewBalanceStrategyRoundRobin(), "sticky": sarama.NewBalanceStrategySticky()} {
+	for name, strategy := range Sorted(map[string]sarama.BalanceStrategy{
+		"range":      sarama.NewBalanceStrategyRange(),
+		"roundrobin": sarama.NewBalanceStrategyRoundRobin(), "sticky": sarama.NewBalanceStrategySticky()}) {
 		RunCheck("groups: "+name+": a second member takes half of the partitions and releases them when it leaves; all records are consumed",
 			func(ctx context.Context) {
 				topicName := createTestTopic("shared", 4, nil)

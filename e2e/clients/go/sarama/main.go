@@ -181,13 +181,13 @@ func checkProduce() {
 				bytes.Equal(value, read(ctx, topicName, 0, 0, 1)[0].Value))
 		})
 	}
-	for label, override := range map[string]func(*sarama.Config){
+	for label, override := range Sorted(map[string]func(*sarama.Config){
 		"acks=1":   func(config *sarama.Config) { config.Producer.RequiredAcks = sarama.WaitForLocal },
 		"acks=all": func(config *sarama.Config) {},
 		"idempotent": func(config *sarama.Config) {
 			config.Producer.Idempotent, config.Net.MaxOpenRequests = true, 1
 		},
-	} {
+	}) {
 		RunCheck(label+": reported offsets are consecutive and records keep their order",
 			func(ctx context.Context) {
 				topicName := createTestTopic("acks", 1, nil)
@@ -212,8 +212,9 @@ func checkProduce() {
 			Expect("value", "v"+strconv.Itoa(i), string(message.Value))
 		}
 	})
-	for label, version := range map[string]sarama.KafkaVersion{"2.1": sarama.V2_1_0_0,
-		"2.8": sarama.V2_8_0_0, "3.6": sarama.V3_6_0_0} {
+	for label, version := range Sorted(map[string]sarama.KafkaVersion{
+		"2.1": sarama.V2_1_0_0,
+		"2.8": sarama.V2_8_0_0, "3.6": sarama.V3_6_0_0}) {
 		RunCheck("with the protocol versions of Kafka "+label+": records are consumed unchanged",
 			func(ctx context.Context) {
 				topicName := createTestTopic("version", 1, nil)
