@@ -7,7 +7,7 @@
     <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-runtime</artifactId><version>${kafka}</version></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-file</artifactId><version>${kafka}</version></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>connect-json</artifactId><version>${kafka}</version></dependency>
-    <!-- These two have StreamsSmokeTest and its utilities, for e2e/exactly-once. -->
+    <!-- These two have StreamsSmokeTest and its utilities, for e2e/exactly_once. -->
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-streams</artifactId><version>${kafka}</version><classifier>test</classifier></dependency>
     <dependency><groupId>org.apache.kafka</groupId><artifactId>kafka-clients</artifactId><version>${kafka}</version><classifier>test</classifier></dependency>
     <!-- Kafka uses slf4j 1.7. With the binding for slf4j 2, nothing would be logged. -->
