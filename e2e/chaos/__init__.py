@@ -7,7 +7,7 @@ searches the history for violations. Pass `-s` to see the faults and the outages
 
 By default, a run injects a fixed list of short faults. With LONG=1, it injects longer, random
 faults for five minutes, and a further run takes an hour on five nodes. These variables change the
-runs of test_chaos.py:
+runs of test_chaos.py, of which `-k` selects one:
 
     CHAOS_SEED      determines the order and length of the faults; targets also depend on leadership
     CHAOS_SECONDS   how long to inject random faults

@@ -65,7 +65,10 @@ class TestTransactions(ChaosRun):
 
 @pytest.mark.millrace_only("Apache Kafka has no balancer")
 class TestDrain(ChaosRun):
-    scenario = Scenario(("drain",) * 4 + ("pair", "reassign"), weights={"drain": 10}, nodes=4)
+    # Only this scenario proves that `hang` works, because `full-disk` and `pause` log its symptom.
+    scenario = Scenario(
+        ("drain",) * 4 + ("pair", "reassign", "hang"), weights={"drain": 10}, nodes=4
+    )
 
 
 class TestFiveNodes(ChaosRun):

@@ -12,7 +12,7 @@ import time
 from confluent_kafka import Consumer, KafkaException, TopicPartition
 from harness.client_pool import member_settings, stopping, watch_stdin
 
-from .journal import Journal, now, partitions_of
+from .journal import Journal, decode, now, partitions_of
 from .settings import REQUEST_TIMEOUT_S, consumer_settings
 
 BOOTSTRAP, JOURNAL, NAME, TOPICS, GROUP, ASSIGNOR = sys.argv[1:7]
@@ -135,6 +135,8 @@ while not stopping.is_set():
         elif owner := owned.get(f"{message.topic()}-{message.partition()}"):
             journal.record_read(owner.session, message)
             owner.next = message.offset() + 1
+        elif not decode(f"{message.topic()}-{message.partition()}", message.value()):
+            journal.violation(f"{NAME} read a corrupt record of a partition that it does not own")
     if time.monotonic() > commit_at:
         commit()
         commit_at = time.monotonic() + COMMIT_INTERVAL_S
