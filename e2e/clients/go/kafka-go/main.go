@@ -192,8 +192,13 @@ func checkProduce() {
 		RunCheck(label+": records keep their order across many produce requests",
 			func(ctx context.Context) {
 				topicName := createTestTopic(ctx, "acks", 1)
+				connection := dialForProduce()
+				defer connection.Close()
 				send(ctx, numberedRecords(topicName, 0, 1_000), func(writer *kafka.Writer) {
 					writer.RequiredAcks, writer.BatchSize = acks, 20
+					if acks == kafka.RequireNone {
+						writer.Transport = orderedTransport{writer.Transport, connection}
+					}
 				})
 				for i, message := range read(ctx, topicName, 0, 1_000) {
 					Expect("value", "v"+strconv.Itoa(i), string(message.Value))
