@@ -134,6 +134,7 @@ pub async fn run_controller<K, P>(
                     name: deleted.name.clone(),
                 };
                 controller.uids().remove(&key);
+                controller.retries.reset(&key);
                 controller.reconciler.forget(&key);
             }
             Err(error) => {
@@ -167,7 +168,7 @@ where
         metrics.record_reconcile(&K::kind(&()), outcome, started.elapsed());
         let key = ObjectKey::of(object.as_ref());
         match (&result, &object.0) {
-            (Ok(_), _) => controller.retries.record_success(&key),
+            (Ok(_), _) => controller.retries.reset(&key),
             (Err(Error::Reconcile(error)), Ok(object))
                 if controller.retries.failures(&key) >= PERSISTENT_FAILURE_THRESHOLD =>
             {
@@ -224,6 +225,7 @@ impl<P> Controller<P> {
         let key = ObjectKey::of(object);
         let previous_uid = self.uids().insert(key.clone(), object.uid());
         if previous_uid.is_some_and(|uid| uid != object.uid()) {
+            self.retries.reset(&key);
             self.reconciler.forget(&key);
         }
         let invalid = match &object.0 {

@@ -35,6 +35,7 @@ pub mod object_key;
 pub mod objects;
 pub mod observed;
 pub mod pki;
+pub mod preconditions;
 pub mod quantity;
 pub mod report;
 pub mod retries;

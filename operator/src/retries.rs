@@ -21,7 +21,7 @@ pub struct RetryBackoff {
 }
 
 impl RetryBackoff {
-    pub fn record_success(&self, key: &ObjectKey) {
+    pub fn reset(&self, key: &ObjectKey) {
         self.lock().remove(key);
     }
 

@@ -8,6 +8,7 @@ use crate::api::template::Metadata;
 use crate::object_key::ObjectKey;
 use crate::objects::names;
 use crate::observed::TriggerQueue;
+use crate::preconditions;
 use crate::runtime::ControllerRuntime;
 use crate::watch_errors;
 use futures_util::StreamExt as _;
@@ -107,7 +108,7 @@ impl SecretStore {
     }
 
     /// Writes the Secret unless it is up to date, and returns its resource version. Fails with a
-    /// conflict if it has changed since it was read.
+    /// conflict if it has changed since it was read, or if a deleted owner would adopt it.
     pub async fn write(
         &self,
         current: &StoredSecret,
@@ -130,6 +131,14 @@ impl SecretStore {
             return Ok(resource_version.unwrap_or_default());
         }
         let name = &current.name;
+        // Only a Secret that exists has a namespace.
+        if let Some(namespace) = &current.metadata.namespace
+            && controller(&current.metadata).is_none()
+        {
+            let client = self.api.clone().into_client();
+            let checked = preconditions::check_live_owner(&client, namespace, &self.owner).await;
+            checked.map_err(|source| api_error(name, source))?;
+        }
         let data = data
             .iter()
             .map(|(key, value)| (key.clone(), ByteString(value.clone())));

@@ -9,6 +9,8 @@ use super::Error;
 use crate::api::KafkaCluster;
 use crate::objects::{Kind, Manifest, names};
 use crate::observed::{ClusterSnapshot, ObservedObject};
+use crate::preconditions;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::OwnerReference;
 use kube::api::{
     Api, DeleteParams, ListParams, Patch, PatchParams, Preconditions, PropagationPolicy,
     ValidationDirective,
@@ -68,12 +70,11 @@ impl Applier {
         }
     }
 
-    /// Applies the manifests that are not up to date, and returns whether it wrote any. `owner` is
-    /// the cluster's UID.
+    /// Applies the manifests that are not up to date, and returns whether it wrote any.
     pub async fn apply(
         &self,
         namespace: &str,
-        owner: &str,
+        owner: &OwnerReference,
         manifests: &[Manifest],
         snapshot: &ClusterSnapshot,
     ) -> Result<bool, Error> {
@@ -116,17 +117,19 @@ impl Applier {
     async fn write(
         &self,
         namespace: &str,
-        owner: &str,
+        owner: &OwnerReference,
         manifest: &Manifest,
         observed: Option<&ObservedObject>,
     ) -> Result<PartialObjectMeta<DynamicObject>, Error> {
         let Manifest { kind, name, body } = manifest;
         let api = self.api(namespace, *kind);
         match observed {
-            Some(observed) if observed.owner.as_deref().is_none_or(|other| other == owner) => {}
+            Some(observed) if observed.owner.as_ref().is_none_or(|uid| *uid == owner.uid) => {}
             Some(_) => return Err(pending_deletion(manifest)),
-            None => check_ownership(&api, owner, manifest).await?,
+            None => check_ownership(&api, &owner.uid, manifest).await?,
         }
+        // The object may have been orphaned even if the snapshot still shows its owner.
+        preconditions::check_live_owner(&self.client, namespace, owner).await?;
         let parameters = PatchParams {
             field_validation: Some(ValidationDirective::Strict),
             ..PatchParams::apply(names::MANAGER).force()

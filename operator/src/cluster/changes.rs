@@ -8,7 +8,7 @@ use super::roll::{PodStates, RollAction};
 use super::{Error, features, pod_annotations, racks, volumes};
 use crate::objects::{ClusterPlan, Kind};
 use crate::observed::ClusterSnapshot;
-use kube::ResourceExt as _;
+use kube::Resource as _;
 
 /// The desired and the observed state of a cluster.
 pub struct ClusterState<'a> {
@@ -116,7 +116,7 @@ impl ClusterReconciler {
         rejections: &mut Vec<String>,
     ) -> Result<bool, Error> {
         let namespace = &plan.namespace();
-        let owner = plan.cluster.uid().unwrap_or_default();
+        let owner = plan.cluster.controller_owner_ref(&()).unwrap_or_default();
         let mut plan = plan.clone();
         // Expanding deletes the StatefulSet, which must then be applied again.
         for pool in plan
@@ -144,7 +144,7 @@ impl ClusterReconciler {
             .await?;
         if can_start_pods {
             self.applier
-                .prune(namespace, &owner, &manifests, snapshot)
+                .prune(namespace, &owner.uid, &manifests, snapshot)
                 .await?;
         }
         Ok(has_written)

@@ -82,9 +82,22 @@ pub fn find_cluster(
     clusters.get(&ObjectRef::new(&key.name).within(&key.namespace))
 }
 
-/// A cluster that cannot be parsed counts as missing.
-pub fn parsed(cluster: &Option<Arc<GuardedCluster>>) -> Option<&KafkaCluster> {
-    cluster.as_ref()?.0.as_ref().ok()
+/// Returns the cluster, or the outcome to report if it is missing or cannot be parsed.
+pub fn parsed<'a>(
+    cluster: Option<&'a GuardedCluster>,
+    key: &ObjectKey,
+) -> Result<&'a KafkaCluster, Outcome> {
+    let cluster = cluster.ok_or_else(|| Outcome::no_cluster(key))?;
+    cluster.0.as_ref().map_err(|_| {
+        let message = format!("the operator cannot parse KafkaCluster {key}; see its events");
+        Outcome::waiting("ClusterUnreadable", message)
+    })
+}
+
+/// Returns whether the cluster exists and is not being deleted, in which case a finalizer must
+/// clean up in Kafka. The brokers of a cluster that cannot be parsed are still running.
+pub fn is_live(cluster: Option<&GuardedCluster>) -> bool {
+    cluster.is_some_and(|cluster| cluster.meta().deletion_timestamp.is_none())
 }
 
 /// Yields the keys of all objects that depend on each cluster in `clusters`.

@@ -64,11 +64,13 @@ impl StreamReconciler {
     async fn abort_transactions(&self, stream: &KafkaStream) -> Result<(), Outcome> {
         let key = stream.cluster_key();
         let cluster = dependent::find_cluster(&self.context.clusters, &key);
-        let cluster =
-            dependent::parsed(&cluster).filter(|it| it.metadata.deletion_timestamp.is_none());
-        let (Some(cluster), Ok(())) = (cluster, self.check_grant(stream)) else {
+        if !dependent::is_live(cluster.as_deref()) {
             return Ok(());
-        };
+        }
+        let cluster = dependent::parsed(cluster.as_deref(), &key)?;
+        if self.check_grant(stream).is_err() {
+            return Ok(());
+        }
         let endpoint =
             ClusterEndpoint::of(cluster).ok_or_else(|| Outcome::cluster_not_ready(&key))?;
         let prefix = format!("{}.sql.", stream.job_name());

@@ -52,7 +52,9 @@ impl Reconciler<KafkaStream> for StreamReconciler {
         let key = ObjectKey::of(cached);
         // A stale status could bring back the pods of a run that has ended.
         let streams: Api<KafkaStream> = Api::namespaced(client.clone(), &key.namespace);
-        let Some(stream) = &streams.get_opt(&key.name).await? else {
+        let current = streams.get_opt(&key.name).await?;
+        // A recreated object waits for the watch, which drops the state of its predecessor.
+        let Some(stream) = &current.filter(|stream| stream.uid() == cached.uid()) else {
             return Ok(Action::await_change());
         };
         if !finalizer::is_present::<KafkaStream>(stream) {
@@ -244,7 +246,7 @@ impl StreamReconciler {
     pub(super) fn check_grant(&self, stream: &KafkaStream) -> Result<(), Outcome> {
         let (key, namespace) = (stream.cluster_key(), stream.namespace().unwrap_or_default());
         let cluster = dependent::find_cluster(&self.context.clusters, &key);
-        let cluster = dependent::parsed(&cluster).ok_or_else(|| Outcome::no_cluster(&key))?;
+        let cluster = dependent::parsed(cluster.as_deref(), &key)?;
         let name = stream.job_name();
         if key.namespace == namespace
             || grant::access(&cluster.spec.topic_grants(), &namespace, &name).is_ok()

@@ -6,7 +6,7 @@
 //! - `reconcile.rs` reconciles one topic.
 //!
 //! A topic is deleted only if its `deletionPolicy` is `Delete`, and only if it has the ID that is
-//! recorded in the status.
+//! recorded in the status or was created for this object by this process.
 
 mod decide;
 mod kafka;

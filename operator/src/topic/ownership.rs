@@ -5,7 +5,7 @@ use crate::api::KafkaTopic;
 use crate::api::conditions::READY;
 use crate::object_key::ObjectKey;
 use kube::ResourceExt as _;
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// The status reason of a KafkaTopic whose topic exists and may not be adopted.
@@ -31,12 +31,19 @@ impl CreatedTopics {
 
     /// Returns whether `topic` created or already manages the topic with this ID.
     pub fn is_owned(&self, topic: &KafkaTopic, topic_id: &str) -> bool {
-        if topic.topic_id() == Some(topic_id) {
-            return true;
+        self.owned_ids(topic).contains(topic_id)
+    }
+
+    /// Returns the ID in the status and the ID of the topic that `topic` last created. If the topic
+    /// was recreated, the two can differ, and either can be the current one.
+    pub fn owned_ids(&self, topic: &KafkaTopic) -> BTreeSet<String> {
+        let mut ids = BTreeSet::from_iter(topic.topic_id().map(str::to_owned));
+        if let Some(created) = self.lock().get(&ObjectKey::of(topic))
+            && created.uid == topic.uid()
+        {
+            ids.insert(created.topic_id.clone());
         }
-        let created = self.lock();
-        let created = created.get(&ObjectKey::of(topic));
-        created.is_some_and(|created| created.uid == topic.uid() && created.topic_id == topic_id)
+        ids
     }
 
     pub fn forget(&self, key: &ObjectKey) {

@@ -12,6 +12,7 @@ use crate::cluster;
 use crate::controller::{Reconciler, is_stale_write};
 use crate::dependent::{self, Dependent as _, Outcome, finalizer};
 use crate::object_key::ObjectKey;
+use crate::preconditions;
 use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
 use crate::validation_cache::ValidationCache;
@@ -20,6 +21,7 @@ use kube::runtime::controller::Action;
 use kube::runtime::reflector::Store;
 use kube::{Client, ResourceExt as _};
 use millrace_client::wire::ErrorCode;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -68,7 +70,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
     async fn reconcile(&self, topic: &KafkaTopic) -> Result<Action, Error> {
         let cluster_key = topic.cluster_key();
         let cluster = dependent::find_cluster(&self.clusters, &cluster_key);
-        let cluster = dependent::parsed(&cluster);
+        let cluster = cluster.as_deref();
         if topic.metadata.deletion_timestamp.is_some() {
             return self.finalize(topic, &cluster_key, cluster).await;
         }
@@ -102,7 +104,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             let outcome = Outcome::Rejected { reason, message };
             return self.report(topic, None, &outcome).await;
         }
-        let status = cluster.and_then(|cluster| cluster.status.as_ref());
+        let status = cluster.and_then(|cluster| cluster.0.as_ref().ok()?.status.as_ref());
         let available = AvailableBrokers {
             brokers: &brokers,
             expected: status.map_or(0, |status| status.replicas),
@@ -222,10 +224,10 @@ impl TopicReconciler {
         &self,
         topic: &KafkaTopic,
         cluster_key: &ObjectKey,
-        cluster: Option<&KafkaCluster>,
+        cluster: Option<&cluster::GuardedCluster>,
     ) -> Result<(ClusterEndpoint, Access), Outcome> {
         let rejected = |reason, message| Err(Outcome::Rejected { reason, message });
-        let cluster = cluster.ok_or_else(|| Outcome::no_cluster(cluster_key))?;
+        let cluster = dependent::parsed(cluster, cluster_key)?;
         let namespace = topic.namespace().unwrap_or_default();
         let access = match access(topic, cluster_key, cluster) {
             Ok(access) => access,
@@ -310,15 +312,21 @@ impl TopicReconciler {
         &self,
         topic: &KafkaTopic,
         cluster_key: &ObjectKey,
-        cluster: Option<&KafkaCluster>,
+        cluster: Option<&cluster::GuardedCluster>,
     ) -> Result<Action, Error> {
         if !finalizer::is_present::<KafkaTopic>(topic) {
             return Ok(Action::await_change());
         }
         let should_delete = topic.spec.deletion_policy == TopicDeletionPolicy::Delete;
-        let live_cluster = cluster.filter(|cluster| cluster.metadata.deletion_timestamp.is_none());
-        if let (true, Some(cluster), Some(id)) = (should_delete, live_cluster, topic.topic_id()) {
-            match self.resolve(topic, cluster_key, Some(cluster)) {
+        let ids = if should_delete && dependent::is_live(cluster) {
+            self.created.owned_ids(topic)
+        } else {
+            BTreeSet::new()
+        };
+        for id in ids.iter().map(String::as_str) {
+            // The watch may not yet show that the user has chosen to keep the topic.
+            preconditions::check_unchanged(&self.client, topic).await?;
+            match self.resolve(topic, cluster_key, cluster) {
                 Ok((endpoint, _)) if !self.may_delete(topic, &endpoint, id).await? => {}
                 Ok((endpoint, _)) => match kafka::delete(&self.clients, &endpoint, id).await {
                     Ok(()) => {

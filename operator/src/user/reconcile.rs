@@ -89,7 +89,7 @@ impl Reconciler<KafkaUser> for UserReconciler {
 
     async fn reconcile(&self, user: &KafkaUser) -> Result<Action, Error> {
         let cluster = dependent::find_cluster(&self.clusters, &user.cluster_key());
-        let cluster = dependent::parsed(&cluster);
+        let cluster = cluster.as_deref();
         let mut status = user.status.clone().unwrap_or_default();
         let is_deleted = user.metadata.deletion_timestamp.is_some();
         let result = match (is_deleted, finalizer::is_present::<KafkaUser>(user)) {
@@ -157,14 +157,14 @@ impl UserReconciler {
     async fn sync(
         &self,
         user: &KafkaUser,
-        cluster: Option<&KafkaCluster>,
+        guarded: Option<&GuardedCluster>,
         status: &mut KafkaUserStatus,
     ) -> Result<Outcome, Interruption> {
-        let cluster = cluster.ok_or_else(|| Outcome::no_cluster(&user.cluster_key()))?;
+        let cluster = dependent::parsed(guarded, &user.cluster_key())?;
         let access = match self.check_access(user, cluster) {
             Ok(access) => access,
             Err(outcome) => {
-                self.revoke(user, Some(cluster)).await?;
+                self.revoke(user, guarded).await?;
                 (
                     status.username,
                     status.secret,
@@ -396,13 +396,13 @@ impl UserReconciler {
     async fn revoke(
         &self,
         user: &KafkaUser,
-        cluster: Option<&KafkaCluster>,
+        cluster: Option<&GuardedCluster>,
     ) -> Result<(), Interruption> {
-        if let Some(cluster) = cluster
-            && cluster.metadata.deletion_timestamp.is_none()
-            && user.is_managing()
-            && self.rival(user, cluster).is_none()
-        {
+        if !dependent::is_live(cluster) || !user.is_managing() {
+            return Ok(());
+        }
+        let cluster = dependent::parsed(cluster, &user.cluster_key())?;
+        if self.rival(user, cluster).is_none() {
             let principals = user.principals();
             self.clients
                 .call(&endpoint(cluster)?, |client| {

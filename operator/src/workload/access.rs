@@ -61,8 +61,9 @@ impl WorkloadContext {
         user: Option<&LocalRef>,
     ) -> Result<Result<KafkaAccess, Outcome>, Error> {
         let found = dependent::find_cluster(&self.clusters, cluster);
-        let Some(found) = dependent::parsed(&found) else {
-            return Ok(Err(Outcome::no_cluster(cluster)));
+        let found = match dependent::parsed(found.as_deref(), cluster) {
+            Ok(found) => found,
+            Err(outcome) => return Ok(Err(outcome)),
         };
         let Some(LocalRef { name }) = user else {
             return Ok(anonymous(found));

@@ -108,6 +108,27 @@ async fn pod_monitors_are_omitted_only_if_their_kind_is_unknown() {
     }
 }
 
+#[tokio::test(start_paused = true)]
+async fn recreated_object_does_not_inherit_the_backoff() {
+    // Without a gap, no reconcile finds the object missing.
+    for gap_secs in [0, 1] {
+        let mut harness = Harness::without_broker();
+        harness.allow_warning("Internal Server Error");
+        harness
+            .api
+            .inject(|request| request.is_status.then_some(SERVER_ERROR));
+        harness.create(CLUSTER, json!({}));
+        harness.run_for_secs(25).await;
+        harness.delete(CLUSTER);
+        harness.run_for_secs(gap_secs).await;
+        harness.create(CLUSTER, json!({}));
+        harness.run_for_secs(1).await;
+        harness.api.clear_faults();
+        harness.run_for_secs(5).await;
+        assert!(harness.exists(STATEFUL_SET), "gap of {gap_secs} s");
+    }
+}
+
 /// Responds to one request, and closes the connection when the next one arrives. To the client,
 /// this looks like an idle timeout that expires while the request is on its way.
 async fn serve_one_request(mut stream: TcpStream) -> std::io::Result<()> {

@@ -11,6 +11,7 @@ mod api_errors;
 mod cluster;
 mod harness;
 mod lease;
+mod orphans;
 mod topic;
 mod user;
 mod volumes;

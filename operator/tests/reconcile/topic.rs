@@ -1,6 +1,6 @@
 //! KafkaTopics, and the topics that result on a real broker.
 
-use crate::harness::{CLUSTER, Harness};
+use crate::harness::{CLUSTER, Harness, SERVER_ERROR};
 use millrace_client::TopicSelection;
 use serde_json::json;
 
@@ -126,4 +126,43 @@ async fn forged_status_does_not_delete_the_topic_of_another_namespace() {
     harness.delete(FOREIGN);
     harness.wait_for_deletion(FOREIGN).await;
     assert_eq!(partitions(&harness).await, Some(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn topic_is_retained_even_if_the_watch_still_shows_the_delete_policy() {
+    let harness = with_ready_topic("Delete").await;
+    harness.delete(TOPIC);
+    harness.api.stall_watches("kafkatopics");
+    harness.patch_spec(TOPIC, json!({ "deletionPolicy": "Retain" }));
+    harness.run_for_secs(1).await;
+    harness.api.resume_watches();
+    harness.wait_for_deletion(TOPIC).await;
+    assert_eq!(partitions(&harness).await, Some(2));
+}
+
+#[tokio::test(start_paused = true)]
+async fn topic_is_deleted_even_if_its_id_never_reached_the_status() {
+    let mut harness = Harness::with_broker();
+    harness.allow_warning("Internal Server Error");
+    harness.create_ready_cluster(json!({ "replicas": 1 })).await;
+    harness
+        .api
+        .inject(|request| request.is_status.then_some(SERVER_ERROR));
+    let spec = json!({ "partitions": 2, "deletionPolicy": "Delete" });
+    harness.create_dependent(TOPIC, spec);
+    harness.run_for_secs(2).await;
+    assert_eq!(partitions(&harness).await, Some(2));
+    harness.delete(TOPIC);
+    harness.wait_for_deletion(TOPIC).await;
+    assert_eq!(partitions(&harness).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn deletion_waits_for_an_unreadable_cluster_unless_the_topic_is_retained() {
+    let harness = with_ready_topic("Delete").await;
+    harness.patch_spec(CLUSTER, json!({ "replicas": "one" }));
+    harness.delete(TOPIC);
+    harness.wait_for_reason(TOPIC, "ClusterUnreadable").await;
+    harness.patch_spec(TOPIC, json!({ "deletionPolicy": "Retain" }));
+    harness.wait_for_deletion(TOPIC).await;
 }

@@ -119,3 +119,15 @@ async fn user_neither_overwrites_nor_copies_the_secrets_of_others() {
         assert!(!harness.exists(SECRET));
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn deletion_waits_for_an_unreadable_cluster() {
+    let harness = with_user(USER).await;
+    harness.wait_for_reason(USER, "Ready").await;
+    harness.patch_spec(CLUSTER, json!({ "replicas": "one" }));
+    harness.delete(USER);
+    harness.run_for_secs(1).await;
+    harness.patch_spec(CLUSTER, json!({ "replicas": 1 }));
+    harness.wait_for_deletion(USER).await;
+    assert_eq!(passwords_and_acls(&harness).await, (0, 0));
+}

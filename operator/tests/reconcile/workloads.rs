@@ -211,3 +211,36 @@ async fn deletion_of_a_stream_waits_for_its_transactions_and_its_state() {
     complete_job(&harness, "cleanup").await;
     harness.wait_for_deletion(STREAM).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn deletion_of_a_stream_waits_for_an_unreadable_cluster() {
+    let harness = with_cluster().await;
+    harness.create_dependent(STREAM, stream_spec());
+    complete_job(&harness, "validate").await;
+    harness
+        .wait_for_object("deployments/totals-stream-jobmanager")
+        .await;
+    harness.patch_spec(CLUSTER, json!({ "replicas": "one" }));
+    harness.delete(STREAM);
+    harness.wait_for_reason(STREAM, "ClusterUnreadable").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn recreated_stream_is_validated_again() {
+    let harness = Harness::without_broker();
+    harness.create_dependent(STREAM, stream_spec());
+    harness.wait_for_reason(STREAM, "NoCluster").await;
+    harness.api.stall_watches("kafkastreams");
+    let mut spec = harness.get(STREAM)["spec"].take();
+    spec["clusterRef"]["name"] = json!("a/b");
+    harness.patch(STREAM, json!({ "metadata": { "finalizers": [] } }));
+    harness.delete(STREAM);
+    let metadata = json!({ "finalizers": ["millrace.dev/stream"] });
+    harness.create_object(STREAM, json!({ "metadata": metadata, "spec": spec }));
+    harness.run_for_secs(10).await;
+    // Only a stream that has passed validation waits for its cluster.
+    let ready = ready_condition(&harness.get(STREAM)["status"]);
+    assert_ne!(ready["reason"], "NoCluster");
+    harness.api.resume_watches();
+    harness.wait_for_reason(STREAM, "Invalid").await;
+}

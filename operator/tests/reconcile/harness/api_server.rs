@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex, MutexGuard};
+use tokio::sync::watch;
 
 #[derive(Clone, Copy, Debug)]
 pub enum Fault {
@@ -29,6 +30,8 @@ pub struct ServerState {
     /// Every attempted write except those of the lease, such as `DELETE pods/events-broker-0`.
     writes: Vec<String>,
     choose_fault: Option<Box<dyn FnMut(&ApiRequest) -> Option<Fault> + Send>>,
+    /// For each kind whose watches are stalled, the last resource version that they deliver.
+    stalls: watch::Sender<HashMap<String, usize>>,
 }
 
 #[derive(Clone)]
@@ -65,6 +68,18 @@ impl FakeApiServer {
 
     pub fn clear_faults(&self) {
         self.lock().choose_fault = None;
+    }
+
+    /// Withholds all later changes to objects of a kind from the watches, until `resume_watches`.
+    pub fn stall_watches(&self, resource: &str) {
+        let state = self.lock();
+        state.stalls.send_modify(|stalls| {
+            stalls.insert(resource.to_owned(), state.store.version());
+        });
+    }
+
+    pub fn resume_watches(&self) {
+        self.lock().stalls.send_modify(HashMap::clear);
     }
 
     /// Returns the writes since the previous call.
@@ -133,18 +148,27 @@ impl ServerState {
     /// Streams the events after the request's resource version.
     fn watch(&self, request: ApiRequest) -> Response<Body> {
         let version: usize = request.query["resourceVersion"].parse().expect("a version");
-        let state = (self.store.events.subscribe(), request, version);
-        let lines = stream::unfold(state, async |(mut events, request, mut next)| {
-            let line = loop {
-                let events = events.wait_for(|events| events.len() > next).await.ok()?;
-                let (key, event) = &events[next];
-                next += 1;
-                if request.selects(key, &event["object"]) {
-                    break format!("{event}\n");
-                }
-            };
-            Some((Ok::<_, Infallible>(line), (events, request, next)))
-        });
+        let stalls = self.stalls.subscribe();
+        let state = (self.store.events.subscribe(), stalls, request, version);
+        let lines = stream::unfold(
+            state,
+            async |(mut events, mut stalls, request, mut next)| {
+                let line = loop {
+                    let events = events.wait_for(|events| events.len() > next).await.ok()?;
+                    let (key, event) = &events[next];
+                    next += 1;
+                    if request.selects(key, &event["object"]) {
+                        break format!("{event}\n");
+                    }
+                };
+                let resource = &request.key.resource;
+                stalls
+                    .wait_for(|stalls| stalls.get(resource).is_none_or(|last| next <= *last))
+                    .await
+                    .ok()?;
+                Some((Ok::<_, Infallible>(line), (events, stalls, request, next)))
+            },
+        );
         Response::new(Body::from_stream(lines))
     }
 }
