@@ -1,6 +1,7 @@
 """The consumer protocol (KIP-848), in which the broker computes the assignment."""
 
 import pytest
+from harness import wait_until
 
 from .member import CONSUMER_PROTOCOL_LIBRARIES, UNIFORM, MemberConfig
 
@@ -38,6 +39,12 @@ def test_topic_that_is_created_later_is_assigned(group):
 
 def test_deleted_topic_loses_its_owners_and_offsets(group):
     group.delete_topic("temporary")
+    # With a regex, the Java client 4.3 requests metadata by topic ID. The response for a deleted
+    # topic has no name, as in Apache Kafka. The client then throws an IllegalStateException and
+    # never refreshes its metadata again, so it must restart before it can take another topic.
+    java = group.members["java-consumer-1"]
+    wait_until("the Java member releases the topic", lambda: java.assigned <= group.partitions())
+    group.replace(java.name, group.leave)
     group.assert_healthy()
 
 
