@@ -68,14 +68,24 @@ impl JobManager {
         })
     }
 
-    /// Asks the job to stop with a savepoint. Repeating the request with the same `trigger_id`,
-    /// which is 32 hexadecimal digits, has no effect. Returns the cause if the savepoint has
-    /// failed.
-    pub async fn stop(&self, directory: &str, trigger_id: &str) -> Result<Option<String>, Error> {
-        let status = self
-            .0
-            .get::<Value>(&format!("/jobs/{JOB_ID}/savepoints/{trigger_id}"))
-            .await;
+    /// Asks a running job to stop with a savepoint. Repeating the request with the same
+    /// `trigger_id`, which is 32 hexadecimal digits, has no effect. Returns the cause if the
+    /// savepoint has failed.
+    pub async fn stop(
+        &self,
+        state: &JobState,
+        directory: &str,
+        trigger_id: &str,
+    ) -> Result<Option<String>, Error> {
+        let result_path = format!("/jobs/{JOB_ID}/savepoints/{trigger_id}");
+        let read_result = self.0.get::<Value>(&result_path);
+        let status = match state {
+            JobState::Running { .. } => read_result.await,
+            // A JobManager with an unread result does not exit until it is killed at the end of
+            // its grace period.
+            JobState::Finished => return read_result.await.map(|_| None),
+            _ => return Ok(None),
+        };
         if !matches!(status, Err(Error::Status { status: 404, .. })) {
             return Ok(status?["operation"]["failure-cause"]["stack-trace"]
                 .as_str()
@@ -180,4 +190,65 @@ impl JobManager {
 /// Returns the name of a metric that belongs to an operator, and not to a whole task.
 fn operator_metric(metric: &Metric) -> Option<&str> {
     Some(metric.id.rsplit_once('.')?.1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use axum::http::StatusCode;
+    use std::sync::mpsc;
+    use tokio::net::TcpListener;
+
+    const RUNNING: JobState = JobState::Running {
+        last_checkpoint: None,
+    };
+
+    /// Stops a job on a fake JobManager that has this result of a savepoint, or none. Returns the
+    /// methods of the requests that the JobManager received, and the reported failure.
+    async fn stop(state: JobState, result: Option<Value>) -> (Vec<Method>, Option<String>) {
+        let (requests, received) = mpsc::channel();
+        let respond = move |method: Method| async move {
+            requests.send(method.clone()).expect("the test is running");
+            match (method, result) {
+                (Method::GET, None) => (StatusCode::NOT_FOUND, String::new()),
+                (_, result) => (StatusCode::OK, json!({ "operation": result }).to_string()),
+            }
+        };
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("a bound address");
+        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(respond)).into_future());
+        let flink = JobManager(Endpoint::new(address));
+        let failure = flink.stop(&state, "s3://state", "0").await;
+        (received.try_iter().collect(), failure.expect("a response"))
+    }
+
+    #[tokio::test]
+    async fn running_job_is_asked_to_stop_once() {
+        assert_eq!(
+            stop(RUNNING, None).await,
+            (vec![Method::GET, Method::POST], None)
+        );
+        assert_eq!(
+            stop(RUNNING, Some(Value::Null)).await,
+            (vec![Method::GET], None)
+        );
+    }
+
+    #[tokio::test]
+    async fn failed_savepoint_is_reported() {
+        let result = json!({ "failure-cause": { "stack-trace": "no bucket" } });
+        assert_eq!(
+            stop(RUNNING, Some(result)).await.1.as_deref(),
+            Some("no bucket")
+        );
+    }
+
+    #[tokio::test]
+    async fn savepoint_result_is_read_after_the_job_has_finished() {
+        let result = json!({ "location": "s3://state/savepoint" });
+        assert_eq!(
+            stop(JobState::Finished, Some(result)).await,
+            (vec![Method::GET], None)
+        );
+    }
 }

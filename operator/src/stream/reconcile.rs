@@ -412,14 +412,14 @@ impl StreamReconciler {
                 ))));
             }
         };
-        // The savepoint's result is read even after the job has finished, because a JobManager with
-        // an unread result does not exit until it is killed at the end of its grace period.
-        let is_running = matches!(state, JobState::Running { .. });
-        if run.stage == Stage::Stopping && (is_running || state == JobState::Finished) {
+        if run.stage == Stage::Stopping {
             let trigger_id = short_hash(&run.number.to_string()).repeat(2);
-            match flink.stop(&settings.state_directory(), &trigger_id).await {
-                Ok(Some(cause)) if is_running => return Ok(JobState::Restarting(cause)),
-                Ok(_) => {}
+            match flink
+                .stop(&state, &settings.state_directory(), &trigger_id)
+                .await
+            {
+                Ok(Some(cause)) => return Ok(JobState::Restarting(cause)),
+                Ok(None) => {}
                 Err(error) => {
                     tracing::debug!(stream = %workload.key, %error, "cannot stop the job")
                 }
