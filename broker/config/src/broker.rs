@@ -29,8 +29,6 @@ macro_rules! broker_config {
             pub listeners: Vec<Listener>,
             /// The settings of each client listener, by name.
             pub listener_settings: BTreeMap<String, ListenerSettings>,
-            /// `super.users`
-            pub super_users: Vec<String>,
             /// The entries of `listeners` reserved for inter-broker traffic by
             /// `controller.listener.names`, in that setting's order.
             pub peer_listeners: Vec<Listener>,
@@ -76,7 +74,6 @@ macro_rules! broker_config {
                     node_id: derived.node_id,
                     listeners: derived.listeners,
                     listener_settings: derived.listener_settings,
-                    super_users: derived.super_users,
                     peer_listeners: derived.peer_listeners,
                     peer_advertised: derived.peer_advertised,
                     peer_secret_files: derived.peer_secret_files,
@@ -322,7 +319,6 @@ impl BrokerConfig {
             node_id: self.node_id,
             listeners: self.listeners.clone(),
             listener_settings: self.listener_settings.clone(),
-            super_users: self.super_users.clone(),
             peer_listeners: self.peer_listeners.clone(),
             peer_advertised: self.peer_advertised.clone(),
             peer_secret_files: self.peer_secret_files.clone(),

@@ -16,7 +16,6 @@ pub(super) struct DerivedConfig {
     pub node_id: i32,
     pub listeners: Vec<Listener>,
     pub listener_settings: BTreeMap<String, ListenerSettings>,
-    pub super_users: Vec<String>,
     pub peer_listeners: Vec<Listener>,
     pub peer_advertised: Option<HostPort>,
     pub peer_secret_files: Vec<PathBuf>,
@@ -52,7 +51,6 @@ impl DerivedConfig {
         quorum::derive_roles(&mut reader, &mut derived);
         reader.listeners(&mut derived);
         quorum::derive(&mut reader, &mut derived);
-        derived.super_users = reader.super_users();
         derived.log_dirs = reader.directories();
         if let Err(message) = cordon::check(&reader.items(cordon::SETTING), &derived.log_dirs) {
             reader.report_invalid(cordon::SETTING, message);
@@ -350,21 +348,6 @@ impl<'a> SettingsReader<'a> {
             }
         }
         listeners
-    }
-
-    fn super_users(&mut self) -> Vec<String> {
-        const NAME: &str = "super.users";
-        let text = self.text(NAME);
-        let users = text
-            .split(';')
-            .map(str::trim)
-            .filter(|user| !user.is_empty());
-        let users: Vec<String> = users.map(str::to_owned).collect();
-        if let Some(invalid) = users.iter().find(|user| !user.contains(':')) {
-            let message = format!("{invalid:?} has no principal type; write User:{invalid}");
-            self.report_invalid(NAME, message);
-        }
-        users
     }
 
     fn host_port(&mut self, name: &str) -> Option<HostPort> {

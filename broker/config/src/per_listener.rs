@@ -12,6 +12,7 @@ use millrace_sasl::Mechanism;
 use millrace_tls::{PrincipalMappingRules, TlsSettings};
 
 const PREFIX: &str = "listener.name.";
+const SUPER_USERS: &str = "super.users";
 
 /// The security settings and connection limits of one client listener.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -19,6 +20,9 @@ pub struct ListenerSettings {
     pub tls: Option<TlsSettings>,
     pub principal_mapping_rules: PrincipalMappingRules,
     pub sasl: Option<SaslSettings>,
+    /// The principals that ACLs do not apply to. Unlike in Kafka, each listener can have its own,
+    /// so that one listener's CA or token issuer cannot name another listener's super user.
+    pub super_users: Vec<String>,
     /// The listener's own limits, which apply in addition to those of the broker.
     pub max_connections: Option<usize>,
     pub max_connection_creation_rate: Option<i32>,
@@ -110,6 +114,7 @@ fn is_per_listener(setting: &str) -> bool {
         "max.connection.creation.rate",
         "num.network.threads",
         "principal.builder.class",
+        SUPER_USERS,
     ];
     setting.starts_with("ssl.") || is_per_mechanism(setting) || others.contains(&setting)
 }
@@ -205,6 +210,7 @@ pub(super) fn derive(reader: &mut SettingsReader<'_>, listener: &Listener) -> Li
     let mut settings = ListenerSettings {
         max_connections: limit("max.connections").map(|max| max as usize),
         max_connection_creation_rate: limit("max.connection.creation.rate").map(|max| max as i32),
+        super_users: super_users(&mut reader),
         ..ListenerSettings::default()
     };
     if listener.protocol.uses_tls() {
@@ -215,6 +221,20 @@ pub(super) fn derive(reader: &mut SettingsReader<'_>, listener: &Listener) -> Li
         settings.sasl = Some(sasl::derive(&mut reader));
     }
     settings
+}
+
+fn super_users(reader: &mut ListenerReader<'_, '_>) -> Vec<String> {
+    let text = reader.text(SUPER_USERS).unwrap_or_default();
+    let users = text
+        .split(';')
+        .map(str::trim)
+        .filter(|user| !user.is_empty());
+    let users: Vec<String> = users.map(str::to_owned).collect();
+    if let Some(invalid) = users.iter().find(|user| !user.contains(':')) {
+        let message = format!("{invalid:?} has no principal type; write User:{invalid}");
+        reader.report_invalid(SUPER_USERS, message);
+    }
+    users
 }
 
 /// Warns about security settings that no listener uses.

@@ -8,7 +8,7 @@
 //!    principal applies to the resource.
 
 use crate::Principal;
-use millrace_config::BrokerConfig;
+use millrace_config::{BrokerConfig, ListenerSettings};
 use millrace_metadata::acls::{
     AclEntry, Acls, Operation, PatternType, Permission, ResourceType, WILDCARD,
 };
@@ -33,8 +33,13 @@ pub struct Access {
 }
 
 impl Access {
-    pub fn new(config: &BrokerConfig, principal: Principal, address: IpAddr) -> Access {
-        let is_super_user = config
+    pub fn new(
+        config: &BrokerConfig,
+        listener: &ListenerSettings,
+        principal: Principal,
+        address: IpAddr,
+    ) -> Access {
+        let is_super_user = listener
             .super_users
             .iter()
             .any(|user| user == principal.as_str());

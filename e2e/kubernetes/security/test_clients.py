@@ -1,6 +1,7 @@
 """Clients connect with nothing but a KafkaUser's Secret."""
 
 import pytest
+from confluent_kafka import Producer
 from harness.tools import run
 
 from ..support.host_clients import ACCEPTED, assert_librdkafka_round_trip, login, wait_for_login
@@ -8,7 +9,7 @@ from ..support.kafka import OPERATOR_PORT
 from ..support.tls import accepts_certificate, certificates, served_certificate
 from ..support.tools import ACKNOWLEDGED, pod_clients
 from ..support.wait import wait_for_value
-from .users import acls, read_and_write_acls
+from .users import acls, alter_user, read_and_write_acls
 
 
 @pytest.mark.parametrize(
@@ -72,6 +73,19 @@ def test_user_without_acls_can_log_in_but_neither_produce_nor_consume(kafka, cre
     result = run_as_guest("kafka-console-consumer", *options)
     assert result.stdout == ""
     assert "AuthorizationException" in result.stderr
+
+
+@pytest.mark.parametrize("component", ["operator", "broker"])
+def test_internal_user_name_has_no_rights_on_a_client_listener(kafka, credentials, component):
+    # The password stands in for a token issuer or a CA that lets a client choose its name.
+    uid = kafka.namespace.get("kafkaclusters", kafka.name)["metadata"]["uid"]
+    name = f"millrace:{component}:{uid}"
+    alter_user(kafka, name, "SCRAM-SHA-512=[password=impostor]")
+    app = credentials("app").client_config()
+    impostor = app | {"sasl.username": name, "sasl.password": "impostor"}
+    wait_for_login(impostor)
+    assert "app.shared" in Producer(app).list_topics(timeout=30).topics
+    assert not Producer(impostor).list_topics(timeout=30).topics
 
 
 @pytest.mark.parametrize("port", [9095, OPERATOR_PORT])

@@ -309,8 +309,8 @@ pub struct KafkaClusterStatus {
     /// State of each certificate authority.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub certificate_authorities: Vec<AuthorityStatus>,
-    /// Super users in the brokers' settings, including the operator and the brokers themselves. A
-    /// name that is removed from the spec remains until every broker has restarted.
+    /// Super users on the brokers' client listeners. A name that is removed from the spec remains
+    /// until every broker has restarted.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub super_users: Vec<String>,
     /// Status and broker ID range of each pool.

@@ -38,11 +38,14 @@ pub fn listeners(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<BrokerListen
         },
     };
     let mut all = Vec::from_iter(plan.cluster.spec.listeners.iter().map(client_listener));
-    all.push(internal(
-        names::OPERATOR_LISTENER,
-        names::OPERATOR_PORT.into(),
-        true,
-    ));
+    let mut operator = internal(names::OPERATOR_LISTENER, names::OPERATOR_PORT.into(), true);
+    if plan.cluster.spec.authorization.is_some() {
+        // On any other listener, a CA or a token issuer could give these names to a client.
+        let users = [names::OPERATOR_COMMON_NAME, names::BROKER_COMMON_NAME];
+        let users = users.map(|name| internal_principal(plan, name));
+        operator.settings.push(super_users(&users));
+    }
+    all.push(operator);
     all.retain(|_| pool.spec.is_broker());
     all.push(internal(
         names::PEER_LISTENER,
@@ -71,12 +74,10 @@ pub fn settings(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> BTreeMap<String, 
         common.push(("millrace.peer.allow.plaintext", "true".to_owned()));
     }
     if let Some(authorization) = &plan.cluster.spec.authorization {
-        let own = [names::OPERATOR_COMMON_NAME, names::BROKER_COMMON_NAME];
-        let own = own.map(|name| internal_principal(plan, name));
-        let users = own.iter().chain(&authorization.super_users);
-        let users = Vec::from_iter(users.map(|user| format!("User:{user}")));
         common.push(("authorizer.class.name", AUTHORIZER.to_owned()));
-        common.push(("super.users", users.join(";")));
+        if !authorization.super_users.is_empty() {
+            common.push(super_users(&authorization.super_users));
+        }
     }
     let mut all = to_properties("", common);
     for listener in listeners {
@@ -94,8 +95,13 @@ pub fn admin_client_settings() -> BTreeMap<String, String> {
     to_properties("", settings)
 }
 
-/// Returns the user name for a certificate from the internal CA. Super users apply on all
-/// listeners, so the name includes the KafkaCluster's UID, which clients can neither see nor guess.
+fn super_users(names: &[String]) -> (&'static str, String) {
+    let principals = Vec::from_iter(names.iter().map(|name| format!("User:{name}")));
+    ("super.users", principals.join(";"))
+}
+
+/// Returns the user name for a certificate from the internal CA. The KafkaCluster's UID keeps it
+/// apart from the clients' names in quotas and in the audit log. It is not a secret.
 fn internal_principal(plan: &ClusterPlan<'_>, common_name: &str) -> String {
     let uid = plan.cluster.metadata.uid.as_deref().unwrap_or_default();
     format!("millrace:{common_name}:{uid}")

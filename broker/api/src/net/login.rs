@@ -87,7 +87,12 @@ pub async fn run(
     let caller = Caller {
         listener: handshake.listener.name.clone(),
         address: handshake.address,
-        access: Access::new(config, principal, handshake.address.ip()),
+        access: Access::new(
+            config,
+            &handshake.listener.settings,
+            principal,
+            handshake.address.ip(),
+        ),
         audit: handshake.audit,
         sasl: session.map(tokio::sync::Mutex::new),
         closing,

@@ -3022,8 +3022,8 @@ spec:
                 type: string
               superUsers:
                 description: |-
-                  Super users in the brokers' settings, including the operator and the brokers themselves. A
-                  name that is removed from the spec remains until every broker has restarted.
+                  Super users on the brokers' client listeners. A name that is removed from the spec remains
+                  until every broker has restarted.
                 items:
                   type: string
                 type: array

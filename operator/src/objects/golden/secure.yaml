@@ -54,6 +54,7 @@ data:
     listener.name.operator.ssl.principal.mapping.rules=RULE:^CN=([a-z]+),O=millrace.dev$/millrace:$1:8f1cf2c1/
     listener.name.operator.ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
     listener.name.operator.ssl.truststore.type=PEM
+    listener.name.operator.super.users=User:millrace:operator:8f1cf2c1;User:millrace:broker:8f1cf2c1
     listener.name.outside.connections.max.reauth.ms=3600000
     listener.name.outside.max.connections=1000
     listener.name.outside.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required ssl.truststore.location="/etc/millrace/certs/oauth-outside.crt";
@@ -71,7 +72,7 @@ data:
     min.insync.replicas=1
     offsets.topic.replication.factor=1
     process.roles=broker,controller
-    super.users=User:millrace:operator:8f1cf2c1;User:millrace:broker:8f1cf2c1;User:CN=admin
+    super.users=User:CN=admin
     transaction.state.log.min.isr=1
     transaction.state.log.replication.factor=1
 kind: ConfigMap
@@ -378,7 +379,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: broker
         millrace.dev/inter-broker-tls: required
-        millrace.dev/revision: f00c94053090594c
+        millrace.dev/revision: 0fec9810e5fccb07
         millrace.dev/settings: |
           authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
           controller.listener.names=CONTROLLER
@@ -401,6 +402,7 @@ spec:
           listener.name.operator.ssl.principal.mapping.rules=RULE:^CN=([a-z]+),O=millrace.dev$/millrace:$1:8f1cf2c1/
           listener.name.operator.ssl.truststore.location=/etc/millrace/certs/internal-ca.crt
           listener.name.operator.ssl.truststore.type=PEM
+          listener.name.operator.super.users=User:millrace:operator:8f1cf2c1;User:millrace:broker:8f1cf2c1
           listener.name.outside.connections.max.reauth.ms=3600000
           listener.name.outside.max.connections=1000
           listener.name.outside.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required ssl.truststore.location="/etc/millrace/certs/oauth-outside.crt";
@@ -418,7 +420,7 @@ spec:
           min.insync.replicas=1
           offsets.topic.replication.factor=1
           process.roles=broker,controller
-          super.users=User:millrace:operator:8f1cf2c1;User:millrace:broker:8f1cf2c1;User:CN=admin
+          super.users=User:CN=admin
           transaction.state.log.min.isr=1
           transaction.state.log.replication.factor=1
       labels:

@@ -58,6 +58,24 @@ async fn acls_are_enforced_after_a_restart() {
 }
 
 #[tokio::test]
+async fn super_users_of_a_listener_replace_those_of_the_broker() {
+    let broker = start(&[
+        "listener.name.sasl_plaintext.super.users=User:alice",
+        "listener.name.other.super.users=User:bob",
+    ])
+    .await;
+    let mut alice = connect_as(&broker, "alice").await;
+    alice.create_topic("hidden", 1, &[]).await;
+    for user in ["admin", "bob"] {
+        let topic = connect_as(&broker, user)
+            .await
+            .topic_metadata("hidden")
+            .await;
+        assert_eq!(error(topic.error_code), TopicAuthorizationFailed, "{user}");
+    }
+}
+
+#[tokio::test]
 async fn hidden_and_missing_topics_look_the_same() {
     let (_broker, mut admin, mut alice) = start_with_topics().await;
     let (hidden, missing) = (
