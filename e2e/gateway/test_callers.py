@@ -4,7 +4,7 @@ import time
 
 import pytest
 from confluent_kafka.admin import AdminClient
-from harness import wait_until
+from harness import assert_stays, wait_until
 from harness.clients import TIMEOUT_S, create_topic
 from harness.security import PASSWORD_SUFFIX, password, sasl_login
 from harness.topic_data import commit, committed, messages
@@ -15,6 +15,8 @@ pytestmark = pytest.mark.quick
 
 DESCRIBE_CLUSTER = ("BROKER", "kafka-cluster", "DESCRIBE")
 DESCRIBE_CLUSTER_CONFIGS = ("BROKER", "kafka-cluster", "DESCRIBE_CONFIGS")
+# A request can be on its way to the broker at the moment when the token expires.
+token_expires = pytest.mark.expect_warnings("the SASL session has expired")
 
 
 @pytest.fixture
@@ -154,6 +156,7 @@ def test_bearer_token_acts_as_its_subject(rest, issuer, topic, new_user):
         rest.with_token(token).request("GET", "/topics").assert_error(401)
 
 
+@token_expires
 def test_token_stops_working_when_it_expires(rest, issuer):
     api = rest.with_token(issuer.token("admin", lifetime_s=4))
     api.get("/topics")
@@ -198,14 +201,23 @@ def test_instance_belongs_to_its_creator(rest, issuer, topic, new_user):
     assert instance.use(rest.as_user(owner)).values(1) == ["secret"]
 
 
-def test_instance_survives_the_renewal_of_a_token(rest, issuer, topic):
-    expiring = rest.with_token(issuer.token("admin", lifetime_s=4))
+@token_expires
+@pytest.mark.parametrize("delay_s", [0, 2])  # The instance sends a heartbeat every 2 s.
+def test_instance_keeps_its_membership_until_its_token_is_renewed(rest, issuer, topic, delay_s):
+    def member_ids():
+        return [member["id"] for member in rest.get(f"/api/groups/{topic}")["members"]]
+
+    post_values(rest, topic, ["first"])
+    expiring = rest.with_token(issuer.token("admin", lifetime_s=6))
     instance = Instance(expiring, topic).subscribe(topic)
-    instance.poll()
+    assert instance.values(1) == ["first"]
+    [member_id] = member_ids()
     wait_until("the token expires", lambda: expiring.request("GET", "/topics").status == 401, 10)
+    assert_stays("the member is in the group", lambda: member_ids() == [member_id], delay_s)
     post_values(rest, topic, ["later"])
     assert instance.use(rest.with_token(issuer.token("admin"))).values(1) == ["later"]
     instance.commit()
+    assert member_ids() == [member_id]
 
 
 def test_instance_needs_the_right_to_read_the_group(rest, topic, new_user):

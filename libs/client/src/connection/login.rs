@@ -95,7 +95,24 @@ impl SaslSession {
     }
 }
 
+/// Logs in. The rejection of a token that the program has replaced in the meantime is retriable,
+/// because requests that were made with the new token may be waiting for this login.
 async fn authenticate(connection: &Connection, login: &SaslLogin) -> Result<RenewalTime, Error> {
+    let latest_token = || match login {
+        SaslLogin::Token(token) => Some(token.borrow().clone()),
+        _ => None,
+    };
+    let token = latest_token();
+    match exchange(connection, login).await {
+        Err(error) if latest_token() != token => Err(Error::Connect {
+            address: connection.address().to_string(),
+            reason: format!("the token was replaced during a failed login: {error}"),
+        }),
+        result => result,
+    }
+}
+
+async fn exchange(connection: &Connection, login: &SaslLogin) -> Result<RenewalTime, Error> {
     let (mut client, mut message) = first_message(connection, login).await?;
     handshake(connection, login.mechanism()).await?;
     let version = connection.negotiated_version::<SaslAuthenticateRequest>(i16::MAX)?;

@@ -28,6 +28,8 @@ pub struct FakeBroker {
     pub requires_sasl: bool,
     pub session_lifetime: Option<Duration>,
     pub login_delay: Duration,
+    /// Runs when a login starts.
+    pub on_handshake: Option<Box<dyn Fn() + Send + Sync>>,
     /// If set, the user no longer exists.
     pub is_user_deleted: AtomicBool,
     /// If set, Metadata reports that the client may not use the topic.
@@ -130,6 +132,9 @@ impl FakeBroker {
     }
 
     fn handshake(&self, mechanism: &str) -> SaslHandshakeResponse {
+        if let Some(on_handshake) = &self.on_handshake {
+            on_handshake();
+        }
         let enabled = ["PLAIN", "SCRAM-SHA-512"];
         let mut response = SaslHandshakeResponse::default();
         response.mechanisms = enabled.map(StrBytes::from_static_str).to_vec();

@@ -12,7 +12,7 @@ use millrace_client::wire::ErrorCode;
 use millrace_client::wire::messages::MetadataRequest;
 use millrace_client::{Client, ClientConfig, Error};
 use millrace_tls::test_util::authority::{CertificateAuthority, CertificateFlaw};
-use millrace_tls::{Certificates, ClientAuth, StoreSource, test_util};
+use millrace_tls::{Certificates, ClientAuth, Password, StoreSource, test_util};
 use std::sync::atomic::Ordering::SeqCst;
 use std::time::{Duration, Instant};
 use tokio::time::timeout;
@@ -284,4 +284,22 @@ async fn queued_records_fail_when_their_topic_is_denied() {
         result.expect_err("denied").code(),
         Some(ErrorCode::TopicAuthorizationFailed)
     );
+}
+
+#[tokio::test]
+async fn failed_login_is_retriable_only_if_the_token_was_replaced_meanwhile() {
+    let (tokens, latest_token) = tokio::sync::watch::channel(Password("old".to_owned()));
+    let replace_token = move || drop(tokens.send_replace(Password("new".to_owned())));
+    let broker = FakeBroker {
+        on_handshake: Some(Box::new(replace_token)),
+        ..sasl_broker()
+    };
+    let (_, address) = broker.start().await;
+    let security = Security::default().with_sasl(SaslLogin::Token(latest_token));
+    let config = config(&address, security);
+    for is_replaced in [true, false] {
+        let result = Connection::open(&address, &config).await;
+        let error = result.expect_err("the broker accepts no tokens");
+        assert_eq!(error.is_retriable(), is_replaced, "{error}");
+    }
 }

@@ -64,6 +64,13 @@ pub async fn run(
                 heartbeat_state.fail(error);
                 return;
             }
+            // The coordinator keeps the member until its session expires, and an expired token may
+            // be replaced before then.
+            _ if error.is_authentication_failure()
+                && last_response_at.elapsed() < config.session_timeout =>
+            {
+                coordinator.disconnect().await;
+            }
             _ if !error.is_retriable() => {
                 heartbeat_state.mark_lost();
                 return;
