@@ -12,7 +12,7 @@ use millrace_sasl::Mechanism;
 use millrace_tls::{PrincipalMappingRules, TlsSettings};
 
 const PREFIX: &str = "listener.name.";
-const SUPER_USERS: &str = "super.users";
+pub(super) const SUPER_USERS: &str = "super.users";
 
 /// The security settings and connection limits of one client listener.
 #[derive(Clone, Debug, Default, PartialEq)]

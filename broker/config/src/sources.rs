@@ -2,7 +2,7 @@
 //! order of precedence.
 
 use super::layers::{ConfigOrigin, StaticValue};
-use super::per_listener::ListenerKey;
+use super::per_listener::{ListenerKey, SUPER_USERS};
 use super::properties::{self, Properties};
 use super::providers::{self, Providers};
 use super::setting::{Setting, Support, Validator};
@@ -200,8 +200,9 @@ impl ParsedSources {
         origin: ConfigOrigin,
     ) -> Option<StaticValue> {
         // An empty value leaves a null default unset. Lists are exempt, because an empty list of
-        // directories is an error.
-        if text.trim().is_empty() && row.default.is_none() && row.kind != ConfigType::List {
+        // directories is an error, and an empty list of super users must override another list.
+        let is_list = row.kind == ConfigType::List || row.name == SUPER_USERS;
+        if text.trim().is_empty() && row.default.is_none() && !is_list {
             return None;
         }
         let problem = |message: String| {

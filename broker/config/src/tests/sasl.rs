@@ -28,6 +28,15 @@ fn value_for_a_mechanism_takes_precedence() {
 }
 
 #[test]
+fn empty_list_of_super_users_overrides_another_list() {
+    for empty in ["super.users=", "listener.name.plaintext.super.users="] {
+        let loaded = try_load("super.users=User:admin", &[], &["node.id=1", empty]);
+        let listeners = loaded.expect("valid settings").config.listener_settings;
+        assert_eq!(listeners["PLAINTEXT"].super_users, [""; 0], "{empty}");
+    }
+}
+
+#[test]
 fn per_listener_settings_can_come_from_the_environment() {
     let environment = [
         (
