@@ -21,10 +21,11 @@ pub struct Credentials {
     pub keystores: Keystores,
     /// Changes whenever a mounted Secret does.
     pub version: String,
+    /// Whether the cluster uses a Secret that the user created. The operator watches only its own.
+    pub needs_polling: bool,
 }
 
-/// Returns whether the cluster uses Secrets that the operator does not watch.
-pub fn needs_polling(plan: &ClusterPlan<'_>) -> bool {
+fn spec_names_secrets(plan: &ClusterPlan<'_>) -> bool {
     let spec = &plan.cluster.spec;
     spec.cluster_ca.secret_name.is_some()
         || spec.clients_ca.secret_name.is_some()
@@ -46,6 +47,7 @@ pub async fn sync(
         now: Timestamp::now(),
         authorities: Vec::new(),
         problems: Vec::new(),
+        needs_polling: spec_names_secrets(plan),
     };
     let peer_version = sync.peer_secret().await?;
     let cluster_ca = sync.authority(AuthorityRole::Cluster).await?;
@@ -82,6 +84,7 @@ pub async fn sync(
         authorities: sync.authorities,
         keystores,
         version: short_hash(&format!("{peer_version}/{version}")),
+        needs_polling: sync.needs_polling,
     })
 }
 
@@ -91,17 +94,19 @@ struct CredentialSync<'a> {
     now: Timestamp,
     authorities: Vec<AuthorityStatus>,
     problems: Vec<String>,
+    needs_polling: bool,
 }
 
 impl CredentialSync<'_> {
     /// Generates the shared secret if it is missing, and returns its resource version. The user may
     /// have created the Secret, which is then only read.
-    async fn peer_secret(&self) -> Result<String, Error> {
+    async fn peer_secret(&mut self) -> Result<String, Error> {
         let name = names::peers_secret(&self.plan.name());
         if let Some(secret) = self.store.get(&name).await?
             && secret.data.contains_key(names::PEERS_FILE)
             && self.store.is_foreign(&secret)
         {
+            self.needs_polling = true;
             return Ok(secret.metadata.resource_version.unwrap_or_default());
         }
         let current = self.store.read_owned(&name).await?;

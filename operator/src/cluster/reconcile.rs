@@ -15,7 +15,7 @@ use super::observe::Observations;
 use super::roll::{self, PodStates};
 use super::state_cache::{TopicInputs, UserInputs};
 use super::status::{self, StatusInputs};
-use super::{Error, claims, credentials, evictions, pod_annotations, pools, volumes};
+use super::{Error, claims, evictions, pod_annotations, pools, volumes};
 use crate::api::cluster::ScaleDownPhase;
 use crate::api::conditions::{self, READY};
 use crate::api::listener::ListenerStatus;
@@ -173,7 +173,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
                 PROGRESS_INTERVAL
             } else if !conditions::is_true(&status.conditions, READY) {
                 POLL_INTERVAL
-            } else if credentials::needs_polling(&plan) {
+            } else if progress.credentials.is_none_or(|it| it.needs_polling) {
                 SECRET_POLL_INTERVAL
             } else {
                 RESYNC_INTERVAL

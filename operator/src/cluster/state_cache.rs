@@ -13,7 +13,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How often to reapply the dynamic settings, which reverts manual changes.
+/// The age at which the next reconcile applies the dynamic settings again, which reverts manual
+/// changes.
 const CONFIG_RESYNC_INTERVAL: Duration = Duration::from_secs(590);
 /// How often to retry rejected settings, whose cause may lie outside the spec.
 const CONFIG_RETRY_INTERVAL: Duration = Duration::from_secs(30);

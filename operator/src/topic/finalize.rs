@@ -74,6 +74,10 @@ impl TopicReconciler {
         if surviving.is_none() || topic.spec.deletion_policy == TopicDeletionPolicy::Retain {
             return Ok(None);
         }
+        // An object whose spec is refused can inherit a topic, but does not adopt it.
+        if !self.created.is_managed(topic, id) {
+            return Ok(None);
+        }
         if cluster
             .as_ref()
             .is_ok_and(|cluster| topic.access(cluster).is_none())
@@ -116,7 +120,7 @@ impl TopicReconciler {
     ) -> Result<Option<Outcome>, Error> {
         // The users of another namespace may be able to write a status. An ID that can have come
         // from there must belong to the granted name.
-        if !topic.is_local() || topic.claim() != topic.topic_id() {
+        if !topic.is_local() {
             let name = topic.topic_name();
             let (state, _) = kafka::fetch_state(&self.clients, endpoint, name).await?;
             if state.is_none_or(|state| state.id != id) {

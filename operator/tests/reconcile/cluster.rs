@@ -164,3 +164,15 @@ async fn lost_authority_is_not_replaced_while_clients_trust_it() {
     harness.patch_spec(CLUSTER, json!({ "clusterCa": { "rotation": 1 } }));
     harness.wait_for_object(AUTHORITY).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn deleted_shared_secret_is_replaced_even_if_the_user_had_created_it() {
+    const SECRET: &str = "secrets/events-peers";
+    let harness = Harness::with_broker();
+    harness.create_object(SECRET, json!({ "data": { "secret": "bGVha2Vk" } }));
+    harness.create_ready_cluster(json!({})).await;
+    harness.run_for_secs(10).await;
+    harness.delete(SECRET);
+    harness.run_for_secs(31).await;
+    assert!(harness.exists(SECRET));
+}

@@ -134,3 +134,21 @@ async fn topic_survives_a_rename_that_prunes_first() {
     harness.wait_for_deletion(TOPIC).await;
     assert_eq!(topic_id(&harness).await, id);
 }
+
+#[tokio::test(start_paused = true)]
+async fn refused_successor_does_not_delete_the_topic_that_it_inherited() {
+    const RENAMED: &str = "shop:kafkatopics/renamed";
+    let harness = with_shared_cluster_and_topic(TENANT_TOPIC).await;
+    let retained = json!({ "deletionPolicy": "Retain", "config": { "retention.ms": -1 } });
+    harness.patch_spec(TENANT_TOPIC, retained);
+    harness.wait_for_reason(TENANT_TOPIC, "Ready").await;
+    let id = topic_id(&harness).await;
+    let without_retention = json!({ "topicName": "orders", "deletionPolicy": "Delete" });
+    harness.create_dependent(RENAMED, without_retention);
+    harness.wait_for_reason(RENAMED, "Taken").await;
+    harness.delete(TENANT_TOPIC);
+    harness.wait_for_reason(RENAMED, "Refused").await;
+    harness.delete(RENAMED);
+    harness.wait_for_deletion(RENAMED).await;
+    assert_eq!(topic_id(&harness).await, id);
+}
