@@ -107,19 +107,25 @@ def check_static_data(cluster):
     return check
 
 
-def await_in_sync(cluster, restarted_id=0):
-    """Asks the next node, because the older version can keep an outdated ISR after its start."""
-    address = cluster.nodes[restarted_id % len(cluster.nodes) + 1].address
-    describe = command(cluster, "kafka-topics --describe --under-replicated-partitions", address)
+def await_in_sync(cluster, current_version):
+    """Asks every node of the current version. The older version can keep an outdated ISR, so one
+    of its nodes suffices while there is no other."""
+    line, results = "kafka-topics --describe --under-replicated-partitions", {}
+    upgraded = [node for node in cluster.nodes.values() if node.system is current_version]
+
+    def reports_in_sync(node):
+        result = results[node.id] = run(command(cluster, line, node.address), check=False)
+        return result.returncode == 0 and not result.stdout + result.stderr
 
     def is_in_sync():
-        result = run(describe, check=False)
-        return result.returncode == 0 and not result.stdout + result.stderr
+        if upgraded:
+            return all(map(reports_in_sync, upgraded))
+        return any(map(reports_in_sync, cluster.nodes.values()))
 
     try:
         wait_until("all replicas are in sync", is_in_sync, TIMEOUT_S, interval_s=0.3)
     except TimeoutError:
-        print(run(describe, check=False))
+        print(results)
         raise
 
 
@@ -151,18 +157,18 @@ def test_upgrade_and_rollback_under_load(
     system, old_version, cluster, check_static_data, producer, consumer, is_long
 ):
     producer.await_progress()
-    await_in_sync(cluster)
+    await_in_sync(cluster, system)
     for phase, version in (("upgrade", system), ("rollback", old_version)):
         for node in cluster.nodes.values():
             print(f"{phase} of node {node.id}")
             node.stop()
             producer.await_progress()
             start_with(version, node)
-            await_in_sync(cluster, node.id)
+            await_in_sync(cluster, system)
             producer.await_progress()
             consumer.await_progress()
             tool(cluster, f"kafka-topics --create --topic {phase}-{node.id} --partitions 3")
-            await_in_sync(cluster, node.id)
+            await_in_sync(cluster, system)
             check_static_data()
             assert_stays("no send has failed", producer.has_no_send_error, 5 if is_long else 1)
     check_acknowledged_records(cluster, producer, consumer)
