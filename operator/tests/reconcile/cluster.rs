@@ -170,7 +170,10 @@ async fn deleted_shared_secret_is_replaced_even_if_the_user_had_created_it() {
     const SECRET: &str = "secrets/events-peers";
     let harness = Harness::with_broker();
     harness.create_object(SECRET, json!({ "data": { "secret": "bGVha2Vk" } }));
-    harness.create_ready_cluster(json!({})).await;
+    // Without this answer, the operator would keep reconciling until it gets one.
+    let impact = json!({ "together": [0], "metadataLeader": 0 });
+    harness.admin.set("/restart-impact", Ok(impact));
+    harness.create_ready_cluster(json!({ "replicas": 1 })).await;
     harness.run_for_secs(10).await;
     harness.delete(SECRET);
     harness.run_for_secs(31).await;
