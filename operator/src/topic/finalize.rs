@@ -15,8 +15,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// How long a topic outlives its object. In a rename, Argo CD deletes the old object just before it
-/// creates the new one.
+/// How long a deleted object waits for a successor. In a rename, Argo CD deletes the old object
+/// just before it creates the new one.
 const SUCCESSOR_GRACE: Duration = Duration::from_secs(9);
 
 /// When this process first found each deleted object without a successor.
@@ -71,21 +71,23 @@ impl TopicReconciler {
             self.hand_over(topic, id, &successor).await?;
             return Ok(None);
         }
-        if surviving.is_none() || topic.spec.deletion_policy == TopicDeletionPolicy::Retain {
+        let is_denied = (cluster.as_ref()).is_ok_and(|cluster| topic.access(cluster).is_none());
+        if surviving.is_none() || is_denied {
             return Ok(None);
         }
+        let is_due = || self.deletions.is_due(ObjectKey::of(topic));
         // An object whose spec is refused can inherit a topic, but does not adopt it.
-        if !self.created.is_managed(topic, id) {
-            return Ok(None);
-        }
-        if cluster
-            .as_ref()
-            .is_ok_and(|cluster| topic.access(cluster).is_none())
+        if topic.spec.deletion_policy == TopicDeletionPolicy::Retain
+            || !self.created.is_managed(topic, id)
         {
-            return Ok(None);
+            // Without a handover, a tenant's successor may be unable to adopt the topic.
+            let awaits_successor = !topic.is_local() && !is_due();
+            let message =
+                "keeping the topic, and waiting briefly for another KafkaTopic to take over";
+            return Ok(awaits_successor.then(|| Outcome::waiting("Deleting", message)));
         }
         match cluster.and_then(dependent::endpoint) {
-            Ok(_) if !self.deletions.is_due(ObjectKey::of(topic)) => {
+            Ok(_) if !is_due() => {
                 let message = "deleting the topic shortly, unless another KafkaTopic asks for it";
                 Ok(Some(Outcome::waiting("Deleting", message)))
             }

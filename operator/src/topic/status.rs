@@ -2,7 +2,7 @@
 
 use super::decide::TopicState;
 use crate::api::conditions::{self, Condition};
-use crate::api::topic::TopicRecreation;
+use crate::api::topic::{TopicDeletionPolicy, TopicRecreation};
 use crate::api::{KafkaTopic, KafkaTopicStatus};
 use crate::dependent::Outcome;
 use crate::dependent::claim::Claimant as _;
@@ -45,6 +45,8 @@ pub fn build(
     }
     let mut outcome = outcome.clone();
     if topic.metadata.deletion_timestamp.is_some()
+        && topic.spec.deletion_policy == TopicDeletionPolicy::Delete
+        && status.inherited_topic_id.is_none()
         && let Outcome::Waiting { message, .. } | Outcome::Rejected { message, .. } = &mut outcome
     {
         message.push_str("; to delete this object and keep its topic, set deletionPolicy: Retain");

@@ -6,6 +6,7 @@ use millrace_client::admin::{NewTopic, TopicRef};
 use serde_json::json;
 
 const TENANT_TOPIC: &str = "shop:kafkatopics/orders";
+const RENAMED: &str = "shop:kafkatopics/renamed";
 
 async fn with_shared_cluster_and_topic(path: &str) -> Harness {
     let harness = Harness::with_broker();
@@ -137,7 +138,6 @@ async fn topic_survives_a_rename_that_prunes_first() {
 
 #[tokio::test(start_paused = true)]
 async fn refused_successor_does_not_delete_the_topic_that_it_inherited() {
-    const RENAMED: &str = "shop:kafkatopics/renamed";
     let harness = with_shared_cluster_and_topic(TENANT_TOPIC).await;
     let retained = json!({ "deletionPolicy": "Retain", "config": { "retention.ms": -1 } });
     harness.patch_spec(TENANT_TOPIC, retained);
@@ -151,4 +151,24 @@ async fn refused_successor_does_not_delete_the_topic_that_it_inherited() {
     harness.delete(RENAMED);
     harness.wait_for_deletion(RENAMED).await;
     assert_eq!(topic_id(&harness).await, id);
+}
+
+#[tokio::test(start_paused = true)]
+async fn tenant_keeps_a_retained_topic_in_renames_that_prune_first() {
+    let harness = with_shared_cluster_and_topic(TENANT_TOPIC).await;
+    let config = json!({ "retention.ms": -1 });
+    let retained = json!({ "deletionPolicy": "Retain", "config": config });
+    harness.patch_spec(TENANT_TOPIC, retained.clone());
+    harness.wait_for_reason(TENANT_TOPIC, "Ready").await;
+    let without_retention = json!({ "topicName": "orders", "deletionPolicy": "Delete" });
+    for (old, new, spec, reason) in [
+        (TENANT_TOPIC, RENAMED, without_retention, "Refused"),
+        (RENAMED, TENANT_TOPIC, retained, "Ready"),
+    ] {
+        harness.delete(old);
+        harness.run_for_secs(5).await;
+        harness.create_dependent(new, spec);
+        harness.wait_for_deletion(old).await;
+        harness.wait_for_reason(new, reason).await;
+    }
 }
