@@ -5,39 +5,28 @@ records. A writer that trusted it would miss the latest schemas, and assign thei
 real failover that period is too short to hit, so a proxy in front of one broker imitates it.
 """
 
-import socket
 import threading
 from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import suppress
-from socketserver import StreamRequestHandler, ThreadingTCPServer
 
 import pytest
 
+from .broker_proxy import FETCH, LIST_OFFSETS, BrokerProxy
 from .subjects import numbered, register
 
 pytestmark = pytest.mark.quick
 
-FETCH, LIST_OFFSETS = 1, 2
 # A writer that does not wait for the missing records would have responded within this time.
 STALE_PERIOD_S = 1
 
 
-class StaleLeaderProxy(ThreadingTCPServer):
+class StaleLeaderProxy(BrokerProxy):
     """While `is_current` is clear, holds Fetch responses and repeats old ListOffsets responses."""
 
-    daemon_threads = True
-
     def __init__(self):
-        super().__init__(("127.0.0.1", 0), ProxyConnection)
-        self.broker_address = None
+        super().__init__()
         self.is_current = threading.Event()
         self.is_current.set()
         self._offsets = {}
-
-    def intercept(self, node):
-        """Returns the settings that make a node's clients connect to the proxy."""
-        self.broker_address = (node.host, node.port)
-        return {"advertised.listeners": "PLAINTEXT://%s:%d" % self.server_address}
 
     def filter(self, request, response):
         api_key = int.from_bytes(request[4:6])
@@ -51,30 +40,11 @@ class StaleLeaderProxy(ThreadingTCPServer):
         return response
 
 
-class ProxyConnection(StreamRequestHandler):
-    def handle(self):
-        with (
-            suppress(ConnectionError),
-            socket.create_connection(self.server.broker_address) as broker,
-            broker.makefile("rb") as responses,
-        ):
-            while request := read_frame(self.rfile):
-                broker.sendall(request)
-                self.wfile.write(self.server.filter(request, read_frame(responses)))
-
-
-def read_frame(stream):
-    size = stream.read(4)
-    return size + stream.read(int.from_bytes(size))
-
-
 @pytest.fixture
 def proxy():
     with StaleLeaderProxy() as proxy:
-        threading.Thread(target=proxy.serve_forever, args=[0.05]).start()
         yield proxy
         proxy.is_current.set()
-        proxy.shutdown()
 
 
 @pytest.mark.parametrize("replicas", [1, 2], ids=["same-writer", "new-writer"])
