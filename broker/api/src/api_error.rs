@@ -7,6 +7,7 @@ use millrace_metadata as metadata;
 use millrace_partition::{PartitionRejection, ProducerRejection};
 use millrace_raft::RaftError;
 use millrace_replica::{AppendError, ReadError};
+use millrace_storage as storage;
 use millrace_wire::ErrorCode;
 
 /// Longer messages are cut. Messages quote the request, whose strings can be very long.
@@ -61,6 +62,8 @@ impl From<ReadError> for ApiError {
     fn from(error: ReadError) -> ApiError {
         let code = match &error {
             ReadError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
+            // The replica was deleted while the request had its handle.
+            ReadError::Storage(storage::Error::UnknownGroup(_)) => ErrorCode::NotLeaderOrFollower,
             ReadError::Storage(_) => ErrorCode::KafkaStorageError,
             ReadError::Records { .. } => ErrorCode::CorruptMessage,
         };
@@ -190,5 +193,17 @@ fn producer_code(rejection: &ProducerRejection) -> ErrorCode {
         ProducerRejection::TransactionCoordinatorFenced { .. } => {
             ErrorCode::TransactionCoordinatorFenced
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_common::ports::GroupId;
+
+    #[test]
+    fn read_of_a_deleted_replica_is_not_a_disk_failure() {
+        let error = ReadError::Storage(storage::Error::UnknownGroup(GroupId(1)));
+        assert_eq!(ApiError::from(error).code, ErrorCode::NotLeaderOrFollower);
     }
 }

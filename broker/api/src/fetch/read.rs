@@ -455,7 +455,10 @@ async fn read_partition(
                         is_truncated && progress.remaining < limits.max_bytes / NEARLY_FULL_DIVISOR
                 }
                 Err(api_error) => {
-                    if api_error.code != ErrorCode::OffsetOutOfRange {
+                    if !matches!(
+                        api_error.code,
+                        ErrorCode::OffsetOutOfRange | ErrorCode::NotLeaderOrFollower
+                    ) {
                         tracing::error!(
                             topic = replica.topic.topic.name,
                             partition = key.partition,
