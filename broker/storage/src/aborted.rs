@@ -45,13 +45,15 @@ impl LogDir {
         to: Offset,
         recent: Vec<AbortedTransaction>,
     ) -> Result<Vec<AbortedTransaction>, Error> {
-        let sealed_end = self.sealed_end_offset(id)?;
+        let group = self.group(id)?;
+        let sealed_end = group.lock_unless_deleted()?.sealed_end_offset();
         let mut found = Vec::new();
         self.scan_aborted(id, from, sealed_end, &mut |entry| {
             found.extend(Some(entry).filter(|entry| entry.first_offset < to));
             // After that, no entry can have records below `to`.
             entry.last_stable < to
         })?;
+        drop(group.lock_unless_deleted()?);
         found.extend(
             recent
                 .into_iter()

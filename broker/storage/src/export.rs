@@ -151,7 +151,7 @@ impl LogDir {
         // A run is removed from memory before its records are dropped, so if it is still listed,
         // the scan was complete. Otherwise entries may be missing, and the receiver would not
         // notice.
-        let still_exists = group.sealed.lock().expect(LOCK_POISONED).runs.contains(run);
+        let still_exists = group.lock_unless_deleted()?.runs.contains(run);
         Ok(still_exists.then_some(found))
     }
 }

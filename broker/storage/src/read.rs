@@ -114,7 +114,7 @@ impl LogDir {
             let base = base.or_else(in_log);
             // Retry if the runs changed, because entries that were sealed or replaced concurrently
             // could have been missed in both places.
-            if attempt < MAX_ATTEMPTS && found.sealed.lock().expect(LOCK_POISONED).runs != runs {
+            if found.lock_unless_deleted()?.runs != runs && attempt < MAX_ATTEMPTS {
                 continue;
             }
             let Some(base) = base else {
@@ -263,13 +263,7 @@ impl LogDir {
             let more = self.read_run(id, &run, from, &mut collector)?;
             // A run is removed from memory before its records are dropped, so if it is still
             // listed, the scan was complete.
-            if !group
-                .sealed
-                .lock()
-                .expect(LOCK_POISONED)
-                .runs
-                .contains(&run)
-            {
+            if !group.lock_unless_deleted()?.runs.contains(&run) {
                 return Ok(None);
             }
             from = run.next_offset;

@@ -11,7 +11,7 @@ use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, PeerId};
 use raft::eraftpb::{ConfState, HardState};
-use std::sync::Mutex;
+use std::sync::{Mutex, MutexGuard};
 
 /// A group's log and its sealed state.
 pub struct GroupStorage {
@@ -56,6 +56,17 @@ impl SealedState {
 }
 
 impl GroupStorage {
+    /// Locks the sealed state, and fails if the group has been deleted. A reader must call this
+    /// after it has scanned a column family. A concurrent deletion drops the rows, which the reader
+    /// would otherwise take for a gap that compaction left, or for a lack of aborted transactions.
+    pub(crate) fn lock_unless_deleted(&self) -> Result<MutexGuard<'_, SealedState>, Error> {
+        let sealed = self.sealed.lock().expect(LOCK_POISONED);
+        if sealed.deleted {
+            return Err(Error::UnknownGroup(self.log.id()));
+        }
+        Ok(sealed)
+    }
+
     /// Even a new group starts unswept. A deleted group may have had the same ID, and a crash can
     /// restore its dropped records.
     pub(crate) fn new(log: GroupLog, row: GroupRow, runs: Vec<SealedRun>) -> GroupStorage {

@@ -7,11 +7,11 @@ use crate::rows::MoveId;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 
-const END: Offset = Offset(600);
+pub(super) const END: Offset = Offset(600);
 
 /// Returns a directory with two sealed runs of 150 aborted transactions each, and those
 /// transactions.
-fn sealed() -> (Harness, Vec<AbortedTransaction>) {
+pub(super) fn sealed() -> (Harness, Vec<AbortedTransaction>) {
     let (harness, mut aborted) = (Harness::new(), Vec::new());
     harness.create(&[1]);
     for _ in 0..2 {

@@ -2,6 +2,7 @@
 //! every crash.
 
 mod aborted;
+mod concurrent_deletion;
 mod crash;
 mod erase;
 mod harness;

@@ -1,0 +1,63 @@
+//! A read that overlaps the deletion of its group returns the complete answer, or fails.
+
+use super::aborted::{END, sealed};
+use super::harness::group;
+use crate::error::Error;
+use crate::log_dir::LogDir;
+use crate::read::ReadRange;
+use millrace_common::ids::Offset;
+
+/// The threads' order is not controlled, so a single round can miss a bug.
+const ROUNDS: usize = 200;
+
+const ALL: ReadRange = ReadRange {
+    from: Offset(0),
+    upto: END,
+    max_bytes: 1 << 20,
+};
+
+/// `read` returns the size of its answer.
+fn assert_complete_until_deleted(read: impl Fn(&LogDir) -> Result<usize, Error>) {
+    for _ in 0..ROUNDS {
+        let (harness, _) = sealed();
+        let log_dir = &harness.log_dir;
+        let complete = read(log_dir).expect("the group exists");
+        assert!(complete > 0);
+        std::thread::scope(|scope| {
+            let deletion = scope.spawn(|| log_dir.delete(group(1)).expect("delete"));
+            while !deletion.is_finished() {
+                match read(log_dir) {
+                    Ok(size) => assert_eq!(size, complete),
+                    Err(error) => assert!(matches!(error, Error::UnknownGroup(_)), "{error}"),
+                }
+            }
+        });
+    }
+}
+
+#[test]
+fn aborted_transactions_are_not_omitted() {
+    assert_complete_until_deleted(|log_dir| {
+        Ok(log_dir
+            .aborted_in(group(1), Offset(0), END, Vec::new())?
+            .len())
+    });
+}
+
+#[test]
+fn records_are_not_skipped() {
+    assert_complete_until_deleted(|log_dir| Ok(log_dir.read(group(1), ALL)?.len()));
+}
+
+#[test]
+fn timestamp_is_not_missed() {
+    assert_complete_until_deleted(|log_dir| Ok(log_dir.read_by_timestamp(group(1), 0, ALL)?.len()));
+}
+
+#[test]
+fn export_has_no_gap() {
+    assert_complete_until_deleted(|log_dir| {
+        let batch = log_dir.export(group(1), Offset(0), END, ALL.max_bytes)?;
+        Ok(batch.map_or(0, |batch| batch.entries.len()))
+    });
+}
