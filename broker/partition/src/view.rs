@@ -346,7 +346,11 @@ impl PartitionView {
         });
     }
 
-    /// Ends all current and future waits. Called when the partition leaves this broker or fails.
+    pub fn is_closed(&self) -> bool {
+        self.shared.waiters.is_closed()
+    }
+
+    /// Ends all current and future waits. Called before the replica is deleted from this broker.
     pub fn close(&self) {
         self.shared.waiters.close();
         self.shared.moved.notify_waiters();

@@ -141,7 +141,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let exported = self
             .shared
-            .with_log_dir(|log_dir| log_dir.export(group, from, upto, max_bytes))
+            .read_storage(|log_dir| log_dir.export(group, from, upto, max_bytes))
             .inspect_err(|error| self.shared.check_corruption(error))?;
         let Some(mut batch) = exported else {
             return Ok(None);
@@ -184,7 +184,7 @@ impl PartitionHandle {
     pub fn purge_mark(&self) -> Result<PurgeMark, storage::Error> {
         let group = self.shared.group;
         self.shared
-            .with_log_dir(|log_dir| log_dir.purge_mark(group))
+            .read_storage(|log_dir| log_dir.purge_mark(group))
     }
 
     /// Postpones the purges that would restart the transfer to `follower`, which has reached offset

@@ -238,7 +238,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let read = self
             .shared
-            .with_log_dir(|log_dir| log_dir.read_cached(group, range));
+            .read_storage(|log_dir| log_dir.read_cached(group, range));
         read.ok()?
     }
 
@@ -258,7 +258,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let planned = self
             .shared
-            .with_log_dir(|log_dir| log_dir.plan_read(group, range));
+            .read_storage(|log_dir| log_dir.plan_read(group, range));
         Some(DeferredRead {
             planned: planned.ok()??,
             handle: self.clone(),
@@ -287,7 +287,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         match self
             .shared
-            .with_log_dir(|log_dir| log_dir.read(group, range))
+            .read_storage(|log_dir| log_dir.read(group, range))
         {
             Ok(read) => Ok(read),
             // Retention may have advanced the log start between the range check and the read.
@@ -315,7 +315,7 @@ impl PartitionHandle {
         let (group, recent) = (self.shared.group, self.view().aborted_in(from, to));
         let found = self
             .shared
-            .with_log_dir(|log_dir| log_dir.aborted_in(group, from, to, recent.clone()))
+            .read_storage(|log_dir| log_dir.aborted_in(group, from, to, recent.clone()))
             .inspect_err(|error| self.shared.check_corruption(error))?;
         // Retention may have dropped entries since the records were read.
         match self.positions().log_start {
@@ -368,7 +368,7 @@ impl PartitionHandle {
             let group = self.shared.group;
             let read = self
                 .shared
-                .with_log_dir(|log_dir| log_dir.read_by_timestamp(group, timestamp_ms, range));
+                .read_storage(|log_dir| log_dir.read_by_timestamp(group, timestamp_ms, range));
             let read = match read {
                 Ok(read) => read,
                 // Retention may have advanced the log start in the meantime.
@@ -412,7 +412,7 @@ impl PartitionHandle {
             let group = self.shared.group;
             let newest = self
                 .shared
-                .with_log_dir(|log_dir| log_dir.max_timestamp(group, from, upto));
+                .read_storage(|log_dir| log_dir.max_timestamp(group, from, upto));
             match newest {
                 Ok(newest) => return Ok(newest),
                 // Retention may have advanced the log start in the meantime.

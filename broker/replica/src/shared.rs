@@ -172,6 +172,19 @@ impl SharedPartition {
         }
     }
 
+    /// Like [`Self::with_log_dir`], but fails if this replica has been deleted by the end of the
+    /// read. The directory may already hold its empty replacement, which has the same group ID.
+    pub fn read_storage<T>(
+        &self,
+        read: impl Fn(&LogDir) -> Result<T, storage::Error>,
+    ) -> Result<T, storage::Error> {
+        let result = self.with_log_dir(read);
+        if self.view.is_closed() {
+            return Err(storage::Error::UnknownGroup(self.group));
+        }
+        result
+    }
+
     pub fn command(
         &self,
         command: Command,

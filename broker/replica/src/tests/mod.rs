@@ -35,6 +35,19 @@ fn open_with_leader(options: &EngineOptions, config: &TopicConfig) -> (Engine, P
 }
 
 #[test]
+fn handle_of_a_deleted_replica_does_not_read_its_replacement() {
+    let (dir, config) = (tempfile::tempdir().expect("dir"), TopicConfig::default());
+    let (engine, old) = open_with_leader(&options(&[dir.path()]), &config);
+    append(&old, batch("k", &["a"])).expect("append");
+    assert!(old.offset_for_timestamp(0).expect("a lookup").is_some());
+    engine.delete(old.group()).expect("delete");
+    engine.create(&[(old.group(), config)]).expect("create");
+    assert!(old.offset_for_timestamp(0).is_err());
+    assert!(old.aborted_in(Offset(0), Offset(1)).is_err());
+    assert!(old.export(Offset(0), Offset(1), 1).is_err());
+}
+
+#[test]
 fn role_change_is_reported_again_after_registration() {
     let dir = tempfile::tempdir().expect("dir");
     let engine = open(&[dir.path()]);
