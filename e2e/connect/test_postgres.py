@@ -97,6 +97,20 @@ def test_table_is_created_and_gains_a_column_for_each_new_field(cluster, connect
     assert types.splitlines() == ["bigint", "text", "double precision", "boolean", "jsonb"]
 
 
+def test_tasks_create_the_same_tables_at_once_without_a_warning(cluster, connect_worker, postgres):
+    postgres.execute("""
+        CREATE FUNCTION pause() RETURNS event_trigger LANGUAGE plpgsql
+            AS 'BEGIN PERFORM pg_sleep(1); END';
+        CREATE EVENT TRIGGER slow_ddl ON ddl_command_end EXECUTE FUNCTION pause();
+    """)
+    send_numbers(cluster, "orders", [7])
+    names = ["first", "second"]
+    worker = connect_worker(cluster, [sink(postgres, {"name": name}) for name in names])
+    for name in names:
+        wait_for_commit(worker, name, 1)
+    assert ids(postgres) == [7, 7]
+
+
 def test_table_may_have_the_name_of_a_built_in_type(cluster, connect_worker, postgres):
     send_numbers(cluster, "orders", [7])
     worker = connect_worker(cluster, [sink(postgres, {"table.name.format": "line"})])

@@ -12,6 +12,7 @@ use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
+use tokio_postgres::error::SqlState;
 use tokio_postgres::{Client, Statement};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
@@ -117,6 +118,22 @@ impl Target {
 }
 
 impl Database {
+    /// Runs an `IF NOT EXISTS` statement outside a transaction. PostgreSQL still reports a duplicate
+    /// if another task creates the same table at that moment. A second attempt then finds the table.
+    pub async fn change_schema(&self, ddl: &str) -> Result<(), tokio_postgres::Error> {
+        const DUPLICATE: [SqlState; 3] = [
+            SqlState::UNIQUE_VIOLATION,
+            SqlState::DUPLICATE_TABLE,
+            SqlState::DUPLICATE_OBJECT,
+        ];
+        match self.client.batch_execute(ddl).await {
+            Err(error) if error.code().is_some_and(|code| DUPLICATE.contains(code)) => {
+                self.client.batch_execute(ddl).await
+            }
+            result => result,
+        }
+    }
+
     /// Executes a prepared statement with at most one parameter, and returns the number of rows.
     pub async fn execute(
         &self,

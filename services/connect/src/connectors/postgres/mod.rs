@@ -158,10 +158,7 @@ impl Sink for PostgresSink {
                 .await?
                 .get::<_, bool>(0)
             {
-                database
-                    .client
-                    .batch_execute(sql::CREATE_OFFSETS_TABLE)
-                    .await?;
+                database.change_schema(sql::CREATE_OFFSETS_TABLE).await?;
             }
             self.database = Some(database);
         }

@@ -95,7 +95,7 @@ impl Tables {
             };
             if let Some(ddl) = ddl {
                 tracing::info!(ddl, "changing a table");
-                database.client.batch_execute(&ddl).await?;
+                database.change_schema(&ddl).await?;
             }
             if self.known.len() >= MAX_CACHED_TABLES {
                 self.known.clear();
