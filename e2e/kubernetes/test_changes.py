@@ -4,7 +4,7 @@ import json
 
 import pytest
 from harness import assert_stays
-from harness.faults import BROKER_DOWN, CLUSTER_STARTING, DISK_REPLACED
+from harness.faults import BROKER_DOWN, CLUSTER_STARTING, DISK_REPLACED, MOVE_INTERRUPTED
 
 from .support.commands import CommandError, kubectl
 from .support.images import image_name
@@ -134,19 +134,20 @@ def test_kubectl_scale_adds_brokers_that_accept_partitions(kafka):
         kafka.create_topic("wide", 5, "--replication-factor", 5)
 
 
-@pytest.mark.expect_warnings(*DISK_REPLACED)
+# In the next three tests, the balancer may still be moving replicas to the added brokers.
+@pytest.mark.expect_warnings(*DISK_REPLACED, *MOVE_INTERRUPTED)
 def test_broker_that_lost_its_volume_is_rebuilt(kafka):
     with under_load(kafka, "emptied"):
         kafka.replace_volume(2)
 
 
-@pytest.mark.expect_warnings(*NODE_STOPPED)
+@pytest.mark.expect_warnings(*NODE_STOPPED, *MOVE_INTERRUPTED)
 def test_node_stops_and_restarts(kind, kafka):
     with under_load(kafka, "stopped"):
         kafka.restart_node(min(set(kind.workers) - {kafka.node_of(0)}))
 
 
-@pytest.mark.expect_warnings(*BROKER_DOWN)
+@pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED)
 def test_no_second_broker_is_evicted_while_a_node_is_drained(kafka):
     def budget():
         return kafka.namespace.get("poddisruptionbudgets", "events")
