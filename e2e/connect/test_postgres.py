@@ -100,15 +100,20 @@ def test_table_is_created_and_gains_a_column_for_each_new_field(cluster, connect
 def test_tasks_create_the_same_tables_at_once_without_a_warning(cluster, connect_worker, postgres):
     postgres.execute("""
         CREATE FUNCTION pause() RETURNS event_trigger LANGUAGE plpgsql
-            AS 'BEGIN PERFORM pg_sleep(1); END';
+            AS 'BEGIN PERFORM pg_sleep(1) FROM pg_event_trigger_ddl_commands() LIMIT 1; END';
         CREATE EVENT TRIGGER slow_ddl ON ddl_command_end EXECUTE FUNCTION pause();
     """)
-    send_numbers(cluster, "orders", [7])
-    names = ["first", "second"]
-    worker = connect_worker(cluster, [sink(postgres, {"name": name}) for name in names])
+    names, shared = ["first", "second"], {"table.name.format": "orders"}
+    for name in names:
+        create_topic(cluster, name)
+        send(cluster, name, [{"id": 7, name: 1}])
+    sinks = [sink(postgres, shared | {"name": name, "topics": name}) for name in names]
+    worker = connect_worker(cluster, sinks)
     for name in names:
         wait_for_commit(worker, name, 1)
     assert ids(postgres) == [7, 7]
+    rows = postgres.rows("SELECT * FROM orders")
+    assert {name for row in rows for name in names if row.get(name) == 1} == set(names)
 
 
 def test_table_may_have_the_name_of_a_built_in_type(cluster, connect_worker, postgres):

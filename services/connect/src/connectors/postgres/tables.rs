@@ -42,7 +42,12 @@ impl Tables {
         row: Row<'a>,
     ) -> Result<Result<Option<Change<'a>>, String>> {
         let is_complete = |columns: &Columns| new_columns(&row, columns).next().is_none();
-        if !self.known.get(&row.table).is_some_and(is_complete) {
+        // If another task creates the table first, it may lack some of this row's columns. The
+        // second round then adds them.
+        for _ in 0..2 {
+            if self.known.get(&row.table).is_some_and(is_complete) {
+                break;
+            }
             // The table may have been changed since it was read.
             let columns = read_columns(database, &row.table).await?;
             let definitions =
