@@ -116,6 +116,22 @@ def test_tasks_create_the_same_tables_at_once_without_a_warning(cluster, connect
     assert {name for row in rows for name in names if row.get(name) == 1} == set(names)
 
 
+@pytest.mark.expect_warnings(task_reconnects("table .* still lacks"))
+def test_field_is_not_lost_while_its_column_is_being_dropped(cluster, connect_worker, postgres):
+    postgres.execute("""
+        CREATE SEQUENCE drops;
+        CREATE FUNCTION drop_note() RETURNS event_trigger LANGUAGE plpgsql AS $$ BEGIN
+            IF EXISTS (SELECT FROM pg_attribute WHERE attname = 'note') THEN
+                IF nextval('drops') <= 2 THEN ALTER TABLE orders DROP note; END IF;
+            END IF;
+        END $$;
+        CREATE EVENT TRIGGER drop_twice ON ddl_command_end EXECUTE FUNCTION drop_note();
+    """)
+    send(cluster, "orders", [{"id": 7, "note": "kept"}])
+    wait_for_commit(connect_worker(cluster, [sink(postgres)]), "sink", 1)
+    assert postgres.rows("SELECT * FROM orders") == [{"id": 7, "note": "kept"}]
+
+
 def test_table_may_have_the_name_of_a_built_in_type(cluster, connect_worker, postgres):
     send_numbers(cluster, "orders", [7])
     worker = connect_worker(cluster, [sink(postgres, {"table.name.format": "line"})])

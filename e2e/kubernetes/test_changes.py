@@ -134,17 +134,27 @@ def test_kubectl_scale_adds_brokers_that_accept_partitions(kafka):
         kafka.create_topic("wide", 5, "--replication-factor", 5)
 
 
+def wait_for_reassignments(kafka):
+    wait_for(
+        "all reassignments have finished",
+        lambda: kafka.tool("kafka-reassign-partitions", "--list"),
+        lambda output: output.startswith("No partition reassignments found"),
+    )
+
+
 # In the next three tests, the balancer may still be moving replicas to the added brokers.
 @pytest.mark.expect_warnings(*DISK_REPLACED, *MOVE_INTERRUPTED)
 def test_broker_that_lost_its_volume_is_rebuilt(kafka):
     with under_load(kafka, "emptied"):
         kafka.replace_volume(2)
+    wait_for_reassignments(kafka)
 
 
 @pytest.mark.expect_warnings(*NODE_STOPPED, *MOVE_INTERRUPTED)
 def test_node_stops_and_restarts(kind, kafka):
     with under_load(kafka, "stopped"):
         kafka.restart_node(min(set(kind.workers) - {kafka.node_of(0)}))
+    wait_for_reassignments(kafka)
 
 
 @pytest.mark.expect_warnings(*BROKER_DOWN, *MOVE_INTERRUPTED)
@@ -165,6 +175,7 @@ def test_no_second_broker_is_evicted_while_a_node_is_drained(kafka):
                 try_eviction()
         wait_for("evictions are allowed again", try_eviction)
         assert "evictions-blocked" not in str(budget()["metadata"])
+    wait_for_reassignments(kafka)
 
 
 # The Service of the deleted cluster disappears before its broker has stopped.

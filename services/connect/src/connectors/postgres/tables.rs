@@ -44,9 +44,13 @@ impl Tables {
         let is_complete = |columns: &Columns| new_columns(&row, columns).next().is_none();
         // If another task creates the table first, it may lack some of this row's columns. The
         // second round then adds them.
-        for _ in 0..2 {
-            if self.known.get(&row.table).is_some_and(is_complete) {
-                break;
+        let mut rounds = 0..2;
+        while !self.known.get(&row.table).is_some_and(is_complete) {
+            if rounds.next().is_none() {
+                return Err(Error::retriable(format!(
+                    "table {} still lacks columns that were added; another session is changing it",
+                    row.table
+                )));
             }
             // The table may have been changed since it was read.
             let columns = read_columns(database, &row.table).await?;
