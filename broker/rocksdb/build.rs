@@ -11,6 +11,7 @@ use std::ffi::OsString;
 use std::fs;
 use std::hash::{Hash, Hasher};
 use std::path::{Path, PathBuf};
+use std::time::UNIX_EPOCH;
 
 /// The number of translation units: enough to use all cores, but few enough that headers are rarely
 /// parsed again.
@@ -33,7 +34,14 @@ fn main() {
         let _ = fs::remove_dir_all(&scratch);
         fs::create_dir_all(&scratch).expect("create the build directory");
         compile(build, &crate_dir, &scratch);
-        fs::rename(scratch.join("librocksdb.a"), &archive).expect("the archive can be moved");
+        let built = scratch.join("librocksdb.a");
+        // The archive is watched so that it is rebuilt after the cache is deleted. Cargo takes a
+        // watched file that is newer than the start of this script for a change, and would compile
+        // the broker again in the next build.
+        fs::File::open(&built)
+            .and_then(|file| file.set_modified(UNIX_EPOCH))
+            .expect("the archive's modification time can be set");
+        fs::rename(built, &archive).expect("the archive can be moved");
         let _ = fs::remove_dir_all(&scratch);
     }
     println!("cargo:rerun-if-changed={}", archive.display());
