@@ -49,9 +49,8 @@ build: deps console ## Build the broker, the tools, the operator and the service
 	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bins)
 
 .PHONY: tools
-tools: deps ## Build only the broker and the programs behind bin/*.sh
-	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bin millrace --bin millrace-tools \
-		--bin millrace-connect)
+tools: deps ## Build only the broker and the program behind bin/kafka-*.sh
+	$(if $(PROGRAMS),,cargo build $(WORKSPACE) --release --bin millrace --bin millrace-tools)
 
 # Cargo embeds the console in the gateway if it has been built.
 .PHONY: console

@@ -1,8 +1,10 @@
 #!/usr/bin/env bash
-# Installs missing build dependencies without prompting, and prints what it installs. Prints nothing
-# if all are present.
+# Installs missing build dependencies and prints what it installs. Prints nothing if all are
+# present. It asks before it uses sudo, unless the variable CI is set.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+
+group=${1-build}
 
 fail() {
     echo "deps: $*" >&2
@@ -79,13 +81,24 @@ has_jdk() {
 # --- Installation ---
 
 as_root() {
-    if [[ $(id -u) == 0 ]]; then
-        "$@"
-    elif command -v sudo >/dev/null; then
-        sudo "$@"
-    else
-        fail "run this as root, or install sudo: $*"
-    fi
+    if [[ $(id -u) == 0 ]]; then "$@"; else sudo "$@"; fi
+}
+
+# The question uses the terminal, because callers redirect this script's input and output.
+confirm_sudo() { # description of what is missing
+    local answer
+    [[ $(id -u) != 0 ]] || return 0
+    command -v sudo >/dev/null || fail "missing: $1. Install it, or run this as root"
+    [[ ${CI:-false} =~ ^(false|0)$ ]] || return 0
+    printf 'deps: missing: %s. Install it with sudo apt-get? [y/N] ' "$1" 2>/dev/null >/dev/tty ||
+        fail "missing: $1. To install it with sudo, run this in a terminal: tools/deps.sh $group"
+    read -r answer </dev/tty && [[ $answer =~ ^[yY]([eE][sS])?$ ]] ||
+        fail "nothing was installed. Install $1, and try again"
+}
+
+update_package_lists() { # description of what is missing
+    confirm_sudo "$1"
+    as_root apt-get update -qq </dev/null >/dev/null || fail "apt-get update failed"
 }
 
 install_packages() {
@@ -106,8 +119,10 @@ install_system_packages() { # needs: cxx and/or clang
   clang  libclang 10 or newer with its headers (Fedora: clang-devel; Arch: clang; macOS: xcode-select --install),
          in a system library directory or in LIBCLANG_PATH"
     fi
-    as_root apt-get update -qq </dev/null >/dev/null || fail "apt-get update failed"
-    local packages=() version need
+    local packages=() version need missing=$*
+    missing=${missing/ / and }
+    missing=${missing/cxx/g++}
+    update_package_lists "${missing/clang/libclang-dev}"
     for need in "$@"; do
         case $need in
         cxx) packages+=(g++) ;;
@@ -157,7 +172,7 @@ ensure_rust() {
 
 ensure_packages() { # description of what is missing, then its Debian packages
     command -v apt-get >/dev/null || fail "install $1 with your package manager"
-    as_root apt-get update -qq </dev/null >/dev/null || fail "apt-get update failed"
+    update_package_lists "${*:2}"
     install_packages "${@:2}"
 }
 
@@ -167,7 +182,7 @@ if command -v flock >/dev/null; then
     flock 9
 fi
 
-case ${1-build} in
+case $group in
 build)
     ensure_system_packages
     ensure_rust

@@ -1,0 +1,1 @@
+"""Tests of the scripts that prepare a machine for its first build."""
