@@ -73,13 +73,17 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     Ok(())
 }
 
-fn rest_router() -> Router<Arc<Gateway>> {
+fn rest_routes() -> Routes {
     let mut routes = Routes::default();
     v2::add_routes(&mut routes);
     v3::add_routes(&mut routes);
     api::add_routes(&mut routes);
     registry::add_routes(routes.section("Schemas", "/api/registry"));
-    let router = routes.with_document().merge(probes());
+    routes
+}
+
+fn rest_router() -> Router<Arc<Gateway>> {
+    let router = rest_routes().with_document().merge(probes());
     let router = router.merge(console::router()).merge(auth::oidc::router());
     router.merge(peers::router())
 }

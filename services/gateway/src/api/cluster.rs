@@ -50,6 +50,7 @@ struct BrokerSummary {
     port: i32,
     rack: Option<String>,
     is_up: bool,
+    #[schemars(extend("enum" = ["active", "cordoned", "draining"]))]
     state: &'static str,
     replicas: usize,
     leaders: usize,

@@ -32,6 +32,7 @@ struct User {
 
 #[derive(Serialize, JsonSchema)]
 struct Credential {
+    #[schemars(with = "ScramName")]
     mechanism: &'static str,
     iterations: i32,
 }

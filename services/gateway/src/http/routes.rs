@@ -10,14 +10,26 @@ use axum::routing::{MethodFilter, get, on};
 use axum::{Json, Router};
 use bytes::Bytes;
 use schemars::generate::SchemaSettings;
-use schemars::{JsonSchema, SchemaGenerator};
+use schemars::{JsonSchema, Schema, SchemaGenerator};
 use serde_json::{Value, json};
 use std::sync::Arc;
+
+const SCHEMAS_PATH: &str = "/components/schemas";
+
+/// A placeholder in references to request schemas, until their final names are known.
+const REQUESTS_PATH: &str = "/requests";
+
+/// The JSON schemas of the bodies. A type has a different schema in each direction: a request may
+/// omit an `Option` field, while a response always contains it, possibly as null.
+struct Schemas {
+    requests: SchemaGenerator,
+    responses: SchemaGenerator,
+}
 
 /// The description of one operation.
 pub struct Operation<'a> {
     json: Value,
-    schemas: &'a mut SchemaGenerator,
+    schemas: &'a mut Schemas,
 }
 
 /// A handler's argument.
@@ -32,7 +44,7 @@ pub trait Output {
 
 impl Operation<'_> {
     pub fn body<T: JsonSchema>(&mut self, media_types: &[&str], is_required: bool) {
-        let content = self.content::<T>(media_types);
+        let content = content(self.schemas.requests.subschema_for::<T>(), media_types);
         self.json["requestBody"] = json!({"required": is_required, "content": content});
     }
 
@@ -44,13 +56,14 @@ impl Operation<'_> {
         };
         self.json["responses"][status] = json!({"description": description});
         if !media_types.is_empty() {
-            self.json["responses"][status]["content"] = self.content::<T>(media_types);
+            let schema = self.schemas.responses.subschema_for::<T>();
+            self.json["responses"][status]["content"] = content(schema, media_types);
         }
     }
 
     /// Adds each field of `T` as a query parameter.
     pub fn query<T: JsonSchema>(&mut self) {
-        let schema = T::json_schema(self.schemas).to_value();
+        let schema = T::json_schema(&mut self.schemas.requests).to_value();
         let required = schema["required"].as_array().cloned().unwrap_or_default();
         for (name, field) in schema["properties"].as_object().into_iter().flatten() {
             // A query has no null, which `Option` adds as a second type.
@@ -73,14 +86,11 @@ impl Operation<'_> {
             parameters.push(parameter);
         }
     }
+}
 
-    fn content<T: JsonSchema>(&mut self, media_types: &[&str]) -> Value {
-        let media = json!({"schema": self.schemas.subschema_for::<T>()});
-        media_types
-            .iter()
-            .map(|name| (*name, media.clone()))
-            .collect()
-    }
+fn content(schema: Schema, media_types: &[&str]) -> Value {
+    let media = |name: &&str| (name.to_string(), json!({"schema": schema}));
+    media_types.iter().map(media).collect()
 }
 
 impl<T> Input for State<T> {}
@@ -117,19 +127,23 @@ signatures!((A) (A B) (A B C) (A B C D) (A B C D E));
 pub struct Routes {
     router: Router<Arc<Gateway>>,
     paths: Value,
-    schemas: SchemaGenerator,
+    schemas: Schemas,
     tag: &'static str,
     prefix: &'static str,
 }
 
 impl Default for Routes {
     fn default() -> Routes {
-        let mut settings = SchemaSettings::draft2020_12();
-        settings.definitions_path = "/components/schemas".into();
+        let settings = |path: &'static str| {
+            SchemaSettings::draft2020_12().with(|settings| settings.definitions_path = path.into())
+        };
         Routes {
             router: Router::new(),
             paths: json!({}),
-            schemas: settings.into_generator(),
+            schemas: Schemas {
+                requests: settings(REQUESTS_PATH).for_deserialize().into_generator(),
+                responses: settings(SCHEMAS_PATH).for_serialize().into_generator(),
+            },
             tag: "",
             prefix: "",
         }
@@ -185,22 +199,43 @@ impl Routes {
         self.paths[path][method] = operation.json;
     }
 
-    /// Returns the router, which also serves `/openapi.json`.
-    pub fn with_document(mut self) -> Router<Arc<Gateway>> {
+    /// Returns the OpenAPI document as JSON text. If a type occurs in both requests and responses,
+    /// the name of its request schema ends in `Input`.
+    pub fn openapi(&self) -> String {
+        let mut schemas = self.schemas.responses.definitions().clone();
+        let mut references = Vec::new();
+        for (name, schema) in self.schemas.requests.definitions() {
+            let is_shared = schemas.contains_key(name);
+            let suffix = if is_shared { "Input" } else { "" };
+            schemas.insert(format!("{name}{suffix}"), schema.clone());
+            references.push((
+                format!("\"#{REQUESTS_PATH}/{name}\""),
+                format!("\"#{SCHEMAS_PATH}/{name}{suffix}\""),
+            ));
+        }
         let document = json!({
             "openapi": "3.1.0",
             "info": {"title": "Millrace gateway", "version": env!("CARGO_PKG_VERSION")},
             "security": [{}, {"basic": []}, {"bearer": []}],
             "paths": self.paths,
             "components": {
-                "schemas": self.schemas.take_definitions(true),
+                "schemas": schemas,
                 "securitySchemes": {
                     "basic": {"type": "http", "scheme": "basic"},
                     "bearer": {"type": "http", "scheme": "bearer"},
                 },
             },
         });
-        let document = Bytes::from(document.to_string());
+        let mut text = document.to_string();
+        for (placeholder, reference) in references {
+            text = text.replace(&placeholder, &reference);
+        }
+        text
+    }
+
+    /// Returns the router, which also serves `/openapi.json`.
+    pub fn with_document(self) -> Router<Arc<Gateway>> {
+        let document = Bytes::from(self.openapi());
         let serve = || async { ([(CONTENT_TYPE, "application/json")], document) };
         self.router.route("/openapi.json", get(serve))
     }

@@ -36,8 +36,7 @@ struct HeaderView {
 
 #[derive(Serialize, JsonSchema)]
 struct Payload {
-    /// `text`, `json`, `base64`, `avro`, `protobuf` or `jsonschema`.
-    encoding: &'static str,
+    encoding: PayloadEncoding,
     /// Text, base64 or JSON text. JSON is not embedded, so that 64-bit numbers keep their digits.
     data: String,
     size_bytes: usize,
@@ -46,6 +45,19 @@ struct Payload {
     /// Why the bytes could not be decoded with the schema that they name.
     #[serde(skip_serializing_if = "Option::is_none")]
     error: Option<String>,
+}
+
+/// The representation of a payload's data. Data that was decoded with a schema is JSON text, and
+/// its encoding names the format of that schema.
+#[derive(Serialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+enum PayloadEncoding {
+    Text,
+    Json,
+    Base64,
+    Avro,
+    Protobuf,
+    JsonSchema,
 }
 
 impl RecordView {
@@ -82,13 +94,18 @@ impl Payload {
         let decoded = decoded.map(|(_, result)| result).transpose();
         let error = decoded.as_ref().err().cloned();
         let (encoding, data) = match (decoded, encoding, printable(bytes)) {
-            (Ok(Some((Format::Avro, json))), ..) => ("avro", json),
-            (Ok(Some((Format::Protobuf, json))), ..) => ("protobuf", json),
-            (Ok(Some((Format::Json, json))), ..) => ("jsonschema", json),
-            (_, Encoding::Text, _) => ("text", String::from_utf8_lossy(bytes).into_owned()),
-            (_, Encoding::Auto, Some(text)) if is_json(text) => ("json", text.to_owned()),
-            (_, Encoding::Auto, Some(text)) => ("text", text.to_owned()),
-            _ => ("base64", STANDARD.encode(bytes)),
+            (Ok(Some((Format::Avro, json))), ..) => (PayloadEncoding::Avro, json),
+            (Ok(Some((Format::Protobuf, json))), ..) => (PayloadEncoding::Protobuf, json),
+            (Ok(Some((Format::Json, json))), ..) => (PayloadEncoding::JsonSchema, json),
+            (_, Encoding::Text, _) => (
+                PayloadEncoding::Text,
+                String::from_utf8_lossy(bytes).into_owned(),
+            ),
+            (_, Encoding::Auto, Some(text)) if is_json(text) => {
+                (PayloadEncoding::Json, text.to_owned())
+            }
+            (_, Encoding::Auto, Some(text)) => (PayloadEncoding::Text, text.to_owned()),
+            _ => (PayloadEncoding::Base64, STANDARD.encode(bytes)),
         };
         Payload {
             encoding,

@@ -27,7 +27,7 @@ const MAX_SUBJECT_BYTES: usize = 1024;
 pub struct Definition {
     /// `AVRO`, `PROTOBUF` or `JSON`. The default is `AVRO`.
     #[serde(rename = "schemaType", default, deserialize_with = "format_or_default")]
-    #[schemars(with = "String", default = "String::new")]
+    #[schemars(with = "String", extend("enum" = ["AVRO", "PROTOBUF", "JSON"]))]
     pub format: Format,
     #[serde(
         default,
