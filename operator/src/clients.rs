@@ -15,10 +15,11 @@ use jiff::Timestamp;
 use millrace_client::address::Address;
 use millrace_client::security::Security;
 use millrace_client::{Client, ClientConfig, Error, TopicSelection};
+use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::task::LocalPoolHandle;
 
@@ -153,11 +154,11 @@ impl KafkaClients {
 
     /// Drops the client of a deleted cluster, closing its connections.
     pub fn forget(&self, cluster: &ObjectKey) {
-        self.lock().remove(cluster);
+        self.clients.lock().remove(cluster);
     }
 
     async fn client(&self, cluster: &ClusterEndpoint) -> Result<Client, Error> {
-        if let Some((endpoint, client)) = self.lock().get(&cluster.key)
+        if let Some((endpoint, client)) = self.clients.lock().get(&cluster.key)
             && endpoint == cluster
         {
             return Ok(client.clone());
@@ -175,7 +176,8 @@ impl KafkaClients {
         config.api_timeout = OPERATION_TIMEOUT;
         config.connect_timeout = OPERATION_TIMEOUT / 2;
         let client = (self.transport.new_client)(config);
-        self.lock()
+        self.clients
+            .lock()
             .insert(cluster.key.clone(), (cluster.clone(), client.clone()));
         Ok(client)
     }
@@ -196,9 +198,5 @@ impl KafkaClients {
             Authority::from_secret(&data)?.issue(&request, Timestamp::now(), Timestamp::MAX)?;
         let settings = identity.client_settings(&Authority::trusted(&data)?);
         Ok(Security::default().with_tls(&settings)?)
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<ObjectKey, (ClusterEndpoint, Client)>> {
-        self.clients.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

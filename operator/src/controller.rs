@@ -20,12 +20,13 @@ use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, reflector};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Resource, ResourceExt as _};
+use parking_lot::{Mutex, MutexGuard};
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::fmt::Debug;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The maximum number of different objects that are reconciled concurrently.
@@ -217,7 +218,7 @@ where
 
 impl<P> Controller<P> {
     fn uids(&self) -> MutexGuard<'_, HashMap<ObjectKey, Option<String>>> {
-        self.uids.lock().unwrap_or_else(PoisonError::into_inner)
+        self.uids.lock()
     }
 
     async fn reconcile_if_parsed<K>(&self, object: &DeserializeGuard<K>) -> Result<Action, P::Error>

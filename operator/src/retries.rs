@@ -2,8 +2,8 @@
 
 use crate::object_key::ObjectKey;
 use backon::{BackoffBuilder as _, ExponentialBuilder};
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 const INITIAL_DELAY: Duration = Duration::from_millis(250);
@@ -22,24 +22,20 @@ pub struct RetryBackoff {
 
 impl RetryBackoff {
     pub fn reset(&self, key: &ObjectKey) {
-        self.lock().remove(key);
+        self.failures.lock().remove(key);
     }
 
     /// Returns the object's number of consecutive failures.
     pub fn failures(&self, key: &ObjectKey) -> u32 {
-        self.lock().get(key).copied().unwrap_or_default()
+        self.failures.lock().get(key).copied().unwrap_or_default()
     }
 
     /// Records a failure and returns the delay before the next attempt.
     pub fn record_failure(&self, key: &ObjectKey) -> Duration {
-        let mut failures = self.lock();
+        let mut failures = self.failures.lock();
         let count = failures.entry(key.clone()).or_default();
         *count = count.saturating_add(1);
         delay(*count, key.name.bytes().map(u32::from).sum())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<ObjectKey, u32>> {
-        self.failures.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,8 +2,8 @@
 //! operator validates objects itself because they may predate the installed schema.
 
 use crate::object_key::ObjectKey;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 
 #[derive(Debug, Default)]
 pub struct ValidationCache {
@@ -20,7 +20,7 @@ impl ValidationCache {
         generation: Option<i64>,
         check: impl FnOnce() -> Vec<R>,
     ) -> Option<String> {
-        let mut results = self.results.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut results = self.results.lock();
         if let Some((cached_generation, error)) = results.get(key)
             && *cached_generation == generation
         {
@@ -33,7 +33,7 @@ impl ValidationCache {
     }
 
     pub fn forget(&self, key: &ObjectKey) {
-        let mut results = self.results.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut results = self.results.lock();
         results.remove(key);
     }
 }

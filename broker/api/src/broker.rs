@@ -20,8 +20,9 @@ use millrace_quota::{QuotaLimiter, QuotaWindows};
 use millrace_security::ListenerSecurity;
 use millrace_tls::Certificates;
 use millrace_wire::ErrorCode;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -247,10 +248,7 @@ impl Broker {
     /// Returns the effective config, including dynamic overrides.
     pub fn config(&self) -> Arc<BrokerConfig> {
         let image = self.metadata.image();
-        let mut effective = self
-            .effective
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut effective = self.effective.lock();
         effective.update(&image);
         effective.current().clone()
     }

@@ -19,7 +19,6 @@ use millrace_common::memory_plan::{MemoryHolder, MemoryPlan, MemoryUsage};
 use millrace_wire::ApiKey;
 use millrace_wire::check::MessageShape;
 use millrace_wire::messages::traits::Encodable;
-use std::sync::{MutexGuard, PoisonError};
 
 /// Requests and responses up to this size reserve nothing. They count as connection overhead, so
 /// heartbeats and other small requests never wait for memory.
@@ -190,10 +189,6 @@ impl RequestMemory {
 }
 
 impl RequestContext {
-    fn memory(&self) -> MutexGuard<'_, RequestMemory> {
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Reserves the request's cost, waiting if necessary.
     pub(crate) async fn admit(&self, api: ApiKey, shape: &MessageShape) -> Result<(), MemoryError> {
         let pools = &self.broker.memory;
@@ -203,7 +198,7 @@ impl RequestContext {
         }
         if bytes > UNRESERVED_BYTES {
             let reservation = pools.for_api(api as i16).requests.reserve(bytes).await;
-            self.memory().request = SizedReservation::new(reservation, bytes);
+            self.memory.lock().request = SizedReservation::new(reservation, bytes);
         }
         Ok(())
     }
@@ -212,7 +207,7 @@ impl RequestContext {
     /// other clients, and must have copied what it still needs out of the frame.
     pub(crate) fn release_request<R>(&self, request: R) {
         drop(request);
-        let mut memory = self.memory();
+        let mut memory = self.memory.lock();
         memory.frame = None;
         memory.request = SizedReservation::default();
     }
@@ -220,7 +215,7 @@ impl RequestContext {
     /// Reserves memory for the records of a Fetch response.
     pub(crate) async fn reserve_records(&self, bytes: usize) {
         let reservation = self.broker.memory.fetched_records.reserve(bytes).await;
-        self.memory().records = SizedReservation::new(reservation, bytes);
+        self.memory.lock().records = SizedReservation::new(reservation, bytes);
     }
 
     /// Reserves memory that the handler is about to allocate, in addition to earlier calls.
@@ -243,7 +238,7 @@ impl RequestContext {
         let pools = &self.broker.memory;
         let limit = pools.plan.max_response_bytes();
         let before = {
-            let mut memory = self.memory();
+            let mut memory = self.memory.lock();
             let before = memory.response_bytes;
             memory.response_bytes += bytes;
             if memory.response_bytes > limit {
@@ -267,7 +262,7 @@ impl RequestContext {
             ),
         };
         let reservation = pools.responses.reserve(wanted).await;
-        self.memory().response = SizedReservation::new(reservation, wanted);
+        self.memory.lock().response = SizedReservation::new(reservation, wanted);
         Ok(())
     }
 
@@ -278,7 +273,7 @@ impl RequestContext {
         &self,
         frame_bytes: usize,
     ) -> Result<Vec<Reservation>, MemoryError> {
-        let take = || std::mem::take(&mut *self.memory());
+        let take = || std::mem::take(&mut *self.memory.lock());
         let mut memory = take();
         let reserved = memory.request.bytes + memory.records.bytes + memory.response.bytes;
         if frame_bytes > reserved + UNRESERVED_BYTES {

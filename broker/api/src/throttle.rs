@@ -10,9 +10,10 @@ use super::{Broker, RequestContext, ResponseFuture, observe};
 use millrace_quota::{ClientIdentity, QuotaKind, QuotaLimiter};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages as m;
+use parking_lot::{Mutex, MutexGuard};
 use std::future::poll_fn;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 
@@ -68,15 +69,11 @@ struct TimerState {
 }
 
 impl ThreadTimer {
-    fn lock(&self) -> MutexGuard<'_, TimerState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Runs `work` and adds its duration to the total.
     pub fn measure<T>(&self, work: impl FnOnce() -> T) -> T {
-        self.lock().running_since = Some(Instant::now());
+        self.0.lock().running_since = Some(Instant::now());
         let result = work();
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if let Some(running_since) = state.running_since.take() {
             state.accumulated += running_since.elapsed();
         }
@@ -84,7 +81,7 @@ impl ThreadTimer {
     }
 
     fn elapsed(&self) -> Duration {
-        let state = self.lock();
+        let state = self.0.lock();
         state.accumulated
             + state
                 .running_since
@@ -125,7 +122,7 @@ impl RequestThrottle {
     }
 
     fn longest(&self) -> MutexGuard<'_, Option<(QuotaKind, u64)>> {
-        self.longest.lock().unwrap_or_else(PoisonError::into_inner)
+        self.longest.lock()
     }
 
     fn record(&self, kind: QuotaKind, ms: u64) {

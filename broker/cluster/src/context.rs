@@ -8,9 +8,10 @@ use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{self as replica, Engine};
 use millrace_rpc::Peers;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -49,10 +50,6 @@ pub(crate) struct Context {
     pub tasks: TaskTracker,
 }
 
-pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl Context {
     pub(crate) fn peers(&self) -> &Peers {
         self.peers
@@ -65,7 +62,7 @@ impl Context {
     }
 
     pub(crate) fn up(&self) -> MutexGuard<'_, BTreeMap<BrokerId, BrokerInfo>> {
-        lock(&self.up)
+        self.up.lock()
     }
 
     /// Returns true if `broker` is connected or is this broker.
@@ -111,7 +108,7 @@ impl Context {
     }
 
     pub(crate) fn update_metadata_routes(&self) {
-        let _guard = lock(&self.routes_lock);
+        let _guard = self.routes_lock.lock();
         if let Some(engine) = self.engine() {
             engine.set_metadata_members(self.metadata_members());
         }

@@ -47,7 +47,7 @@ use bytes::Bytes;
 use connections::dispatcher::{self, Dispatcher};
 use connections::metadata_snapshot::MetadataSnapshots;
 use connections::transport::{ClusterNetwork, PeerSnapshotTransport};
-use context::{Context, lock};
+use context::Context;
 use impact::ImpactReporter;
 use isr::IsrManager;
 use leadership::Leadership;
@@ -56,13 +56,14 @@ use millrace_config::BrokerConfig;
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{Engine, Network};
 use millrace_rpc::{self as rpc, PeerAddress, Peers, RpcError};
+use parking_lot::Mutex;
 use quorum::Quorum;
 use quorum::history::LocalHistory;
 use snapshot::{SnapshotTransfer, TransferSettings};
 use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -338,7 +339,7 @@ impl Cluster {
     /// and can deadlock if it handles a leader change at the same time (librdkafka issue 5476).
     pub fn is_listed(&self, broker: BrokerId) -> bool {
         self.may_be_up(broker) || {
-            let down_since = lock(&self.context().down_since).get(&broker).copied();
+            let down_since = self.context().down_since.lock().get(&broker).copied();
             down_since.unwrap_or(self.started_at).elapsed() < DOWN_BROKER_LISTING_PERIOD
         }
     }

@@ -44,7 +44,8 @@ pub use enabled::{init_from_env, is_active, should_skip_sync};
 #[cfg(feature = "fault-injection")]
 mod enabled {
     use super::InjectedBug;
-    use std::sync::{Mutex, OnceLock, PoisonError};
+    use parking_lot::Mutex;
+    use std::sync::OnceLock;
     use std::time::{Duration, Instant};
 
     const ALL: [InjectedBug; 6] = [
@@ -66,7 +67,7 @@ mod enabled {
     }
 
     pub fn should_skip_sync() -> bool {
-        let mut synced = LAST_SYNC.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut synced = LAST_SYNC.lock();
         let is_due = synced.is_none_or(|at| at.elapsed() >= SYNC_INTERVAL);
         if is_due {
             *synced = Some(Instant::now());

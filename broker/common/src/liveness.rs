@@ -1,6 +1,7 @@
 //! Progress tracking for the liveness probe.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// Tells how long a thread has been in its current step. A thread that waits for work is idle, and
@@ -31,7 +32,7 @@ impl StepTimer {
     }
 
     fn started_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.1.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.1.lock()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Rate limiting for log lines that clients can trigger in large numbers. It allows a fixed number
 //! of lines per second and counts the rest.
 
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 const LINES_PER_PERIOD: u32 = 10;
@@ -45,7 +45,7 @@ impl LogLimiter {
     }
 
     fn try_acquire_at(&self, now: Instant) -> Option<u64> {
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         if now.duration_since(state.since) >= PERIOD {
             state.since = now;
             state.lines = 0;

@@ -11,9 +11,10 @@ use millrace_partition::{AppendOrigin, PartitionRejection, TransactionGuard};
 use millrace_raft::RaftError;
 use millrace_replica::{self as replica, AppendError};
 use millrace_wire::{BatchSettings, ErrorCode};
+use parking_lot::Mutex;
 use std::collections::HashMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, oneshot, watch};
 
@@ -139,7 +140,7 @@ impl<M: CoordinatorMachine> Coordinator<M> {
         if self.min_voters.load(Ordering::Acquire) == voters {
             return;
         }
-        let _inner = self.lock();
+        let _inner = self.inner.lock();
         if self.min_voters.swap(voters, Ordering::AcqRel) > voters {
             self.handle.lower_required_voters(voters);
         }
@@ -215,7 +216,7 @@ impl<M: CoordinatorMachine> Coordinator<M> {
 
     /// Changes the state machine in a way that produces no records.
     pub(crate) fn update<T>(&self, change: impl FnOnce(&mut M) -> T) -> T {
-        change(&mut self.lock().state_machine)
+        change(&mut self.inner.lock().state_machine)
     }
 
     /// Fires expired timers and schedules the next deadline.
@@ -226,19 +227,15 @@ impl<M: CoordinatorMachine> Coordinator<M> {
 
     /// Inspects the state machine, including uncommitted changes. Intended for metrics.
     pub fn inspect<T>(&self, inspect: impl FnOnce(&M) -> T) -> T {
-        inspect(&self.lock().state_machine)
+        inspect(&self.inner.lock().state_machine)
     }
 
     /// Stops coordinating and fails all waiting requests with `NOT_COORDINATOR`.
     pub fn resign(&self) {
         self.has_failed.store(true, Ordering::Release);
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         inner.has_resigned = true;
         inner.waiting.clear();
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Inner<M>> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Runs a step and submits its records under one lock, so that log order matches step order.
@@ -246,7 +243,7 @@ impl<M: CoordinatorMachine> Coordinator<M> {
         &self,
         step: impl FnOnce(&mut Inner<M>, Now, &mut M::Effects) -> T,
     ) -> (T, CommitBarrier) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let now = self.timer.now();
         let mut effects = M::Effects::default();
         let result = step(&mut inner, now, &mut effects);

@@ -15,8 +15,9 @@ use millrace_group::settings::CoordinatorSettings;
 use millrace_group::state_machine::GroupStateMachine;
 use millrace_metadata::{self as metadata, MetadataImage};
 use millrace_wire::ErrorCode;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -125,7 +126,7 @@ impl GroupCoordinators {
     /// Returns the catalog for the latest metadata image.
     pub fn catalog(&self) -> Arc<TopicCatalog> {
         let image = self.metadata.image();
-        let mut cached = self.catalog.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.catalog.lock();
         if image.version > cached.0.version {
             if let Some(catalog) = cached.1.updated(&cached.0, &image) {
                 cached.1 = Arc::new(catalog);
@@ -235,10 +236,7 @@ impl GroupCoordinators {
     }
 
     fn settings(&self) -> Arc<CoordinatorSettings> {
-        let mut settings_cache = self
-            .settings_cache
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut settings_cache = self.settings_cache.lock();
         settings_cache.settings()
     }
 

@@ -10,8 +10,9 @@ use millrace_group::placement::partition_of;
 use millrace_partition::{FetchIsolation, Positions};
 use millrace_replica as replica;
 use millrace_wire::ErrorCode;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -94,7 +95,7 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
     }
 
     pub fn unload_all(&self) {
-        for slot in std::mem::take(&mut *self.lock()).values() {
+        for slot in std::mem::take(&mut *self.slots.lock()).values() {
             slot.unload();
         }
     }
@@ -160,7 +161,7 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
             let is_led = positions.is_serving_leader() && !handle.is_offline();
             is_led.then_some((handle, positions))
         });
-        let mut slots = self.lock();
+        let mut slots = self.slots.lock();
         let Some((handle, positions)) = led else {
             if let Some(slot) = slots.remove(&partition) {
                 slot.unload();
@@ -216,13 +217,9 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
         Some(state)
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<i32, CoordinatorSlot<M>>> {
-        self.slots.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the coordinators that are loaded and have not failed.
     pub fn ready(&self) -> Vec<Arc<Coordinator<M>>> {
-        let slots = self.lock();
+        let slots = self.slots.lock();
         let ready = slots
             .values()
             .filter_map(|slot| match &*slot.state.borrow() {
@@ -241,7 +238,7 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
             return self.unload_all();
         };
         // The topic may have been recreated with fewer partitions since the previous call.
-        let removed = self.lock().split_off(&partitions(&topic).end);
+        let removed = self.slots.lock().split_off(&partitions(&topic).end);
         for slot in removed.values() {
             slot.unload();
         }

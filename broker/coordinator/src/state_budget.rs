@@ -6,7 +6,7 @@
 
 use millrace_common::log_limiter::LogLimiter;
 use millrace_common::memory_plan::MemoryHolder;
-use std::sync::{Mutex, PoisonError};
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 /// State can also grow without a request, when a partition is loaded or a topic gains partitions.
@@ -48,7 +48,7 @@ impl StateBudget {
         if growth_bytes == 0 {
             return true;
         }
-        let mut estimate = self.estimate.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut estimate = self.estimate.lock();
         let fits = |estimate: &Estimate| estimate.bytes + growth_bytes <= self.limit_bytes;
         let max_age = match fits(&estimate) {
             true => MAX_MEASUREMENT_AGE,

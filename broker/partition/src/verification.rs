@@ -10,8 +10,9 @@
 //!
 //! This state belongs to one leader in one term, and is not replicated.
 
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// An additional condition on an append.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,12 +50,12 @@ pub struct PendingVerification {
 
 impl Verifications {
     pub fn is_verified(&self, producer_id: i64, epoch: i16) -> bool {
-        self.lock().verified.contains_key(&(producer_id, epoch))
+        self.0.lock().verified.contains_key(&(producer_id, epoch))
     }
 
     /// Starts a verification. Call this before sending the request to the coordinator.
     pub fn begin(&self, producer_id: i64, epoch: i16) -> PendingVerification {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.started += 1;
         let key = (producer_id, epoch, state.started);
         state.pending.insert(key);
@@ -67,7 +68,7 @@ impl Verifications {
     /// Returns true if a transaction of the producer was verified after this log position.
     pub(super) fn has_later_transaction(&self, producer_id: i64, prepared_at: i64) -> bool {
         let epochs = (producer_id, i16::MIN)..=(producer_id, i16::MAX);
-        let state = self.lock();
+        let state = self.0.lock();
         state
             .verified
             .range(epochs)
@@ -76,7 +77,7 @@ impl Verifications {
 
     /// Cancels the producer's verifications with epochs up to `last_epoch`.
     pub(super) fn cancel(&self, producer_id: i64, last_epoch: i16) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let verified = (producer_id, i16::MIN)..=(producer_id, last_epoch);
         state
             .verified
@@ -87,13 +88,9 @@ impl Verifications {
     }
 
     pub(super) fn cancel_all(&self) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.pending.clear();
         state.verified.clear();
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -101,7 +98,7 @@ impl PendingVerification {
     /// Records that the coordinator, at this position of its log, confirmed the transaction.
     /// Returns false if a marker or a leader change has made that response obsolete.
     pub fn confirm(self, position: i64) -> bool {
-        let mut state = self.verifications.lock();
+        let mut state = self.verifications.0.lock();
         let is_current = state.pending.remove(&self.key);
         if is_current {
             let (producer_id, epoch, _) = self.key;
@@ -113,6 +110,6 @@ impl PendingVerification {
 
 impl Drop for PendingVerification {
     fn drop(&mut self) {
-        self.verifications.lock().pending.remove(&self.key);
+        self.verifications.0.lock().pending.remove(&self.key);
     }
 }

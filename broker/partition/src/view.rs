@@ -9,9 +9,10 @@ use super::verification::Verifications;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_raft::RaftError;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::{Notify, Semaphore};
 
@@ -162,24 +163,20 @@ pub struct RoleChanges {
 
 impl RoleChanges {
     fn insert(&self, group: GroupId) {
-        self.lock().insert(group);
+        self.changed.lock().insert(group);
         self.notify.notify_one();
     }
 
     /// Waits until the set is not empty. Supports only one waiter.
     pub async fn wait(&self) {
-        while self.lock().is_empty() {
+        while self.changed.lock().is_empty() {
             self.notify.notified().await;
         }
     }
 
     /// Removes and returns the partitions that changed since the last call.
     pub fn take(&self) -> BTreeSet<GroupId> {
-        std::mem::take(&mut *self.lock())
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<GroupId>> {
-        self.changed.lock().unwrap_or_else(PoisonError::into_inner)
+        std::mem::take(&mut *self.changed.lock())
     }
 }
 
@@ -259,40 +256,43 @@ impl PartitionView {
     }
 
     fn retry_guard(&self) -> MutexGuard<'_, RetryOrderGuard> {
-        let retry_guard = &self.shared.retry_guard;
-        retry_guard.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.retry_guard.lock()
     }
 
     pub fn positions(&self) -> Positions {
-        *self.lock()
+        *self.shared.positions.lock()
     }
 
     /// Returns the end of `epoch` for OffsetForLeaderEpoch. See [`LeaderEpochs::end_offset_for`].
     pub fn end_offset_for(&self, epoch: i32) -> Option<(i32, Offset)> {
         let log_end = self.positions().log_end;
-        self.history().epochs.end_offset_for(epoch, log_end)
+        self.shared
+            .history
+            .lock()
+            .epochs
+            .end_offset_for(epoch, log_end)
     }
 
     /// Returns the epoch of the record at `offset`.
     pub fn epoch_at(&self, offset: Offset) -> Option<i32> {
-        self.history().epochs.epoch_at(offset)
+        self.shared.history.lock().epochs.epoch_at(offset)
     }
 
     /// Returns the aborted transactions in memory that have records in `from..to`. The storage
     /// layer may have more.
     pub fn aborted_in(&self, from: Offset, to: Offset) -> Vec<AbortedTransaction> {
-        self.history().aborted.overlapping(from, to)
+        self.shared.history.lock().aborted.overlapping(from, to)
     }
 
     /// Like [`PartitionView::aborted_in`], but returns `None` unless the result is complete.
     pub fn all_aborted_in(&self, from: Offset, to: Offset) -> Option<Vec<AbortedTransaction>> {
-        let history = self.history();
+        let history = self.shared.history.lock();
         (from >= history.aborted_from).then(|| history.aborted.overlapping(from, to))
     }
 
     /// Returns the number of aborted transactions in memory.
     pub fn aborted_count(&self) -> usize {
-        self.history().aborted.entries().len()
+        self.shared.history.lock().aborted.entries().len()
     }
 
     pub fn verifications(&self) -> &Verifications {
@@ -357,7 +357,7 @@ impl PartitionView {
     }
 
     pub(super) fn publish(&self, change: impl FnOnce(&mut Positions)) {
-        let mut positions = self.lock();
+        let mut positions = self.shared.positions.lock();
         let before = *positions;
         change(&mut positions);
         positions.check();
@@ -381,38 +381,24 @@ impl PartitionView {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Positions> {
-        self.shared
-            .positions
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn publish_epochs(&self, epochs: &LeaderEpochs) {
-        self.history().epochs.clone_from(epochs);
+        self.shared.history.lock().epochs.clone_from(epochs);
     }
 
     pub(super) fn publish_abort(&self, transaction: AbortedTransaction) {
-        self.history().aborted.push(transaction);
+        self.shared.history.lock().aborted.push(transaction);
     }
 
     pub(super) fn reset_aborted(&self, aborted: &AbortedIndex, complete_from: Offset) {
-        let mut history = self.history();
+        let mut history = self.shared.history.lock();
         history.aborted.clone_from(aborted);
         history.aborted_from = complete_from;
     }
 
     pub(super) fn trim_aborted(&self, start: Offset) {
-        let mut history = self.history();
+        let mut history = self.shared.history.lock();
         history.aborted.truncate_from_start(start);
         history.aborted_from = history.aborted_from.max(start);
-    }
-
-    fn history(&self) -> MutexGuard<'_, History> {
-        self.shared
-            .history
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 }
 

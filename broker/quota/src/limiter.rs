@@ -6,10 +6,11 @@ use super::rate::{QuotaWindows, Rate};
 use super::table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
 use super::token_bucket::TokenBucket;
 use millrace_metadata::Quotas;
+use parking_lot::{Mutex, RwLock};
 use std::hash::{BuildHasher as _, RandomState};
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 /// How many connections an address may open within the windows, whatever its quota. An admin client
 /// opens one to bootstrap and a second one for its requests.
@@ -57,7 +58,7 @@ impl QuotaLimiter {
 
     /// Replaces the configured quotas.
     pub fn update(&self, quotas: &Quotas) {
-        let mut current = self.current.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.current.write();
         if Arc::ptr_eq(&current.quotas, quotas) {
             return;
         }
@@ -76,11 +77,11 @@ impl QuotaLimiter {
 
     fn clear_meters(&self, kind: QuotaKind) {
         match kind {
-            QuotaKind::Produce => lock(&self.produce).clear(),
-            QuotaKind::Fetch => lock(&self.fetch).clear(),
-            QuotaKind::Request => lock(&self.request).clear(),
-            QuotaKind::ControllerMutation => lock(&self.mutations).clear(),
-            QuotaKind::ConnectionCreation => lock(&self.addresses).clear(),
+            QuotaKind::Produce => self.produce.lock().clear(),
+            QuotaKind::Fetch => self.fetch.lock().clear(),
+            QuotaKind::Request => self.request.lock().clear(),
+            QuotaKind::ControllerMutation => self.mutations.lock().clear(),
+            QuotaKind::ConnectionCreation => self.addresses.lock().clear(),
         }
     }
 
@@ -90,7 +91,7 @@ impl QuotaLimiter {
     }
 
     fn table(&self) -> Arc<QuotaTable> {
-        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let current = self.current.read();
         current.table.clone()
     }
 
@@ -130,7 +131,7 @@ impl QuotaLimiter {
         let Some(rates) = self.rates(kind) else {
             return 0;
         };
-        let mut rates = lock(rates);
+        let mut rates = rates.lock();
         let rate = rates.get(key, now_ms, Rate::default);
         rate.record(self.windows, amount, now_ms);
         let excess_ms = rate.excess_ms(self.windows, limit.bound, now_ms);
@@ -146,7 +147,7 @@ impl QuotaLimiter {
         if let Some((_, key)) = self.limit(kind, client)
             && let Some(rates) = self.rates(kind)
         {
-            let mut rates = lock(rates);
+            let mut rates = rates.lock();
             let rate = rates.get(key, now_ms, Rate::default);
             rate.record(self.windows, -amount, now_ms);
         }
@@ -172,7 +173,7 @@ impl QuotaLimiter {
             return Ok(());
         };
         let windows = self.controller_windows;
-        let mut mutations = lock(&self.mutations);
+        let mut mutations = self.mutations.lock();
         let new = || TokenBucket::new(windows, limit.bound, now_ms);
         let tokens = mutations.get(key, now_ms, new);
         match tokens.debt_ms(windows, limit.bound, now_ms) {
@@ -196,7 +197,7 @@ impl QuotaLimiter {
             return 0;
         };
         let windows = self.controller_windows;
-        let mut mutations = lock(&self.mutations);
+        let mut mutations = self.mutations.lock();
         let new = || TokenBucket::new(windows, limit.bound, now_ms);
         let tokens = mutations.get(key, now_ms, new);
         tokens.take(windows, limit.bound, partitions, now_ms);
@@ -212,7 +213,7 @@ impl QuotaLimiter {
         let Some(bound) = self.table().ip_limit(ip) else {
             return 0;
         };
-        let mut addresses = lock(&self.addresses);
+        let mut addresses = self.addresses.lock();
         let rate = addresses.get(ip, now_ms, Rate::default);
         // Always admit the first connections, which an administrator needs to change the quota.
         // With a single short window, even one connection would exceed the rate.
@@ -227,10 +228,6 @@ impl QuotaLimiter {
         }
         excess_ms.min(self.windows.length_ms)
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -4,8 +4,9 @@
 //! individual commands: their writes have to wait anyway, and waking the thread for each one costs
 //! more than the command itself.
 
+use parking_lot::{Condvar, Mutex};
 use std::collections::VecDeque;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -49,13 +50,8 @@ impl<E> EventQueue<E> {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<E>> {
-        // No code in this file panics while holding the lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn len(&self) -> usize {
-        self.lock().events.len()
+        self.state.lock().events.len()
     }
 
     /// Queues an event, or returns it if the queue is full. The event is dropped if the reader is
@@ -69,7 +65,7 @@ impl<E> EventQueue<E> {
     }
 
     fn add(&self, event: E, urgency: Urgency, max_events: usize) -> Result<(), E> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.is_closed {
             // Dropping an event runs its reply callback, which must not happen under the lock.
             drop(state);
@@ -104,7 +100,7 @@ impl<E> QueueReader<E> {
         min_batch: usize,
         timeout: Duration,
     ) {
-        let mut state = self.0.lock();
+        let mut state = self.0.state.lock();
         if state.events.is_empty() && !timeout.is_zero() {
             let deadline = Instant::now() + timeout;
             state.wake_at = min_batch.max(1);
@@ -113,8 +109,7 @@ impl<E> QueueReader<E> {
                 if left.is_zero() {
                     break;
                 }
-                let waited = self.0.arrived.wait_timeout(state, left);
-                (state, _) = waited.unwrap_or_else(PoisonError::into_inner);
+                self.0.arrived.wait_for(&mut state, left);
             }
             state.wake_at = 0;
         }
@@ -128,7 +123,7 @@ impl<E> QueueReader<E> {
 
 impl<E> Drop for QueueReader<E> {
     fn drop(&mut self) {
-        let mut state = self.0.lock();
+        let mut state = self.0.state.lock();
         state.is_closed = true;
         let events = std::mem::take(&mut state.events);
         drop(state);
@@ -184,12 +179,12 @@ mod tests {
                 sender.send(Vec::from(into)).unwrap();
             }
         });
-        let asleep = || while queue.lock().wake_at == 0 {};
+        let asleep = || while queue.state.lock().wake_at == 0 {};
         asleep();
         queue.push(1, Urgency::Batched).unwrap();
         queue.push(2, Urgency::Batched).unwrap();
         assert!(
-            queue.lock().wake_at > 0,
+            queue.state.lock().wake_at > 0,
             "two events must not wake the reader"
         );
         queue.push(3, Urgency::Batched).unwrap();

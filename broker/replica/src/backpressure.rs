@@ -3,9 +3,8 @@
 //!
 //! **Invariant:** every limit expires by itself, so a transfer that hangs delays nothing for long.
 
-use super::LOCK;
 use millrace_common::ports::PeerId;
-use std::sync::Mutex;
+use parking_lot::Mutex;
 use std::time::{Duration, Instant};
 
 /// The longest time that backpressure delays one Produce request.
@@ -36,7 +35,7 @@ struct ProduceLimit {
 impl Backpressure {
     /// Limits the produce rate on behalf of `follower`, in place of its earlier limit.
     pub fn limit(&self, follower: PeerId, bytes_per_second: u64, until: Instant) {
-        let limits = &mut self.state.lock().expect(LOCK).limits;
+        let limits = &mut self.state.lock().limits;
         limits.retain(|limit| limit.follower != follower);
         limits.push(ProduceLimit {
             follower,
@@ -47,20 +46,20 @@ impl Backpressure {
 
     /// Removes the rate limit of `follower`.
     pub fn lift(&self, follower: PeerId) {
-        let limits = &mut self.state.lock().expect(LOCK).limits;
+        let limits = &mut self.state.lock().limits;
         limits.retain(|limit| limit.follower != follower);
     }
 
     /// Makes all producers wait until the given time.
     pub fn pause(&self, until: Instant) {
-        let mut state = self.state.lock().expect(LOCK);
+        let mut state = self.state.lock();
         state.resume_at = state.resume_at.max(Some(until));
     }
 
     /// Returns the time for which the next append should wait, if any. The clock is read only under
     /// backpressure.
     pub fn resume_at(&self, now: impl FnOnce() -> Instant) -> Option<Instant> {
-        let mut state = self.state.lock().expect(LOCK);
+        let mut state = self.state.lock();
         let (at, now) = (state.resume_at?, now());
         if at <= now {
             state.resume_at = None;
@@ -70,7 +69,7 @@ impl Backpressure {
 
     /// Counts an append against the rate limit.
     pub(super) fn charge(&self, bytes: usize, now: impl FnOnce() -> Instant) {
-        let mut state = self.state.lock().expect(LOCK);
+        let mut state = self.state.lock();
         if state.limits.is_empty() {
             return;
         }

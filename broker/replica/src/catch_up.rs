@@ -4,7 +4,6 @@
 //! Imports are written as sealed runs by the maintenance thread, between its other steps, because
 //! only one thread may do a group's maintenance.
 
-use super::LOCK;
 use super::handle::{PartitionHandle, ReadError};
 use super::log_dir_host::LogDirHost;
 use super::maintenance::MaintenanceRequest;
@@ -17,9 +16,10 @@ use millrace_common::ports::{GroupId, PeerId};
 use millrace_storage as storage;
 use millrace_storage::import::ImportBatch;
 use millrace_storage::purge::{ImportSource, PurgeMark};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::OnceLock;
 use std::sync::mpsc::Sender;
-use std::sync::{Mutex, MutexGuard, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::oneshot;
 
@@ -83,7 +83,7 @@ impl ImportQueue {
 
     /// Holds back imports until the guard is dropped. Returns `None` if one is being written.
     pub fn try_pause(&self) -> Option<MutexGuard<'_, ()>> {
-        self.running.try_lock().ok()
+        self.running.try_lock()
     }
 
     /// Rejects imports into a candidate of an unclean election for a while, because a replica with
@@ -94,23 +94,20 @@ impl ImportQueue {
         peer: PeerId,
         is_candidate: impl FnOnce() -> bool,
     ) {
-        let _running = self.running.lock().expect(LOCK);
+        let _running = self.running.lock();
         if is_candidate() {
-            self.held
-                .lock()
-                .expect(LOCK)
-                .insert((group, peer), Instant::now());
+            self.held.lock().insert((group, peer), Instant::now());
         }
     }
 
     fn is_held(&self, group: GroupId, peer: PeerId) -> bool {
-        let mut held = self.held.lock().expect(LOCK);
+        let mut held = self.held.lock();
         held.retain(|_, since| since.elapsed() < ELECTION_HOLD);
         held.contains_key(&(group, peer))
     }
 
     fn add(&self, queued: QueuedImport) {
-        let mut queue = self.queue.lock().expect(LOCK);
+        let mut queue = self.queue.lock();
         if queue.len() >= MAX_QUEUED_IMPORTS {
             let _ = queued.reply.send(Err(ImportError::Busy));
             return;
@@ -123,7 +120,7 @@ impl ImportQueue {
             .is_some_and(|wake| wake.send(MaintenanceRequest::Import).is_ok());
         if !woken {
             // Dropping the reply senders tells the callers that the directory is closing.
-            self.queue.lock().expect(LOCK).clear();
+            self.queue.lock().clear();
         }
     }
 }
@@ -237,7 +234,7 @@ impl PartitionHandle {
 /// Writes all queued imports. The maintenance thread calls this between its steps.
 pub(super) fn process_imports(host: &LogDirHost) {
     loop {
-        let next = host.imports.queue.lock().expect(LOCK).pop_front();
+        let next = host.imports.queue.lock().pop_front();
         let Some(QueuedImport {
             group,
             peer,
@@ -253,7 +250,7 @@ pub(super) fn process_imports(host: &LogDirHost) {
         if reply.is_closed() {
             continue;
         }
-        let _running = host.imports.running.lock().expect(LOCK);
+        let _running = host.imports.running.lock();
         // After an unclean election, the old leader's records may not belong in the new log.
         let result = match host.find(group).is_none_or(|replica| replica.peer != peer) {
             true => Err(ImportError::Replaced),

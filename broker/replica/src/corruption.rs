@@ -2,11 +2,12 @@
 //! is invalid or its log contradicts what it acknowledged. It stops participating in its raft
 //! group, and is rebuilt if the partition has other replicas.
 
+use super::Engine;
 use super::log_dir_host::LogDirHost;
-use super::{Engine, LOCK};
 use millrace_common::ports::GroupId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The corrupt replicas of one directory, each with the first error found. Clones share the same
 /// set.
@@ -15,20 +16,20 @@ pub(super) struct CorruptReplicas(Arc<Mutex<BTreeMap<GroupId, Arc<str>>>>);
 
 impl CorruptReplicas {
     pub fn insert(&self, group: GroupId, reason: &str) {
-        let mut replicas = self.0.lock().expect(LOCK);
+        let mut replicas = self.0.lock();
         replicas.entry(group).or_insert_with(|| reason.into());
     }
 
     pub fn remove(&self, group: GroupId) {
-        self.0.lock().expect(LOCK).remove(&group);
+        self.0.lock().remove(&group);
     }
 
     pub fn contains(&self, group: GroupId) -> bool {
-        self.0.lock().expect(LOCK).contains_key(&group)
+        self.0.lock().contains_key(&group)
     }
 
     fn list(&self) -> Vec<(GroupId, Arc<str>)> {
-        let replicas = self.0.lock().expect(LOCK);
+        let replicas = self.0.lock();
         let all = replicas
             .iter()
             .map(|(group, reason)| (*group, reason.clone()));

@@ -1,7 +1,7 @@
 //! Partition deletion.
 
 use super::log_dir_host::LogDirHost;
-use super::{Engine, Error, LOCK, OnlineLogDir};
+use super::{Engine, Error, OnlineLogDir};
 use millrace_common::ports::GroupId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,8 +15,8 @@ impl Engine {
     pub fn delete(&self, group: GroupId) -> Result<(), Error> {
         let _blocked = self.mover.block(group);
         let origin = self.label(group).unwrap_or_default().origin();
-        let handle = self.handles.write().expect(LOCK).remove(&group);
-        let dormant = self.dormant.write().expect(LOCK).remove(&group);
+        let handle = self.handles.write().remove(&group);
+        let dormant = self.dormant.write().remove(&group);
         let host = match handle {
             Some(handle) => Some(handle.shared.host()?),
             None => dormant,
@@ -28,7 +28,7 @@ impl Engine {
                 if error.is_permanent() {
                     host.corrupt.remove(group);
                 } else {
-                    let mut dormant = self.dormant.write().expect(LOCK);
+                    let mut dormant = self.dormant.write();
                     dormant.insert(group, host.clone());
                 }
             })?,
@@ -90,7 +90,6 @@ impl Engine {
         };
         self.handles
             .write()
-            .expect(LOCK)
             .retain(|group, _| !groups.contains(group));
         let origins = BTreeMap::from_iter(
             groups
@@ -103,7 +102,7 @@ impl Engine {
             // Keep the remaining replicas registered so that they can be deleted individually.
             deleted.retain(|group| !host.log_dir.has_data_of(*group));
             let left = groups.difference(&deleted);
-            let mut dormant = self.dormant.write().expect(LOCK);
+            let mut dormant = self.dormant.write();
             dormant.extend(left.map(|group| (*group, host.clone())));
         }
         for group in &deleted {

@@ -20,7 +20,7 @@ impl Engine {
         if let Some(handle) = self.partition(group) {
             return handle.peer() != peer;
         }
-        let dormant = self.dormant.read().expect(super::LOCK);
+        let dormant = self.dormant.read();
         let Some(log) = dormant
             .get(&group)
             .and_then(|host| host.log_dir.start_state(group).ok())

@@ -3,7 +3,7 @@
 
 use super::log_dir_host::RaftWorker;
 use super::metadata_host::MetadataHost;
-use super::{Engine, Error, LOCK};
+use super::{Engine, Error};
 use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{GroupId, LogStore, PeerId, StateMachine, Transport};
 use millrace_metadata::{self as metadata, BrokerId};
@@ -67,7 +67,7 @@ impl Engine {
             if let Some((_, host)) = self.metadata_host() {
                 host.deliver(message);
             }
-        } else if let Some(handle) = self.handles.read().expect(LOCK).get(&group) {
+        } else if let Some(handle) = self.handles.read().get(&group) {
             handle.shared.deliver(message);
         }
     }

@@ -123,7 +123,7 @@ impl PartitionHandle {
     }
 
     pub fn config(&self) -> Arc<TopicConfig> {
-        self.shared.config.read().expect(super::LOCK).clone()
+        self.shared.config.read().clone()
     }
 
     /// Appends a client's record batches and completes when `ack` is satisfied.

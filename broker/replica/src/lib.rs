@@ -63,15 +63,14 @@ use millrace_storage::log_dir::{LogDir, LogDirOptions};
 use millrace_storage::stats::LogDirStats;
 use millrace_storage::{self as storage, column_families, moving};
 use mover::{MoveEndpoint, Mover};
+use parking_lot::RwLock;
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// The raft peer id of the replica in a standalone, single-replica group.
 pub const SOLE_PEER: PeerId = 1;
-
-const LOCK: &str = "no holder of this lock panics";
 
 #[derive(Clone, Debug)]
 pub struct EngineOptions {
@@ -394,7 +393,7 @@ impl Engine {
             all.for_each(|dir| dir.host.corrupt.remove(*group));
         }
         let created = new.iter().map(|(group, _)| (*group, host.clone()));
-        self.dormant.write().expect(LOCK).extend(created);
+        self.dormant.write().extend(created);
         Ok(())
     }
 
@@ -419,12 +418,12 @@ impl Engine {
 
     /// Returns the replicas that exist on disk but are not running.
     pub fn dormant(&self) -> Vec<GroupId> {
-        let dormant = self.dormant.read().expect(LOCK);
+        let dormant = self.dormant.read();
         dormant.keys().copied().collect()
     }
 
     pub fn is_dormant(&self, group: GroupId) -> bool {
-        self.dormant.read().expect(LOCK).contains_key(&group)
+        self.dormant.read().contains_key(&group)
     }
 
     /// Starts dormant replicas.
@@ -435,7 +434,7 @@ impl Engine {
         let mut started = Vec::new();
         let mut by_dir: Vec<Vec<(GroupId, ReplicaSpec)>> = vec![Vec::new(); self.log_dirs.len()];
         {
-            let dormant = self.dormant.read().expect(LOCK);
+            let dormant = self.dormant.read();
             for (group, spec) in specs {
                 let host = dormant.get(&group);
                 let at = host.and_then(|host| {
@@ -467,8 +466,8 @@ impl Engine {
 
     /// Makes started replicas visible to [`Engine::partition`].
     fn register_handles(&self, started: &[(GroupId, Result<PartitionHandle, Error>)]) {
-        let mut handles = self.handles.write().expect(LOCK);
-        let mut dormant = self.dormant.write().expect(LOCK);
+        let mut handles = self.handles.write();
+        let mut dormant = self.dormant.write();
         for (group, handle) in started {
             if let Ok(handle) = handle {
                 dormant.remove(group);
@@ -488,11 +487,11 @@ impl Engine {
     }
 
     pub fn partition(&self, group: GroupId) -> Option<PartitionHandle> {
-        self.handles.read().expect(LOCK).get(&group).cloned()
+        self.handles.read().get(&group).cloned()
     }
 
     pub fn partitions(&self) -> Vec<PartitionHandle> {
-        self.handles.read().expect(LOCK).values().cloned().collect()
+        self.handles.read().values().cloned().collect()
     }
 
     /// Starts moving a partition to `directory` in the background. If the partition is already

@@ -9,7 +9,7 @@ use super::metadata_host::MetadataHost;
 use super::network::WorkerTransport;
 use super::shared::{ReplicaLocation, SharedPartition};
 use super::unclean_election::prepare_survivor;
-use super::{EngineOptions, Error, LOCK, LogDirStatus, ReplicaSpec};
+use super::{EngineOptions, Error, LogDirStatus, ReplicaSpec};
 use bytes::Bytes;
 use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
@@ -23,12 +23,13 @@ use millrace_storage::disk::OsDisk;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::reserve::SpaceReserve;
 use millrace_storage::writer::{LogThread, Submitter};
+use parking_lot::{Mutex, RwLock};
 use raft::eraftpb::ConfState;
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, Hasher};
 use std::path::Path;
 use std::sync::mpsc::channel;
-use std::sync::{Arc, Mutex, RwLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 /// How long to wait for a raft worker to add or remove a partition.
@@ -337,7 +338,7 @@ impl LogDirHost {
                             (peer, members),
                             self.location(group),
                         ));
-                        let mut partitions = self.partitions.write().expect(LOCK);
+                        let mut partitions = self.partitions.write();
                         partitions.insert(group, shared.clone());
                         drop(partitions);
                         shared
@@ -384,7 +385,7 @@ impl LogDirHost {
     pub fn delete(&self, groups: &BTreeSet<GroupId>) -> Result<(), Error> {
         let mut removed = Vec::new();
         for group in groups.iter().copied() {
-            let partition = self.partitions.write().expect(LOCK).remove(&group);
+            let partition = self.partitions.write().remove(&group);
             let (sender, receiver) = channel();
             self.call(group, move |worker| {
                 drop(worker.remove(group));
@@ -425,7 +426,7 @@ impl LogDirHost {
         self.call(group, move |worker| {
             // Hold the lock until the send, so that the caller cannot time out and lose the removed
             // partition.
-            let is_cancelled = is_cancelled.lock().expect(LOCK);
+            let is_cancelled = is_cancelled.lock();
             let released = (!*is_cancelled)
                 .then(|| worker.remove_idle(group))
                 .flatten();
@@ -439,7 +440,7 @@ impl LogDirHost {
             }
         });
         let released = receiver.recv_timeout(WORKER_TIMEOUT);
-        *cancelled.lock().expect(LOCK) = true;
+        *cancelled.lock() = true;
         released.or_else(|_| receiver.try_recv()).ok()
     }
 
@@ -464,7 +465,7 @@ impl LogDirHost {
         let added = receiver
             .recv_timeout(WORKER_TIMEOUT)
             .unwrap_or_else(|_| Err("timed out waiting for the raft worker".to_owned()));
-        let mut partitions = self.partitions.write().expect(LOCK);
+        let mut partitions = self.partitions.write();
         partitions.insert(group, shared.clone());
         drop(partitions);
         // Update the location even if the start failed, because the data is now in this directory.
@@ -480,20 +481,15 @@ impl LogDirHost {
 
     /// Unregisters a partition that has moved to another directory.
     pub fn unregister(&self, group: GroupId) {
-        self.partitions.write().expect(LOCK).remove(&group);
+        self.partitions.write().remove(&group);
     }
 
     pub fn find(&self, group: GroupId) -> Option<Arc<SharedPartition>> {
-        self.partitions.read().expect(LOCK).get(&group).cloned()
+        self.partitions.read().get(&group).cloned()
     }
 
     pub fn partitions(&self) -> Vec<Arc<SharedPartition>> {
-        self.partitions
-            .read()
-            .expect(LOCK)
-            .values()
-            .cloned()
-            .collect()
+        self.partitions.read().values().cloned().collect()
     }
 
     /// Asynchronously calls `visitor` with each group's state machine, on its worker's thread.

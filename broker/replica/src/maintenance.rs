@@ -5,7 +5,6 @@
 //! It makes no decision that replicas must agree on. A new log start is proposed through raft, and
 //! each replica drops the records below it after applying the entry.
 
-use super::LOCK;
 use super::catch_up::process_imports;
 use super::erasure::ErasureTask;
 use super::full_disk::reclaim_space;
@@ -479,7 +478,7 @@ fn advance_log_starts(host: &LogDirHost, now_ms: i64) {
     partitions.retain(|shared| shared.view.positions().role == Role::Leader);
     let mut states = host.cleanup_states(partitions.iter().map(|shared| shared.group).collect());
     for shared in partitions {
-        let config = shared.config.read().expect(LOCK).clone();
+        let config = shared.config.read().clone();
         let retention = cleanup_plan::retention(&config);
         if retention == Retention::default() {
             continue;
@@ -521,7 +520,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
     let mut has_backlog = false;
     let mut sealed_at = Instant::now();
     for shared in host.partitions() {
-        let config = shared.config.read().expect(LOCK).clone();
+        let config = shared.config.read().clone();
         if !config.cleanup_policy.is_compact() || shared.corruption.get().is_some() {
             continue;
         }

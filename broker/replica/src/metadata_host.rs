@@ -3,7 +3,7 @@
 
 use super::failure::MetadataFailure;
 use super::network::WorkerTransport;
-use super::{EngineOptions, Error, LOCK};
+use super::{EngineOptions, Error};
 use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{Ack, PeerId, StateMachine as _};
 use millrace_metadata::{self as metadata, GROUP, MetadataStateMachine};
@@ -13,10 +13,11 @@ use millrace_storage as storage;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::seal::Checkpoint;
 use millrace_storage::writer::{LogThread, Submitter};
+use parking_lot::Mutex;
 use raft::SnapshotStatus;
 use raft::eraftpb::Message;
+use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::sync::oneshot;
 
@@ -125,11 +126,11 @@ impl MetadataHost {
     }
 
     pub fn is_bootstrapped(&self) -> bool {
-        self.unstarted.lock().expect(LOCK).is_none()
+        self.unstarted.lock().is_none()
     }
 
     fn start(&self) -> Result<(), Error> {
-        let mut unstarted = self.unstarted.lock().expect(LOCK);
+        let mut unstarted = self.unstarted.lock();
         let Some(machine) = unstarted.take() else {
             return Ok(());
         };

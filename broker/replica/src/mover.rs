@@ -12,7 +12,6 @@
 //!
 //! **Invariant:** a move that does not complete leaves the partition in its original directory.
 
-use super::LOCK;
 use super::log_dir_host::{LogDirHost, ReleasedPartition, random_salt};
 use super::maintenance::MaintenanceRequest;
 use super::shared::SharedPartition;
@@ -22,10 +21,11 @@ use millrace_storage as storage;
 use millrace_storage::moving::{CopyStep, TakeOverError};
 use millrace_storage::rows::MoveId;
 use millrace_storage::seal::Checkpoint;
+use parking_lot::{Condvar, Mutex};
 use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{RecvTimeoutError, Sender, channel};
-use std::sync::{Arc, Condvar, Mutex};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -114,7 +114,7 @@ impl Mover {
     /// Queues a move to the directory with index `to`, replacing any earlier move of the partition.
     pub fn enqueue(&self, group: GroupId, to: usize) {
         let state = &self.state;
-        let mut queue = state.queue.lock().expect(LOCK);
+        let mut queue = state.queue.lock();
         let is_known = queue.active == Some((group, to)) || queue.waiting.contains(&(group, to));
         if is_known || queue.blocked.contains(&group) {
             return;
@@ -128,12 +128,12 @@ impl Mover {
     /// Cancels any move of the partition and blocks new moves while the returned guard exists.
     pub fn block(&self, group: GroupId) -> MoveBlockGuard<'_> {
         let state = &*self.state;
-        let mut queue = state.queue.lock().expect(LOCK);
+        let mut queue = state.queue.lock();
         queue.blocked.insert(group);
         queue.waiting.retain(|(waiting, _)| *waiting != group);
         while queue.active.is_some_and(|(active, _)| active == group) {
             state.cancel_active(&queue, group);
-            queue = state.changed.wait(queue).expect(LOCK);
+            state.changed.wait(&mut queue);
         }
         MoveBlockGuard { state, group }
     }
@@ -141,7 +141,7 @@ impl Mover {
     /// Returns each moving partition with the index of its target directory, starting with the
     /// running move.
     pub fn list(&self) -> Vec<(GroupId, usize)> {
-        let queue = self.state.queue.lock().expect(LOCK);
+        let queue = self.state.queue.lock();
         queue.active.iter().chain(&queue.waiting).copied().collect()
     }
 
@@ -152,7 +152,7 @@ impl Mover {
 
 impl Drop for Mover {
     fn drop(&mut self) {
-        let mut queue = self.state.queue.lock().expect(LOCK);
+        let mut queue = self.state.queue.lock();
         queue.stopping = true;
         self.state.cancel.store(true, Ordering::Relaxed);
         self.state.changed.notify_all();
@@ -165,7 +165,7 @@ impl Drop for Mover {
 
 impl Drop for MoveBlockGuard<'_> {
     fn drop(&mut self) {
-        let mut queue = self.state.queue.lock().expect(LOCK);
+        let mut queue = self.state.queue.lock();
         queue.blocked.remove(&self.group);
     }
 }
@@ -180,14 +180,14 @@ impl MoverState {
     fn run(&self) {
         while let Some((group, to)) = self.next() {
             self.run_move(group, to);
-            let mut queue = self.queue.lock().expect(LOCK);
+            let mut queue = self.queue.lock();
             queue.active = None;
             self.changed.notify_all();
         }
     }
 
     fn next(&self) -> Option<(GroupId, usize)> {
-        let mut queue = self.queue.lock().expect(LOCK);
+        let mut queue = self.queue.lock();
         loop {
             if queue.stopping {
                 return None;
@@ -197,7 +197,7 @@ impl MoverState {
                 self.cancel.store(false, Ordering::Relaxed);
                 return Some(next);
             }
-            queue = self.changed.wait(queue).expect(LOCK);
+            self.changed.wait(&mut queue);
         }
     }
 

@@ -1,9 +1,9 @@
 //! The state shared by all handles to one partition, including its location, which changes when the
 //! partition moves to another directory.
 
+use super::Error;
 use super::backpressure::Backpressure;
 use super::log_dir_host::{LogDirHost, RaftHandle, RaftWorker};
-use super::{Error, LOCK};
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ports::{Ack, GroupId, PeerId, StateMachine as _};
 use millrace_metadata::BrokerId;
@@ -15,10 +15,11 @@ use millrace_raft::{RaftError, RaftRole, Reply};
 use millrace_storage as storage;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::seal::Checkpoint;
+use parking_lot::RwLock;
 use raft::SnapshotStatus;
 use raft::eraftpb::{Message, MessageType};
 use std::sync::atomic::{AtomicI64, AtomicU64};
-use std::sync::{Arc, OnceLock, RwLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 pub(super) struct SharedPartition {
     pub group: GroupId,
@@ -93,13 +94,13 @@ impl SharedPartition {
     }
 
     pub fn members(&self) -> Arc<[(PeerId, BrokerId)]> {
-        self.members.read().expect(LOCK).clone()
+        self.members.read().clone()
     }
 
     /// Updates the replica list and the worker's routes.
     pub fn set_members(&self, members: Vec<(PeerId, BrokerId)>) {
         let members: Arc<[_]> = members.into();
-        *self.members.write().expect(LOCK) = members.clone();
+        *self.members.write() = members.clone();
         if let Ok(host) = self.host() {
             let group = self.group;
             host.call(group, move |worker| {
@@ -135,12 +136,12 @@ impl SharedPartition {
     }
 
     pub fn location(&self) -> Arc<ReplicaLocation> {
-        self.location.read().expect(LOCK).clone()
+        self.location.read().clone()
     }
 
     /// Sets the partition's location and resumes accepting commands.
     pub fn set_location(&self, location: ReplicaLocation) {
-        let mut current = self.location.write().expect(LOCK);
+        let mut current = self.location.write();
         let generation = current.generation + 1;
         *current = Arc::new(ReplicaLocation {
             generation,
@@ -150,7 +151,7 @@ impl SharedPartition {
 
     /// Rejects commands with a not-leader error until the next `set_location`.
     pub fn pause_commands(&self) {
-        let mut current = self.location.write().expect(LOCK);
+        let mut current = self.location.write();
         *current = Arc::new(ReplicaLocation {
             log_dir: current.log_dir.clone(),
             raft: current.raft.clone(),
@@ -268,14 +269,14 @@ impl SharedPartition {
     }
 
     pub fn set_config(&self, config: TopicConfig) {
-        *self.config.write().expect(LOCK) = Arc::new(config);
+        *self.config.write() = Arc::new(config);
         self.apply_config();
     }
 
     /// Passes the current configuration to the state machine. Called after a change, and after a
     /// move, during which a change may have been missed.
     pub fn apply_config(&self) {
-        let config = self.config.read().expect(LOCK).clone();
+        let config = self.config.read().clone();
         if let Ok(host) = self.host() {
             let group = self.group;
             host.call(group, move |worker| {

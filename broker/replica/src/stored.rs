@@ -1,7 +1,7 @@
 //! Access to what is stored about a replica that need not be running: its label, and its log.
 
 use super::log_dir_host::LogDirHost;
-use super::{Engine, Error, LOCK};
+use super::{Engine, Error};
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ports::{GroupId, GroupLog as _, all_members};
 use millrace_storage::log_dir::ReplicaLabel;
@@ -29,7 +29,7 @@ impl Engine {
     /// Returns the directory of a running, dormant or corrupt replica.
     pub(super) fn host_of(&self, group: GroupId) -> Option<Arc<LogDirHost>> {
         let running = self.partition(group).and_then(|h| h.shared.host().ok());
-        let dormant = || self.dormant.read().expect(LOCK).get(&group).cloned();
+        let dormant = || self.dormant.read().get(&group).cloned();
         let mut hosts = self.healthy_log_dirs();
         let corrupt = || hosts.find(|host| host.corrupt.contains(group)).cloned();
         running.or_else(dormant).or_else(corrupt)
@@ -77,7 +77,7 @@ impl Engine {
     /// Raises the term of a dormant replica to at least `term`, as a message from that term would.
     /// This is not durable, so it must precede each start.
     pub fn raise_term(&self, group: GroupId, term: u64) {
-        let host = self.dormant.read().expect(LOCK).get(&group).cloned();
+        let host = self.dormant.read().get(&group).cloned();
         let Some(mut start) = host.and_then(|host| host.log_dir.start_state(group).ok()) else {
             return;
         };

@@ -4,7 +4,7 @@
 //! The survivor writes nothing special to its disk. Each time it starts, it derives its membership
 //! and term from the election in the metadata, so a crash at any point only repeats that step.
 
-use super::{Engine, Error, LOCK, ReplicaSpec};
+use super::{Engine, Error, ReplicaSpec};
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, GroupLog as _, PeerId, all_members};
 use millrace_metadata::UncleanElection;
@@ -59,7 +59,7 @@ impl Engine {
         if let Some(handle) = self.partition(group) {
             return handle.peer() < election.peer;
         }
-        let host = self.dormant.read().expect(LOCK).get(&group).cloned();
+        let host = self.dormant.read().get(&group).cloned();
         let start = host.and_then(|host| host.log_dir.start_state(group).ok());
         // A replica in term 0 has never heard from either group.
         start.is_some_and(|start| (1..election.term).contains(&start.log.hard_state().term))

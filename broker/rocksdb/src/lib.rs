@@ -35,9 +35,10 @@ use millrace_storage::column_families::{
     RowChange,
 };
 use packed::PackedFamily;
+use parking_lot::{Mutex, MutexGuard};
 use rocksdb::{Cache, ColumnFamilyDescriptor, LiveFile, WriteBatch};
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use trash::Trash;
 
 /// The column families of one log directory. RocksDB's lock file ensures that only one process has
@@ -126,9 +127,7 @@ impl RocksColumnFamilies {
     }
 
     fn live_files(&self) -> MutexGuard<'_, Option<Vec<LiveFile>>> {
-        self.live_files
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.live_files.lock()
     }
 
     /// Returns the names and sizes of the SST files entirely within `from <= key < to`. Some may
@@ -175,8 +174,7 @@ impl RocksColumnFamilies {
 
     fn family_lock(&self, family: u8) -> Option<MutexGuard<'_, ()>> {
         let lock = self.family_lock.get(usize::from(family))?;
-        // The lock guards state inside RocksDB, so a panic cannot leave anything inconsistent here.
-        Some(lock.lock().unwrap_or_else(PoisonError::into_inner))
+        Some(lock.lock())
     }
 
     fn ingest_rows(

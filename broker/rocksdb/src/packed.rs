@@ -13,11 +13,11 @@ use super::database::{self, Database, file_error};
 use super::settings::{self, RocksSettings};
 use bytes::Bytes;
 use millrace_storage::column_families::{Error, MIN_FREE_BYTES_FOR_ROWS, MIN_FREE_BYTES_FOR_RUNS};
+use parking_lot::{Mutex, RwLock};
 use rocksdb::{Cache, ColumnFamily, ColumnFamilyDescriptor, DEFAULT_COLUMN_FAMILY_NAME, Options};
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError, RwLock};
 
 /// The extension given to a column family's old directory while it is being removed.
 const REMOVED_EXTENSION: &str = "removed";
@@ -99,7 +99,7 @@ impl PackedFamily {
                 Ok(true) => Ok(()),
                 // A tombstone also works for rows that cannot be read.
                 Ok(false) | Err(Error::Corrupt { .. }) => {
-                    let mut dropped = self.dropped();
+                    let mut dropped = self.dropped.lock();
                     dropped.push((from.to_vec(), to.to_vec()));
                     self.has_garbage.store(true, Ordering::Relaxed);
                     database.delete_range(cf, from, to)
@@ -172,17 +172,14 @@ impl PackedFamily {
         &self,
         read: impl FnOnce(&Database, &ColumnFamily) -> Result<T, Error>,
     ) -> Result<T, Error> {
-        let database = self.database.read().unwrap_or_else(PoisonError::into_inner);
+        let database = self.database.read();
         let database = database.as_ref().ok_or_else(|| self.closed_error())?;
         read(database, database.cf(DEFAULT_COLUMN_FAMILY_NAME)?)
     }
 
     /// Deletes all data and recreates the database. The column family must hold no runs.
     pub fn reset(&self) -> Result<(), Error> {
-        let mut database = self
-            .database
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut database = self.database.write();
         let removed = self.path.with_extension(REMOVED_EXTENSION);
         *database = None;
         remove(&removed)?;
@@ -192,7 +189,7 @@ impl PackedFamily {
         self.sync_parent()?;
         *database = Some(open(&self.path, &self.settings, &self.cache)?);
         self.sync_parent()?;
-        self.dropped().clear();
+        self.dropped.lock().clear();
         self.quarantined.store(false, Ordering::Release);
         remove(&removed)
     }
@@ -221,10 +218,7 @@ impl PackedFamily {
     }
 
     fn quarantine(&self, cause: &Error) -> Result<(), Error> {
-        let mut database = self
-            .database
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut database = self.database.write();
         if self.is_quarantined() {
             return Ok(());
         }
@@ -239,7 +233,7 @@ impl PackedFamily {
         let cf = opened.cf(DEFAULT_COLUMN_FAMILY_NAME)?;
         // Reopening lost the memtable, so reapply the drops. Repeating them is harmless, because
         // every ingest is preceded by a flush.
-        for (from, to) in self.dropped().iter() {
+        for (from, to) in self.dropped.lock().iter() {
             opened.delete_range(cf, from, to)?;
         }
         self.quarantined.store(true, Ordering::Release);
@@ -250,15 +244,10 @@ impl PackedFamily {
     fn flush_in(&self, database: &Database, cf: &ColumnFamily) -> Result<(), Error> {
         // Hold the lock during the flush, or a concurrent drop would be cleared without being
         // flushed.
-        let mut dropped = self.dropped();
+        let mut dropped = self.dropped.lock();
         database.flush(cf)?;
         dropped.clear();
         Ok(())
-    }
-
-    fn dropped(&self) -> MutexGuard<'_, Vec<KeyRange>> {
-        // A panic during push or clear cannot leave the list inconsistent.
-        self.dropped.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn closed_error(&self) -> Error {

@@ -8,12 +8,13 @@
 //! **Invariant:** a file is truncated only when the trash holds its last link. RocksDB keeps its
 //! own link while the manifest or a reader needs the file.
 
+use parking_lot::Mutex;
 use std::fs::{self, File};
 use std::io;
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::{Duration, Instant};
 
@@ -73,10 +74,7 @@ impl Trash {
         {
             return unlink();
         }
-        let _linking = shared
-            .linking
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let _linking = shared.linking.lock();
         for (name, bytes) in tables {
             if fs::hard_link(shared.database.join(name), shared.dir.join(name)).is_ok() {
                 shared.bytes.fetch_add(*bytes, Ordering::Relaxed);
@@ -152,7 +150,7 @@ impl Shared {
 
     /// Lists the files in the trash with their sizes.
     fn list(&self) -> Vec<(fs::DirEntry, u64)> {
-        let _linking = self.linking.lock().unwrap_or_else(PoisonError::into_inner);
+        let _linking = self.linking.lock();
         // The directory does not exist until the first file is trashed.
         let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
         let sized = |entry: fs::DirEntry| {

@@ -1,8 +1,9 @@
 //! State shared by all of this broker's peer connections.
 
+use parking_lot::RwLock;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
 use std::time::Instant;
 
 use bytes::Bytes;
@@ -11,7 +12,7 @@ use tokio_util::task::TaskTracker;
 
 use super::hello::{DialTarget, Hello, MAX_BROKER_INFO_BYTES};
 use super::log_dedup::LogDeduplicator;
-use super::peer::{Peer, lock};
+use super::peer::Peer;
 use super::settings::PeerSettings;
 use super::{BrokerId, PeerHandler};
 use millrace_common::log_limiter::LogLimiter;
@@ -64,12 +65,12 @@ impl PeerContext {
     }
 
     pub(super) fn peer(&self, broker: BrokerId) -> Option<Arc<Peer>> {
-        let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.read();
         peers.get(&broker).cloned()
     }
 
     pub(super) fn peers(&self) -> Vec<Arc<Peer>> {
-        let peers = self.peers.read().unwrap_or_else(PoisonError::into_inner);
+        let peers = self.peers.read();
         peers.values().cloned().collect()
     }
 
@@ -79,7 +80,7 @@ impl PeerContext {
         if let Some(peer) = self.peer(broker) {
             return Some(peer);
         }
-        let mut peers = self.peers.write().unwrap_or_else(PoisonError::into_inner);
+        let mut peers = self.peers.write();
         if peers.len() >= MAX_BROKERS && !peers.contains_key(&broker) {
             return None;
         }
@@ -92,7 +93,7 @@ impl PeerContext {
         let Some(peer) = self.peer(broker) else {
             return Vec::new();
         };
-        let dialing = lock(&peer.dialer);
+        let dialing = peer.dialer.lock();
         let addresses = dialing.iter().flat_map(|it| it.addresses.borrow().clone());
         addresses.map(|address| address.host).collect()
     }

@@ -111,7 +111,7 @@ pub use transport::PeerTransport;
 
 use context::PeerContext;
 use frame::OutgoingFrame;
-use peer::{DialerHandle, Peer, lock};
+use peer::{DialerHandle, Peer};
 
 /// A broker's `node.id`.
 pub type BrokerId = i32;
@@ -237,7 +237,7 @@ impl Peers {
     pub fn set_addresses(&self, others: BTreeMap<BrokerId, Vec<PeerAddress>>) {
         for peer in self.context.peers() {
             let is_removed = !others.contains_key(&peer.id);
-            if is_removed && let Some(dialing) = lock(&peer.dialer).take() {
+            if is_removed && let Some(dialing) = peer.dialer.lock().take() {
                 dialing.stop.cancel();
                 peer.close_inbound();
             }
@@ -259,7 +259,7 @@ impl Peers {
     }
 
     fn dial(&self, peer: &Arc<Peer>, addresses: Vec<PeerAddress>) {
-        let mut dialing = lock(&peer.dialer);
+        let mut dialing = peer.dialer.lock();
         if let Some(dialing) = &*dialing {
             dialing.addresses.send_if_modified(|known| {
                 let is_new = *known != addresses;

@@ -1,7 +1,7 @@
 //! Deduplicates log messages, so that a peer that retries every second does not flood the log.
 
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 const REPEAT_INTERVAL: Duration = Duration::from_secs(60);
@@ -18,12 +18,12 @@ impl LogDeduplicator {
 
     #[cfg(test)]
     pub(super) fn all(&self) -> Vec<String> {
-        let logged = self.0.lock().expect("the lock is not poisoned");
+        let logged = self.0.lock();
         logged.keys().cloned().collect()
     }
 
     fn should_log_at(&self, message: String, now: Instant) -> bool {
-        let mut logged = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut logged = self.0.lock();
         let last = logged.get(&message);
         if last.is_some_and(|last| now.duration_since(*last) < REPEAT_INTERVAL) {
             return false;
@@ -50,6 +50,6 @@ mod tests {
         for n in 0..3 * MAX_REMEMBERED {
             assert!(should_log(&n.to_string(), now));
         }
-        assert!(logged.0.lock().expect("the lock is not poisoned").len() <= MAX_REMEMBERED);
+        assert!(logged.0.lock().len() <= MAX_REMEMBERED);
     }
 }

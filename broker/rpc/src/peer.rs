@@ -1,7 +1,7 @@
 //! Per-broker state: connections, send queues, pending requests and liveness.
 
+use parking_lot::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -107,7 +107,7 @@ impl Peer {
     }
 
     pub(super) fn urgent(&self) -> Option<InboundConnection> {
-        lock(&self.inbound)[Lane::Urgent as usize].clone()
+        self.inbound.lock()[Lane::Urgent as usize].clone()
     }
 
     /// Registers an inbound connection unless it conflicts with an existing one.
@@ -116,7 +116,7 @@ impl Peer {
         lane: Lane,
         new: &InboundConnection,
     ) -> Result<(), ConnectionConflict> {
-        let mut connections = lock(&self.inbound);
+        let mut connections = self.inbound.lock();
         // An idle urgent connection times out, so one that is still registered belongs to a live
         // process.
         if let Some(urgent) = &connections[Lane::Urgent as usize]
@@ -139,7 +139,7 @@ impl Peer {
     }
 
     pub(super) fn remove_inbound(&self, lane: Lane, serial: u64) {
-        let mut connections = lock(&self.inbound);
+        let mut connections = self.inbound.lock();
         if connections[lane as usize]
             .as_ref()
             .is_some_and(|connection| connection.serial == serial)
@@ -154,7 +154,7 @@ impl Peer {
     }
 
     pub(super) fn close_inbound(&self) {
-        for connection in lock(&self.inbound).iter().flatten() {
+        for connection in self.inbound.lock().iter().flatten() {
             connection.stop.cancel();
         }
     }
@@ -167,9 +167,9 @@ impl Peer {
 
     /// Called when the outbound urgent connection has been established.
     pub(super) fn on_connected(&self, handler: &dyn PeerHandler) {
-        let was_up = lock(&self.reported_up).is_some();
+        let was_up = self.reported_up.lock().is_some();
         self.report_liveness(handler);
-        if was_up && lock(&self.reported_up).is_some() {
+        if was_up && self.reported_up.lock().is_some() {
             handler.on_reconnected(self.id);
         }
     }
@@ -177,14 +177,14 @@ impl Peer {
     /// Reports a change in liveness to the handler, if there is one. Must be called after every
     /// change to an urgent connection.
     pub(super) fn report_liveness(&self, handler: &dyn PeerHandler) {
-        let mut reported_up = lock(&self.reported_up);
+        let mut reported_up = self.reported_up.lock();
         let connection = self.urgent();
         if reported_up.is_some()
             && *reported_up != connection.as_ref().map(|connection| connection.serial)
         {
             *reported_up = None;
             self.pending_requests.fail_all();
-            lock(&self.last_keepalive).take();
+            self.last_keepalive.lock().take();
             self.counters.round_trip_ns.store(0, Ordering::Relaxed);
             tracing::info!(broker = self.id, "broker is down");
             handler.on_down(self.id);
@@ -221,7 +221,7 @@ impl Peer {
             handler.on_snapshot_sent(*group, *peer, false);
         }
         let now = Instant::now();
-        let mut last_unreachable_report = lock(&self.last_unreachable_report);
+        let mut last_unreachable_report = self.last_unreachable_report.lock();
         let is_due = last_unreachable_report
             .is_none_or(|last| now.duration_since(last) >= UNREACHABLE_REPORT_INTERVAL);
         if is_due {
@@ -232,7 +232,7 @@ impl Peer {
     }
 
     pub(super) fn keepalive_clocks(&self, now: u64) -> KeepaliveClocks {
-        let (echo, echo_delay) = match *lock(&self.last_keepalive) {
+        let (echo, echo_delay) = match *self.last_keepalive.lock() {
             Some((sent_at, received_at)) => (sent_at, nanos(received_at.elapsed())),
             None => (0, 0),
         };
@@ -244,7 +244,7 @@ impl Peer {
     }
 
     pub(super) fn record_keepalive(&self, timestamps: KeepaliveClocks, now: u64) {
-        *lock(&self.last_keepalive) = Some((timestamps.sent_at, Instant::now()));
+        *self.last_keepalive.lock() = Some((timestamps.sent_at, Instant::now()));
         if timestamps.echo != 0 {
             let round_trip = now
                 .saturating_sub(timestamps.echo)
@@ -283,10 +283,6 @@ impl InboundConnection {
             ended: CancellationToken::new(),
         }
     }
-}
-
-pub(super) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn nanos(duration: Duration) -> u64 {

@@ -1,8 +1,8 @@
 //! The bounded send queue for one lane to one broker. Pushing never blocks: the frame is returned
 //! if the queue is full or there is no connection.
 
+use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use tokio::sync::Notify;
 
@@ -44,7 +44,7 @@ impl SendQueue {
         only_instance: Option<u128>,
     ) -> Result<(), OutgoingFrame> {
         let bytes = frame.len();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let is_connected = match only_instance {
             Some(_) => state.instance == only_instance,
             None => state.instance.is_some(),
@@ -62,23 +62,23 @@ impl SendQueue {
     }
 
     pub(super) fn connect(&self, instance: u128) {
-        self.lock().instance = Some(instance);
+        self.state.lock().instance = Some(instance);
     }
 
     /// Marks the queue as disconnected and returns the frames that will not be sent.
     pub(super) fn disconnect(&self) -> Vec<OutgoingFrame> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.instance = None;
         state.bytes = 0;
         std::mem::take(&mut state.frames).into()
     }
 
     pub(super) fn instance(&self) -> Option<u128> {
-        self.lock().instance
+        self.state.lock().instance
     }
 
     pub(super) fn bytes(&self) -> usize {
-        self.lock().bytes
+        self.state.lock().bytes
     }
 
     /// Waits for frames to send. Cancel-safe.
@@ -93,7 +93,7 @@ impl SendQueue {
     }
 
     fn take_now(&self) -> Vec<OutgoingFrame> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut taken = Vec::new();
         let mut bytes = 0;
         while let Some(frame) = state.frames.front() {
@@ -105,10 +105,6 @@ impl SendQueue {
             taken.extend(state.frames.pop_front());
         }
         taken
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

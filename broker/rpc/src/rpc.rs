@@ -1,8 +1,9 @@
 //! Request/response RPCs between brokers.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Weak;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -10,7 +11,7 @@ use tokio::sync::oneshot;
 
 use super::context::PeerContext;
 use super::frame::OutgoingFrame;
-use super::peer::{Peer, lock};
+use super::peer::Peer;
 use super::{BrokerId, Lane};
 
 /// Maximum number of requests awaiting a response from one broker. Further requests fail as busy.
@@ -48,7 +49,7 @@ pub(super) struct PendingRequests {
 
 impl std::fmt::Debug for PendingRequests {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        write!(f, "PendingRequests({})", lock(&self.open).len())
+        write!(f, "PendingRequests({})", self.open.lock().len())
     }
 }
 
@@ -56,7 +57,7 @@ impl PendingRequests {
     fn register(&self, instance: u128) -> Option<(u64, oneshot::Receiver<Bytes>)> {
         let id = self.last_id.fetch_add(1, Ordering::Relaxed) + 1;
         let (response, receiver) = oneshot::channel();
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         if open.len() >= MAX_PENDING_REQUESTS {
             return None;
         }
@@ -65,7 +66,7 @@ impl PendingRequests {
     }
 
     pub(super) fn complete(&self, instance: u128, id: u64, response: Bytes) {
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         if open
             .get(&id)
             .is_some_and(|request| request.instance == instance)
@@ -79,7 +80,7 @@ impl PendingRequests {
 
     /// Fails all pending requests, because no response can arrive anymore.
     pub(super) fn fail_all(&self) {
-        lock(&self.open).clear();
+        self.open.lock().clear();
     }
 }
 
@@ -91,7 +92,7 @@ struct PendingGuard<'a> {
 
 impl Drop for PendingGuard<'_> {
     fn drop(&mut self) {
-        lock(&self.requests.open).remove(&self.id);
+        self.requests.open.lock().remove(&self.id);
     }
 }
 

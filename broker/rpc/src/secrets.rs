@@ -1,8 +1,9 @@
 //! The cluster's shared secrets, and the IDs, proofs and connection keys derived from them.
 
 use hmac::{Hmac, KeyInit as _, Mac as _};
+use parking_lot::RwLock;
 use sha2::Sha256;
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 
 /// A shorter secret could be brute-forced from one recorded handshake.
 const MIN_SECRET_BYTES: usize = 16;
@@ -79,14 +80,14 @@ impl SharedSecrets {
     /// Returns whether `secrets` differ from the previous ones.
     pub fn replace(&self, secrets: Secrets) -> bool {
         let ids = |secrets: &Secrets| Vec::from_iter(secrets.0.iter().map(|secret| secret.id));
-        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.0.write();
         let has_changed = ids(&current) != ids(&secrets);
         *current = secrets;
         has_changed
     }
 
     pub(super) fn current(&self) -> Secrets {
-        let current = self.0.read().unwrap_or_else(PoisonError::into_inner);
+        let current = self.0.read();
         current.clone()
     }
 }

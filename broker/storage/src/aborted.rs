@@ -7,7 +7,7 @@
 use crate::column_families::{ColumnFamily, RowChange};
 use crate::error::Error;
 use crate::keys;
-use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::log_dir::LogDir;
 use crate::rows::{SealedRun, decode_aborted, encode_aborted};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
@@ -30,7 +30,7 @@ impl LogDir {
     /// Returns the offset after the group's last sealed run.
     pub fn sealed_end_offset(&self, id: GroupId) -> Result<Offset, Error> {
         let group = self.group(id)?;
-        let sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let sealed = group.sealed.lock();
         Ok(sealed.sealed_end_offset())
     }
 

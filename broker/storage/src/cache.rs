@@ -6,9 +6,9 @@
 //! bytes bounds those.
 
 use super::group_log::{GroupLog, WeakGroupLog};
+use parking_lot::Mutex;
 use raft::eraftpb::Entry;
 use std::collections::VecDeque;
-use std::sync::Mutex;
 
 /// Approximate memory that a cached entry uses in addition to its data.
 const ENTRY_OVERHEAD_BYTES: usize = 160;
@@ -43,7 +43,7 @@ impl TailCache {
     pub(super) fn admit<'a>(&self, written: impl Iterator<Item = (&'a GroupLog, &'a [Entry])>) {
         let mut victims = Vec::new();
         {
-            let mut queue = self.queue.lock().expect("lock poisoned");
+            let mut queue = self.queue.lock();
             for (log, entries) in written {
                 let Some(last) = entries.last() else {
                     continue;
@@ -77,6 +77,6 @@ impl TailCache {
     }
 
     pub fn used_bytes(&self) -> usize {
-        self.queue.lock().expect("lock poisoned").used_bytes
+        self.queue.lock().used_bytes
     }
 }

@@ -7,7 +7,7 @@
 use super::column_families::RowChange;
 use super::error::Error;
 use super::keys;
-use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir};
+use super::log_dir::{GroupStorage, LogDir};
 use super::rows::{GroupRow, SealedRun};
 use super::seal::PackedRows;
 use bytes::Bytes;
@@ -31,7 +31,7 @@ impl LogDir {
     /// Returns a group's sealed runs, oldest first, and the offset up to which they are compacted.
     pub fn sealed_runs(&self, group: GroupId) -> Result<(Vec<SealedRun>, Offset), Error> {
         let group = self.group(group)?;
-        let sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let sealed = group.sealed.lock();
         Ok((sealed.runs.clone(), sealed.row.cleaned_to))
     }
 
@@ -86,7 +86,7 @@ impl LogDir {
         &self,
         mut replacements: Vec<RunReplacement>,
     ) -> Result<Vec<GroupId>, Error> {
-        let _placement = self.placement_lock.read().expect(LOCK_POISONED);
+        let _placement = self.placement_lock.read();
         drop(self.lock_rows()?);
         let mut packed_rows = PackedRows::new();
         let mut added = Vec::new();
@@ -110,7 +110,7 @@ impl LogDir {
         };
         let id = replacement.group.log.id();
         let (generation, runs) = {
-            let sealed = replacement.group.sealed.lock().expect(LOCK_POISONED);
+            let sealed = replacement.group.sealed.lock();
             (sealed.row.generation + 1, sealed.runs.clone())
         };
         let excluded = self.drop_orphans(id, &runs)?;
@@ -180,7 +180,7 @@ impl LogDir {
         let (mut ready, mut stale) = (Vec::new(), Vec::new());
         for (replacement, added) in replacements.iter().zip(added) {
             let (id, old) = (replacement.group.log.id(), &replacement.old);
-            let sealed = replacement.group.sealed.lock().expect(LOCK_POISONED);
+            let sealed = replacement.group.sealed.lock();
             if sealed.deleted || sealed.frozen || !old.iter().all(|run| sealed.runs.contains(run)) {
                 stale.push((id, sealed.deleted, sealed.runs.clone()));
                 continue;

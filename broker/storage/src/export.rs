@@ -9,7 +9,7 @@ use super::group_log::{EntryData, EntryRef};
 use super::import::ImportBatch;
 use super::keys;
 use super::log;
-use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir};
+use super::log_dir::{GroupStorage, LogDir};
 use super::rows::SealedRun;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
@@ -89,7 +89,7 @@ impl LogDir {
         let ExportRequest { from, upto, .. } = request;
         for _ in 0..MAX_ATTEMPTS {
             let run = {
-                let sealed = group.sealed.lock().expect(LOCK_POISONED);
+                let sealed = group.sealed.lock();
                 let at = sealed.runs.partition_point(|run| run.next_offset <= from);
                 sealed.runs.get(at).copied()
             };

@@ -10,7 +10,7 @@
 
 use super::error::Error;
 use super::keys;
-use super::log_dir::{LOCK_POISONED, LogDir};
+use super::log_dir::LogDir;
 use super::rows::{GroupRow, SealedRun};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
@@ -40,11 +40,7 @@ impl LogDir {
         header: &SnapshotHeader,
     ) -> Result<Option<Offset>, Error> {
         let group = self.group(group)?;
-        let sealed_to = group
-            .sealed
-            .lock()
-            .expect(LOCK_POISONED)
-            .sealed_end_offset();
+        let sealed_to = group.sealed.lock().sealed_end_offset();
         let from = sealed_to.max(header.log_start);
         Ok((from < header.next_offset).then_some(from))
     }
@@ -54,7 +50,7 @@ impl LogDir {
     /// may then continue the log.
     pub fn has_unfinished_import(&self, group: GroupId) -> Result<bool, Error> {
         let group = self.group(group)?;
-        let sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let sealed = group.sealed.lock();
         let (sealed_to, applied) = (sealed.sealed_end_offset(), sealed.row.applied);
         drop(sealed);
         let committed = group.log.hard_state().commit.max(applied);
@@ -74,19 +70,15 @@ impl LogDir {
         purged_to: Option<Offset>,
     ) -> Result<bool, Error> {
         let group = self.group(id)?;
-        let _placement = self.placement_lock.read().expect(LOCK_POISONED);
-        let sealed_to = group
-            .sealed
-            .lock()
-            .expect(LOCK_POISONED)
-            .sealed_end_offset();
+        let _placement = self.placement_lock.read();
+        let sealed_to = group.sealed.lock().sealed_end_offset();
         if import.next_offset <= sealed_to {
             return Ok(false);
         }
         self.sweep_orphans(&group)?;
         // The generation is what records the purge across a restart.
         let generation = match purged_to {
-            Some(_) => group.sealed.lock().expect(LOCK_POISONED).row.generation + 1,
+            Some(_) => group.sealed.lock().row.generation + 1,
             None => 0,
         };
         let base = import.base_offset.max(sealed_to);
@@ -118,7 +110,7 @@ impl LogDir {
                 return Err(malformed("partly overlaps an existing run"));
             }
         }
-        let excluded = group.sealed.lock().expect(LOCK_POISONED).excluded.clone();
+        let excluded = group.sealed.lock().excluded.clone();
         let run = SealedRun {
             generation,
             base_offset: base,
@@ -128,12 +120,12 @@ impl LogDir {
             packed_family: self.choose_placement(id, bytes, &excluded)?,
         };
         if !rows.is_empty() {
-            group.sealed.lock().expect(LOCK_POISONED).swept = false;
+            group.sealed.lock().swept = false;
             self.column_families
                 .ingest(keys::column_family(id, &run), &mut rows.into_iter())?;
         }
         let mut rows = self.lock_rows()?;
-        let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let mut sealed = group.sealed.lock();
         if sealed.deleted {
             drop(sealed);
             super::log_dir::finish_deletion(&*self.column_families, id)?;

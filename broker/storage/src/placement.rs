@@ -9,7 +9,7 @@
 use super::column_families::{ColumnFamily, PACKED_FAMILIES};
 use super::error::Error;
 use super::keys;
-use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir};
+use super::log_dir::{GroupStorage, LogDir};
 use super::rows::SealedRun;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
@@ -46,13 +46,13 @@ impl LogDir {
     /// Removes a group's orphaned records. Does the work only once after the directory was opened
     /// or an operation failed.
     pub(super) fn sweep_orphans(&self, group: &GroupStorage) -> Result<(), Error> {
-        if group.sealed.lock().expect(LOCK_POISONED).swept {
+        if group.sealed.lock().swept {
             return Ok(());
         }
         // Locking the rows completes any pending rollback, so that no row still refers to the
         // orphans.
         drop(self.lock_rows()?);
-        let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let mut sealed = group.sealed.lock();
         sealed.excluded = self.drop_orphans(group.log.id(), &sealed.runs)?;
         sealed.swept = true;
         Ok(())
@@ -142,7 +142,7 @@ impl LogDir {
             if self.column_families.accepts_runs(family) {
                 continue;
             }
-            let _placement = self.placement_lock.write().expect(LOCK_POISONED);
+            let _placement = self.placement_lock.write();
             // Flush first, so that a crash cannot restore rows that refer to the removed data.
             self.column_families.flush()?;
             if !self.is_referenced(n)? {

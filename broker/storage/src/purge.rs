@@ -10,7 +10,7 @@
 //! **Invariant:** a run of generation 0 lacks no purged record.
 
 use crate::error::Error;
-use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::log_dir::LogDir;
 use crate::rows::SealedRun;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
@@ -71,7 +71,7 @@ impl LogDir {
         access: impl FnOnce(&mut PurgeState) -> T,
     ) -> Result<T, Error> {
         let group = self.group(id)?;
-        let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let mut sealed = group.sealed.lock();
         Ok(access(&mut sealed.purges))
     }
 

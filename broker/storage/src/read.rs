@@ -7,13 +7,12 @@ use super::error::Error;
 use super::group_log::{EntryData, EntryRef};
 use super::keys;
 use super::log;
-use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir};
+use super::log_dir::{GroupStorage, LogDir};
 use super::rows::SealedRun;
 use bytes::{Bytes, BytesMut};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use millrace_wire::batch::{BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, split};
-use std::sync::TryLockError;
 
 /// Bounds the retries when an entry is sealed, or its run is replaced, between lookup and read.
 const MAX_ATTEMPTS: usize = 16;
@@ -93,7 +92,7 @@ impl LogDir {
     ) -> Result<Bytes, Error> {
         let found = self.group(group)?;
         for attempt in 1.. {
-            let runs = found.sealed.lock().expect(LOCK_POISONED).runs.clone();
+            let runs = found.sealed.lock().runs.clone();
             let mut base = None;
             // The record with a run's largest timestamp may have been deleted, so later runs must
             // be searched too.
@@ -173,7 +172,7 @@ impl LogDir {
         let first_entry = group.log.pieces(from, upto, 1);
         let read_to = first_entry.map_or(from, |first| first.next_offset.max(from));
         let mut largest = group.log.max_timestamp(read_to, upto);
-        let mut runs = group.sealed.lock().expect(LOCK_POISONED).runs.clone();
+        let mut runs = group.sealed.lock().runs.clone();
         runs.retain(|run| run.next_offset > from && run.base_offset < upto);
         runs.sort_by_key(|run| std::cmp::Reverse(run.max_timestamp_ms));
         let id = group.log.id();
@@ -232,9 +231,8 @@ impl LogDir {
         if in_log >= enough {
             return Ok(in_log);
         }
-        let sealed = match group.sealed.try_lock() {
-            Err(TryLockError::WouldBlock) => return Ok(in_log.max(1)),
-            sealed => sealed.expect(LOCK_POISONED),
+        let Some(sealed) = group.sealed.try_lock() else {
+            return Ok(in_log.max(1));
         };
         let runs = sealed
             .runs
@@ -251,7 +249,7 @@ impl LogDir {
         let mut from = range.from;
         loop {
             let run = {
-                let sealed = group.sealed.lock().expect(LOCK_POISONED);
+                let sealed = group.sealed.lock();
                 let at = sealed.runs.partition_point(|run| run.next_offset <= from);
                 sealed.runs.get(at).copied()
             };

@@ -5,9 +5,10 @@
 //! process may take whatever is free. The file is restored once the disk has space again.
 
 use crate::disk::Disk;
+use parking_lot::Mutex;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 /// The file's name. The shared log ignores it.
 const FILE: &str = "reserve";
@@ -63,7 +64,7 @@ impl SpaceReserve {
     }
 
     fn release(&self, needed_bytes: u64, keep_bytes: u64) {
-        let _resizing = self.resizing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _resizing = self.resizing.lock();
         // One step may not be enough, if the file system's own reserved blocks are in use too.
         while let Ok(free) = self.disk.free_bytes()
             && free < needed_bytes
@@ -85,7 +86,7 @@ impl SpaceReserve {
     /// Brings the file to its target size, if as much again stays free. Without that margin, it
     /// would take back space that was just released for a write.
     pub fn restore(&self) -> io::Result<()> {
-        let _resizing = self.resizing.lock().unwrap_or_else(PoisonError::into_inner);
+        let _resizing = self.resizing.lock();
         let (bytes, target) = (self.bytes(), self.target_bytes);
         if bytes == target || (bytes < target && self.disk.free_bytes()? < 2 * target - bytes) {
             return Ok(());

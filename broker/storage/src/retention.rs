@@ -8,7 +8,7 @@
 use super::column_families::ColumnFamily;
 use super::error::Error;
 use super::keys;
-use super::log_dir::{LOCK_POISONED, LogDir};
+use super::log_dir::LogDir;
 use super::rows::SealedRun;
 use super::seal::{Checkpoint, RowUpdate, SealReport};
 use millrace_common::append_times::AppendTimes;
@@ -61,7 +61,6 @@ impl LogDir {
             group
                 .sealed
                 .lock()
-                .expect(LOCK_POISONED)
                 .runs
                 .first()
                 .is_some_and(|run| run.next_offset <= log_start)
@@ -90,7 +89,7 @@ impl LogDir {
             };
             let log_start = checkpoint.log_start();
             let mut removed = Vec::new();
-            for run in &group.sealed.lock().expect(LOCK_POISONED).runs {
+            for run in &group.sealed.lock().runs {
                 if run.next_offset > log_start || bytes >= max_bytes {
                     break;
                 }
@@ -109,7 +108,7 @@ impl LogDir {
         let mut bytes = 0;
         let mut failed = None;
         for (group, removed) in expired {
-            let sealed = group.sealed.lock().expect(LOCK_POISONED);
+            let sealed = group.sealed.lock();
             // No row was written if the group was deleted or has advanced past its checkpoint.
             if sealed.deleted || removed.iter().any(|run| sealed.runs.contains(run)) {
                 continue;

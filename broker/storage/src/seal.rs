@@ -17,7 +17,7 @@ use super::error::Error;
 use super::group_log::{EntryData, EntryRef, SealableEntries, TruncationPoint};
 use super::keys;
 use super::log::Position;
-use super::log_dir::{GroupStorage, LOCK_POISONED, LogDir, finish_deletion};
+use super::log_dir::{GroupStorage, LogDir, finish_deletion};
 use super::rows::{GroupRow, SealedRun};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
@@ -98,7 +98,7 @@ pub(super) struct RowUpdate<'a> {
 impl LogDir {
     /// Returns the groups that prevent the oldest log segment from being recycled.
     pub fn groups_pinning_oldest_segment(&self) -> Vec<GroupId> {
-        let oldest = self.log.lock().expect(LOCK_POISONED).oldest_segment();
+        let oldest = self.log.lock().oldest_segment();
         let pins_oldest = |group: &Arc<GroupStorage>| {
             group.oldest_needed().is_some_and(|at| at.segment <= oldest)
         };
@@ -111,7 +111,7 @@ impl LogDir {
 
     /// Returns true if the log has segments other than the one being written.
     pub fn has_closed_segments(&self) -> bool {
-        let log = self.log.lock().expect(LOCK_POISONED);
+        let log = self.log.lock();
         log.oldest_segment() < log.active_segment()
     }
 
@@ -133,9 +133,9 @@ impl LogDir {
     fn last_segment_in_scope(&self, scope: SealScope) -> u64 {
         match scope {
             SealScope::All => u64::MAX,
-            SealScope::OldestSegment => self.log.lock().expect(LOCK_POISONED).oldest_segment(),
+            SealScope::OldestSegment => self.log.lock().oldest_segment(),
             SealScope::OlderHalf => {
-                let log = self.log.lock().expect(LOCK_POISONED);
+                let log = self.log.lock();
                 let (oldest, active) = (log.oldest_segment(), log.active_segment());
                 oldest + (active - oldest).saturating_sub(1) / 2
             }
@@ -157,7 +157,7 @@ impl LogDir {
         scope: SealScope,
         throttle: &mut dyn FnMut(u64),
     ) -> Result<SealReport, Error> {
-        let _placement = self.placement_lock.read().expect(LOCK_POISONED);
+        let _placement = self.placement_lock.read();
         let last_segment = self.last_segment_in_scope(scope);
         let mut report = SealReport::default();
         let mut batch = SealBatch::default();
@@ -193,7 +193,7 @@ impl LogDir {
                 truncations.push(update);
                 continue;
             };
-            let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
+            let mut sealed = group.sealed.lock();
             // Skip entries that an import has already stored in a run.
             let sealed_to = sealed.sealed_end_offset();
             sealable.refs.entries.retain(|(base, _)| *base >= sealed_to);
@@ -240,7 +240,7 @@ impl LogDir {
     /// while it runs, which can take a while on a busy disk.
     pub fn release_oldest_segment(&self) -> Result<bool, Error> {
         // While the log is locked, every written entry has a known location, so none is missed.
-        let mut log = self.log.lock().expect(LOCK_POISONED);
+        let mut log = self.log.lock();
         // List the incoming groups first. A completed move adds the group before it removes the
         // incoming copy, so this order cannot miss it.
         let mut groups = self.incoming_groups();
@@ -253,7 +253,7 @@ impl LogDir {
         let active = log.active_segment();
         let released = log.release_next(needed.unwrap_or(active).min(active))?;
         let oldest = log.oldest_segment();
-        let mut relocated = self.relocated.lock().expect(LOCK_POISONED);
+        let mut relocated = self.relocated.lock();
         relocated.retain(|segment, _| *segment >= oldest);
         drop((relocated, log));
         Ok(released.is_some())
@@ -323,7 +323,7 @@ impl LogDir {
         let mut ready = Vec::with_capacity(updates.len());
         let mut busy = Vec::new();
         {
-            let log = self.log.lock().expect(LOCK_POISONED);
+            let log = self.log.lock();
             let (position, synced) = (log.position(), log.synced_position());
             for update in updates {
                 match update
@@ -355,11 +355,11 @@ impl LogDir {
             // If the group was deleted concurrently, drop the records just ingested. If it was also
             // recreated, have them swept before it is next sealed.
             let id = update.group.log.id();
-            let is_deleted = update.group.sealed.lock().expect(LOCK_POISONED).deleted;
+            let is_deleted = update.group.sealed.lock().deleted;
             if is_deleted && !self.has_group_or_copy(id) {
                 finish_deletion(&*self.column_families, id)?;
             } else if is_deleted && let Ok(recreated) = self.group(id) {
-                recreated.sealed.lock().expect(LOCK_POISONED).swept = false;
+                recreated.sealed.lock().swept = false;
             }
         }
         Ok(())
@@ -442,7 +442,7 @@ impl<'a> RowUpdate<'a> {
     /// was deleted, is being moved to another directory, or has advanced past this state because a
     /// snapshot was installed or staged.
     fn add_changes(&self, row: &GroupRow, changes: &mut Vec<RowChange>) -> bool {
-        let sealed = self.group.sealed.lock().expect(LOCK_POISONED);
+        let sealed = self.group.sealed.lock();
         if sealed.deleted
             || sealed.frozen
             || row.truncated_index > row.applied
@@ -475,7 +475,7 @@ impl<'a> RowUpdate<'a> {
 
     /// Applies the update to the in-memory state, once its rows are durable.
     fn apply(self, row: GroupRow) {
-        let mut sealed = self.group.sealed.lock().expect(LOCK_POISONED);
+        let mut sealed = self.group.sealed.lock();
         sealed.row = GroupRow {
             generation: sealed.row.generation,
             cleaned_to: sealed.row.cleaned_to,

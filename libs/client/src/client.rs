@@ -6,8 +6,9 @@ use crate::wire::messages::metadata_request::MetadataRequestTopic;
 use crate::wire::messages::traits::Request;
 use crate::wire::messages::{MetadataRequest, StrBytes, TopicName, TransactionalId};
 use crate::{ClientConfig, Error};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tracing::warn;
@@ -60,8 +61,7 @@ impl Client {
 
     /// Returns the cached metadata.
     pub fn metadata(&self) -> Arc<Metadata> {
-        let metadata = self.shared.metadata.lock();
-        Arc::clone(&metadata.unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.shared.metadata.lock())
     }
 
     /// Fetches metadata for the brokers and the given topics and updates the cache. Does not retry.
@@ -76,19 +76,14 @@ impl Client {
         let response = connection.send_version(version, &request).await?;
         Error::check(response.error_code, None)?;
         let newer = Metadata::from_response(&response)?;
-        let mut cached = self
-            .shared
-            .metadata
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut cached = self.shared.metadata.lock();
         let mut merged = match topics {
             TopicSelection::All => newer,
             TopicSelection::None | TopicSelection::Named(_) => cached.merged(newer),
         };
         // Evict topics that returned an error, so that a deleted topic keeps no cached leader.
         if let TopicSelection::Named(names) = topics {
-            let errors = self.shared.topic_errors.lock();
-            let mut errors = errors.unwrap_or_else(PoisonError::into_inner);
+            let mut errors = self.shared.topic_errors.lock();
             for name in names {
                 let checked = merged.topics.get(*name).map_or(Ok(()), Topic::check);
                 match checked {
@@ -107,10 +102,7 @@ impl Client {
     /// Returns the error that the last metadata refresh reported for a topic, if any.
     pub fn last_topic_error(&self, topic: &str) -> Option<Error> {
         let errors = self.shared.topic_errors.lock();
-        errors
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(topic)
-            .cloned()
+        errors.get(topic).cloned()
     }
 
     /// Fetches current topic metadata, bypassing the cache. Each topic has its own error code.

@@ -1,6 +1,7 @@
 //! The active certificates of a listener, and their reloading.
 
-use std::sync::{Arc, Mutex, PoisonError, RwLock};
+use parking_lot::{Mutex, RwLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use rustls::{ClientConfig, ServerConfig};
@@ -63,10 +64,7 @@ impl Certificates {
     }
 
     fn reload(&self, settings: Option<TlsSettings>) -> Result<bool, TlsLoadError> {
-        let _reloading = self
-            .reloading
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let _reloading = self.reloading.lock();
         let current = self.current();
         let settings = settings.unwrap_or_else(|| current.settings.clone());
         let contents = StoreContents::read(&settings)?;
@@ -74,7 +72,7 @@ impl Certificates {
             return Ok(false);
         }
         let new = Arc::new(LoadedCertificates::load(settings, &contents)?);
-        *self.current.write().unwrap_or_else(PoisonError::into_inner) = new;
+        *self.current.write() = new;
         Ok(true)
     }
 
@@ -167,7 +165,7 @@ impl Certificates {
     }
 
     fn current(&self) -> Arc<LoadedCertificates> {
-        let current = self.current.read().unwrap_or_else(PoisonError::into_inner);
+        let current = self.current.read();
         current.clone()
     }
 }

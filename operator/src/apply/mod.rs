@@ -26,9 +26,9 @@ use crate::objects::{Kind, Manifest, names};
 use crate::observed::ObservedObject;
 use kube::Client;
 use kube::api::PatchParams;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -113,10 +113,14 @@ impl Applier {
         let mut hasher = DefaultHasher::new();
         (desired, &owner.annotations).hash(&mut hasher);
         let (uid, hash) = (&owner.reference.uid, hasher.finish());
-        if self.lock().get(uid).is_some_and(|(last, _)| *last == hash) {
+        if self
+            .unexpired()
+            .get(uid)
+            .is_some_and(|(last, _)| *last == hash)
+        {
             return Ok(false);
         }
-        self.lock().remove(uid);
+        self.unexpired().remove(uid);
         let mut has_changed = false;
         let mut deferred = DeferredError::default();
         for &kind in desired.kinds {
@@ -134,7 +138,7 @@ impl Applier {
             return Err(error);
         }
         if !has_changed {
-            self.lock().insert(uid.clone(), (hash, Instant::now()));
+            self.unexpired().insert(uid.clone(), (hash, Instant::now()));
         }
         Ok(has_changed)
     }
@@ -192,11 +196,8 @@ impl Applier {
     }
 
     /// Returns the entries that have not expired.
-    fn lock(&self) -> MutexGuard<'_, HashMap<String, (u64, Instant)>> {
-        let mut entries = self
-            .converged
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+    fn unexpired(&self) -> MutexGuard<'_, HashMap<String, (u64, Instant)>> {
+        let mut entries = self.converged.lock();
         entries.retain(|_, (_, synced_at)| synced_at.elapsed() < RESYNC_INTERVAL);
         entries
     }

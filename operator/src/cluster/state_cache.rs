@@ -8,8 +8,8 @@ use crate::api::listener::ListenerStatus;
 use crate::api::security::AuthorityStatus;
 use crate::object_key::ObjectKey;
 use crate::observed::{ClusterSnapshot, ObservedPod};
+use parking_lot::Mutex;
 use std::collections::{BTreeSet, HashMap, HashSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -73,7 +73,7 @@ struct AppliedConfig {
 
 impl StateCache {
     pub fn record_pod_deletion(&self, cluster: &ObjectKey, pod: &ObservedPod) {
-        let mut clusters = self.lock();
+        let mut clusters = self.clusters.lock();
         let state = clusters.entry(cluster.clone()).or_default();
         state.deleted_pods.insert(pod.uid.clone());
         let rack_check = state.rack_check.as_ref();
@@ -84,7 +84,7 @@ impl StateCache {
 
     /// Marks the deleted pods in `snapshot` as terminating, and forgets those that no longer exist.
     pub fn mark_deleted_pods(&self, cluster: &ObjectKey, snapshot: &mut ClusterSnapshot) {
-        let mut clusters = self.lock();
+        let mut clusters = self.clusters.lock();
         let Some(state) = clusters.get_mut(cluster) else {
             return;
         };
@@ -103,7 +103,7 @@ impl StateCache {
     /// Stores `inputs` and returns whether they have changed, in which case the cluster's topics
     /// must be reconciled.
     pub fn update_topic_inputs(&self, cluster: &ObjectKey, inputs: TopicInputs) -> bool {
-        let mut clusters = self.lock();
+        let mut clusters = self.clusters.lock();
         let state = clusters.entry(cluster.clone()).or_default();
         let before = state.topic_inputs.replace(inputs);
         before != state.topic_inputs
@@ -112,7 +112,7 @@ impl StateCache {
     /// Stores `inputs` and returns whether they have changed, in which case the cluster's users
     /// must be reconciled.
     pub fn update_user_inputs(&self, cluster: &ObjectKey, inputs: UserInputs) -> bool {
-        let mut clusters = self.lock();
+        let mut clusters = self.clusters.lock();
         let state = clusters.entry(cluster.clone()).or_default();
         let before = state.user_inputs.replace(inputs);
         before != state.user_inputs
@@ -120,7 +120,7 @@ impl StateCache {
 
     /// Returns the clusters in which the last reconcile found no problem with the partitions.
     pub fn healthy_clusters(&self) -> Vec<ObjectKey> {
-        let clusters = self.lock();
+        let clusters = self.clusters.lock();
         let healthy = clusters
             .iter()
             .filter(|(_, state)| state.observations.health.problem().is_none());
@@ -128,7 +128,8 @@ impl StateCache {
     }
 
     pub fn observations(&self, cluster: &ObjectKey) -> Observations {
-        self.lock()
+        self.clusters
+            .lock()
             .entry(cluster.clone())
             .or_default()
             .observations
@@ -136,7 +137,11 @@ impl StateCache {
     }
 
     pub fn record_observations(&self, cluster: &ObjectKey, observations: Observations) {
-        self.lock().entry(cluster.clone()).or_default().observations = observations;
+        self.clusters
+            .lock()
+            .entry(cluster.clone())
+            .or_default()
+            .observations = observations;
     }
 
     /// Returns the brokers' response, if these settings were recently sent to these pods.
@@ -146,7 +151,7 @@ impl StateCache {
         desired: &DynamicConfig,
         snapshot: &ClusterSnapshot,
     ) -> Option<Result<(), String>> {
-        let clusters = self.lock();
+        let clusters = self.clusters.lock();
         let applied = clusters.get(cluster)?.applied_config.as_ref()?;
         let max_age = if applied.result.is_ok() {
             CONFIG_RESYNC_INTERVAL
@@ -160,7 +165,8 @@ impl StateCache {
     }
 
     pub fn forget_config(&self, cluster: &ObjectKey) {
-        self.lock()
+        self.clusters
+            .lock()
             .entry(cluster.clone())
             .or_default()
             .applied_config = None;
@@ -173,7 +179,7 @@ impl StateCache {
         snapshot: &ClusterSnapshot,
         result: Result<(), String>,
     ) {
-        let mut clusters = self.lock();
+        let mut clusters = self.clusters.lock();
         clusters.entry(cluster.clone()).or_default().applied_config = Some(AppliedConfig {
             settings,
             pods: uids(snapshot),
@@ -189,7 +195,7 @@ impl StateCache {
         cluster: &ObjectKey,
         snapshot: &ClusterSnapshot,
     ) -> Option<BTreeSet<i32>> {
-        let clusters = self.lock();
+        let clusters = self.clusters.lock();
         let (pods, brokers) = clusters.get(cluster)?.rack_check.as_ref()?;
         (*pods == uids(snapshot)).then(|| brokers.clone())
     }
@@ -200,7 +206,7 @@ impl StateCache {
         snapshot: &ClusterSnapshot,
         mut missing_rack: BTreeSet<i32>,
     ) {
-        let mut clusters = self.lock();
+        let mut clusters = self.clusters.lock();
         let state = clusters.entry(cluster.clone()).or_default();
         missing_rack.retain(|broker| !state.restarted_for_rack.contains(broker));
         state.rack_check = Some((uids(snapshot), missing_rack));
@@ -208,7 +214,7 @@ impl StateCache {
 
     /// Returns true if the feature level was finalized and the pods have not changed since.
     pub fn is_level_finalized(&self, cluster: &ObjectKey, snapshot: &ClusterSnapshot) -> bool {
-        let clusters = self.lock();
+        let clusters = self.clusters.lock();
         let state = clusters.get(cluster);
         state.is_some_and(|state| state.finalization == Some((uids(snapshot), None)))
     }
@@ -220,17 +226,13 @@ impl StateCache {
         snapshot: &ClusterSnapshot,
         error: Option<String>,
     ) -> bool {
-        let mut clusters = self.lock();
+        let mut clusters = self.clusters.lock();
         let state = clusters.entry(cluster.clone()).or_default();
         state.finalization.replace((uids(snapshot), error)) != state.finalization
     }
 
     pub fn forget(&self, cluster: &ObjectKey) {
-        self.lock().remove(cluster);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<ObjectKey, ClusterState>> {
-        self.clusters.lock().unwrap_or_else(PoisonError::into_inner)
+        self.clusters.lock().remove(cluster);
     }
 }
 

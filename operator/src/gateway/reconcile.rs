@@ -23,9 +23,10 @@ use crate::validation_cache::ValidationCache;
 use crate::workload::{self, Interruption, WorkloadContext};
 use jiff::Timestamp;
 use kube::runtime::controller::Action;
+use parking_lot::Mutex;
 use serde::Serialize;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// Server-side apply keeps the status fields of different managers apart.
 const STATUS_MANAGER: &str = "millrace-operator-gateway";
@@ -61,12 +62,12 @@ impl Reconciler<KafkaCluster> for GatewayReconciler {
         }
         let mut status = cluster.gateway_status().cloned().unwrap_or_default();
         let outcome = match (&cluster.spec.gateway, cluster.gateway_status()) {
-            (None, None) if self.searched().contains(&ObjectKey::of(cluster)) => {
+            (None, None) if self.searched.lock().contains(&ObjectKey::of(cluster)) => {
                 return Ok(Action::await_change());
             }
             (None, _) => {
                 self.remove(cluster).await?;
-                self.searched().insert(ObjectKey::of(cluster));
+                self.searched.lock().insert(ObjectKey::of(cluster));
                 return Ok(Action::await_change());
             }
             (Some(_), None) => Outcome::waiting("Creating", "creating the objects"),
@@ -97,7 +98,7 @@ impl Reconciler<KafkaCluster> for GatewayReconciler {
 
     fn forget(&self, key: &ObjectKey) {
         self.validation.forget(key);
-        self.searched().remove(key);
+        self.searched.lock().remove(key);
     }
 }
 
@@ -112,10 +113,6 @@ impl GatewayReconciler {
             validation: ValidationCache::default(),
             searched: Mutex::default(),
         }
-    }
-
-    fn searched(&self) -> MutexGuard<'_, BTreeSet<ObjectKey>> {
-        self.searched.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn sync(

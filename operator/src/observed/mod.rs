@@ -19,8 +19,8 @@ use crate::object_key::ObjectKey;
 use crate::objects::{Kind, names};
 use index::{ClusterIndex, ObjectsByName};
 use millrace_client::properties::Properties;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// The cached objects of all clusters.
@@ -98,7 +98,7 @@ impl ObjectCache {
     pub async fn wait_until_synced(&self) {
         loop {
             let synced = self.synced.notified();
-            if self.lock().is_synced(&self.kinds) {
+            if self.inner.lock().is_synced(&self.kinds) {
                 return;
             }
             synced.await;
@@ -106,7 +106,7 @@ impl ObjectCache {
     }
 
     pub fn snapshot(&self, cluster: &ObjectKey) -> ClusterSnapshot {
-        let inner = self.lock();
+        let inner = self.inner.lock();
         let sets = inner.sets.get(cluster).cloned().unwrap_or_default();
         let set_objects = sets
             .iter()
@@ -121,12 +121,6 @@ impl ObjectCache {
             claims: inner.claims.get(cluster).cloned().unwrap_or_default(),
             sets,
         }
-    }
-
-    /// Ignores poisoning. Nothing should panic while holding the lock, and each update leaves the
-    /// indexes consistent.
-    fn lock(&self) -> MutexGuard<'_, Indexes> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,8 +3,9 @@
 
 use crate::object_key::ObjectKey;
 use futures_util::{Stream, stream};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use tokio::sync::Notify;
 
 #[derive(Clone, Debug, Default)]
@@ -21,8 +22,7 @@ struct Inner {
 
 impl TriggerQueue {
     pub fn add(&self, key: ObjectKey) {
-        let keys = self.inner.keys.lock();
-        keys.unwrap_or_else(PoisonError::into_inner).insert(key);
+        self.inner.keys.lock().insert(key);
         self.inner.added.notify_one();
     }
 
@@ -44,8 +44,7 @@ impl TriggerQueue {
     }
 
     fn take(&self) -> Option<ObjectKey> {
-        let keys = self.inner.keys.lock();
-        keys.unwrap_or_else(PoisonError::into_inner).pop_first()
+        self.inner.keys.lock().pop_first()
     }
 }
 

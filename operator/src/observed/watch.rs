@@ -78,7 +78,7 @@ impl WatchSpawner<'_> {
                     }
                 };
                 let is_list_done = matches!(event, watcher::Event::InitDone);
-                let clusters = apply(&mut observed.lock(), event);
+                let clusters = apply(&mut observed.inner.lock(), event);
                 if is_list_done {
                     observed.synced.notify_waiters();
                 }

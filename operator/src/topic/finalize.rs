@@ -10,8 +10,8 @@ use crate::dependent::{self, Dependent as _, Outcome, finalizer, teardown};
 use crate::object_key::ObjectKey;
 use crate::preconditions;
 use kube::runtime::controller::Action;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -25,7 +25,8 @@ pub struct PendingDeletions(Mutex<HashMap<ObjectKey, Instant>>);
 
 impl PendingDeletions {
     fn is_due(&self, key: ObjectKey) -> bool {
-        self.lock()
+        self.0
+            .lock()
             .entry(key)
             .or_insert_with(Instant::now)
             .elapsed()
@@ -33,11 +34,7 @@ impl PendingDeletions {
     }
 
     pub fn forget(&self, key: &ObjectKey) {
-        self.lock().remove(key);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<ObjectKey, Instant>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().remove(key);
     }
 }
 

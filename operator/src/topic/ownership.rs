@@ -7,8 +7,8 @@ use crate::dependent::Dependent as _;
 use crate::dependent::claim::{self, Claimant};
 use crate::object_key::ObjectKey;
 use kube::ResourceExt as _;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 impl Claimant for KafkaTopic {
     const NAME_FIELD: &'static str = "topicName";
@@ -69,7 +69,8 @@ impl Creator {
 
 impl CreatedTopics {
     pub fn record(&self, topic: &KafkaTopic, topic_id: String) {
-        self.lock()
+        self.0
+            .lock()
             .insert(ObjectKey::of(topic), (Creator::of(topic), topic_id));
     }
 
@@ -80,7 +81,7 @@ impl CreatedTopics {
 
     /// Returns the ID of a topic that `topic` has created, if it is not in the status yet.
     pub fn unrecorded_id(&self, topic: &KafkaTopic) -> Option<String> {
-        let created = self.lock();
+        let created = self.0.lock();
         let (creator, id) = created.get(&ObjectKey::of(topic))?;
         (*creator == Creator::of(topic)).then(|| id.clone())
     }
@@ -88,7 +89,7 @@ impl CreatedTopics {
     /// Drops the ID once the object's claim has changed. The ID would otherwise apply again after a
     /// restore of the cluster's volumes has brought back the earlier claim.
     pub fn forget_outdated(&self, topic: &KafkaTopic) {
-        let (mut created, key) = (self.lock(), ObjectKey::of(topic));
+        let (mut created, key) = (self.0.lock(), ObjectKey::of(topic));
         let entry = created.get(&key);
         if entry.is_some_and(|(creator, _)| creator.claim.as_deref() != topic.claim()) {
             created.remove(&key);
@@ -96,11 +97,7 @@ impl CreatedTopics {
     }
 
     pub fn forget(&self, key: &ObjectKey) {
-        self.lock().remove(key);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, HashMap<ObjectKey, (Creator, String)>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().remove(key);
     }
 }
 

@@ -9,8 +9,9 @@ use millrace_client::admin::NewTopic;
 use millrace_client::producer::{Producer, ProducerConfig};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicSelection};
+use parking_lot::Mutex;
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -27,10 +28,6 @@ const PRODUCER_BUFFER_BYTES: usize = 8 << 20;
 
 /// The topics that a connector has used (KIP-558).
 pub type ActiveTopics = Arc<Mutex<BTreeSet<String>>>;
-
-pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
 
 /// What a task's loop needs, and where it reports.
 pub struct TaskContext {
@@ -101,13 +98,13 @@ impl TaskContext {
     }
 
     pub fn problem(&self) -> Option<String> {
-        lock(&self.problem).clone()
+        self.problem.lock().clone()
     }
 
     /// Ends an outage.
     pub fn report_success(&self) {
         if self.metrics.retrying.set(0) == 1 {
-            *lock(&self.problem) = None;
+            *self.problem.lock() = None;
             tracing::info!(
                 connector = self.definition.name,
                 task = self.id,
@@ -117,7 +114,7 @@ impl TaskContext {
     }
 
     pub fn report_topic(&self, topic: &str) {
-        let mut topics = lock(&self.topics);
+        let mut topics = self.topics.lock();
         if !topics.contains(topic) {
             topics.insert(topic.to_owned());
         }
@@ -218,14 +215,14 @@ impl TaskContext {
             cause,
             "the task will reconnect"
         );
-        *lock(&self.problem) = Some(format!("retrying after: {cause}"));
+        *self.problem.lock() = Some(format!("retrying after: {cause}"));
         let wait = tokio::time::sleep(*backoff);
         self.stop.run_until_cancelled(wait).await.is_some()
     }
 
     fn fail(&self, error: &Error) {
         tracing::error!(connector = self.definition.name, task = self.id, %error, "the task failed");
-        *lock(&self.problem) = Some(error.to_string());
+        *self.problem.lock() = Some(error.to_string());
         self.metrics.failed.set(1);
     }
 }

@@ -3,12 +3,13 @@
 use crate::definition::Definition;
 use crate::metrics::TaskMetrics;
 use crate::settings::{RawConfig, SettingError};
-use crate::task::{ActiveTopics, TaskHandle, lock};
+use crate::task::{ActiveTopics, TaskHandle};
 use crate::worker_config::WorkerConfig;
 use futures_util::future::join_all;
+use parking_lot::{Mutex, MutexGuard};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
 /// Bounds the threads and the memory that the REST API can claim.
 pub const MAX_CONNECTORS: usize = 256;
@@ -65,7 +66,7 @@ impl Worker {
     }
 
     pub fn connectors(&self) -> MutexGuard<'_, BTreeMap<String, Connector>> {
-        lock(&self.connectors)
+        self.connectors.lock()
     }
 
     pub fn get(&self, name: &str) -> Option<Connector> {

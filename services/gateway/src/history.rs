@@ -1,7 +1,7 @@
 //! The last hour of the brokers' metrics, for the console's charts.
 
 use crate::http::{Endpoint, read_response};
-use crate::{Gateway, lock, now_ms};
+use crate::{Gateway, now_ms};
 use futures_util::future::join_all;
 use schemars::JsonSchema;
 use serde::Serialize;
@@ -231,7 +231,7 @@ pub async fn scrape_loop(gateway: Arc<Gateway>) {
                 Err(error) => errors.push(format!("{}: {error:#}", broker.address)),
             }
         }
-        let mut history = lock(&gateway.history);
+        let mut history = gateway.history.lock();
         history.add(time_ms, scrapes);
         history.errors = errors;
     }

@@ -1,6 +1,6 @@
 //! The gateway's own Prometheus metrics.
 
-use crate::{Gateway, lock};
+use crate::Gateway;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
@@ -97,7 +97,7 @@ pub(crate) fn scrape(gateway: &Gateway) -> String {
         (&metrics.sessions, gateway.sessions.count()),
         (&metrics.instances, gateway.consumers.count()),
         (&metrics.scans, scans),
-        (&metrics.scrape_errors, lock(&gateway.history).errors.len()),
+        (&metrics.scrape_errors, gateway.history.lock().errors.len()),
         (&metrics.registry_ready, state.is_some().into()),
         (&metrics.registry_writer, is_writer.into()),
         (&metrics.schema_versions, state.map_or(0, |it| it.count())),

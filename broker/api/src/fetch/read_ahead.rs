@@ -13,7 +13,8 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use millrace_partition::FetchIsolation;
 use millrace_replica::PartitionHandle;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
@@ -52,13 +53,9 @@ struct Prefetch {
 }
 
 impl ReadAhead {
-    fn lock(&self) -> MutexGuard<'_, Prefetches> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Starts a prefetch on a blocking thread, if spare memory is available.
     pub fn start(&self, handle: &PartitionHandle, range: ReadRange, memory: &MemoryBudget) {
-        let mut prefetches = self.lock();
+        let mut prefetches = self.0.lock();
         let is_same_partition = |prefetch: &Prefetch| prefetch.range.group == range.group;
         if prefetches.prefetches.len() >= MAX_PREFETCHES
             || prefetches.prefetches.iter().any(is_same_partition)
@@ -91,17 +88,17 @@ impl ReadAhead {
     }
 
     pub fn is_full(&self) -> bool {
-        self.lock().prefetches.len() >= MAX_PREFETCHES
+        self.0.lock().prefetches.len() >= MAX_PREFETCHES
     }
 
     pub fn clear(&self) {
-        self.lock().prefetches.clear();
+        self.0.lock().prefetches.clear();
     }
 
     async fn expire(self) {
         loop {
             tokio::time::sleep(PREFETCH_TTL).await;
-            let mut prefetches = self.lock();
+            let mut prefetches = self.0.lock();
             prefetches
                 .prefetches
                 .retain(|prefetch| prefetch.started.elapsed() < PREFETCH_TTL);
@@ -115,7 +112,7 @@ impl ReadAhead {
     /// Removes the partition's prefetch. The future returns its records if they start at the
     /// requested offset and fit its size limit.
     pub fn take(&self, range: ReadRange) -> impl Future<Output = Option<Bytes>> + use<> {
-        let prefetches = &mut self.lock().prefetches;
+        let prefetches = &mut self.0.lock().prefetches;
         let is_same_partition = |prefetch: &Prefetch| prefetch.range.group == range.group;
         let index = prefetches.iter().position(is_same_partition);
         let position = |range: &ReadRange| (range.from, range.mark);

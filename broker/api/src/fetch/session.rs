@@ -11,8 +11,8 @@ use millrace_security::Principal;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_request::FetchPartition;
 use millrace_wire::messages::{FetchRequest, TopicName};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// The epoch that starts a session.
@@ -107,11 +107,11 @@ impl FetchSessions {
     }
 
     pub fn used_bytes(&self) -> usize {
-        self.lock().partitions * CACHED_PARTITION_BYTES
+        self.inner.lock().partitions * CACHED_PARTITION_BYTES
     }
 
     pub fn count(&self) -> usize {
-        self.lock().sessions.len()
+        self.inner.lock().sessions.len()
     }
 
     /// Resolves the partitions to fetch: those in a full request, or those in the session after
@@ -126,7 +126,7 @@ impl FetchSessions {
             .topics
             .iter()
             .all(|topic| topic.topic.len() <= MAX_TOPIC_NAME_BYTES);
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
             if inner
                 .sessions
@@ -195,7 +195,7 @@ impl FetchSessions {
         context: FetchContext,
         parts: Vec<PartitionResult>,
     ) -> (i32, Vec<PartitionResult>) {
-        let mut inner = self.lock();
+        let mut inner = self.inner.lock();
         let Some(session) = inner.sessions.get_mut(&context.session_id) else {
             return (context.session_id, parts);
         };
@@ -210,7 +210,7 @@ impl FetchSessions {
     /// is discarded. An existing session continues, with nothing recorded as sent.
     pub fn end_throttled(&self, context: FetchContext) -> i32 {
         if !context.is_incremental {
-            self.lock().remove(context.session_id);
+            self.inner.lock().remove(context.session_id);
             return 0;
         }
         context.session_id
@@ -273,10 +273,6 @@ impl FetchSessions {
         };
         inner.remove(id);
         true
-    }
-
-    fn lock(&self) -> MutexGuard<'_, SessionCache> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -7,9 +7,10 @@
 use super::throttle::ConnectionThrottle;
 use millrace_config::BrokerConfig;
 use millrace_security::ListenerSecurity;
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
@@ -56,16 +57,12 @@ struct Counts {
 }
 
 impl OpenConnections {
-    fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub fn count(&self) -> usize {
-        self.lock().by_address.values().sum()
+        self.0.lock().by_address.values().sum()
     }
 
     pub fn authenticating(&self) -> usize {
-        self.lock().authenticating()
+        self.0.lock().authenticating()
     }
 }
 
@@ -110,7 +107,7 @@ impl ConnectionLimits {
         config: &BrokerConfig,
         address: IpAddr,
     ) -> Result<ConnectionSlot, String> {
-        let mut counts = self.open.lock();
+        let mut counts = self.open.0.lock();
         let open = counts.by_address.get(&address).copied().unwrap_or(0);
         if open >= usize::try_from(config.max_connections_from(address)).unwrap_or(0) {
             return Err(format!(
@@ -131,7 +128,7 @@ impl ConnectionLimits {
 impl ConnectionSlot {
     /// Counts the connection as authenticating. `closing` is canceled if it has to make room.
     pub fn begin_authentication(&self, closing: CancellationToken) {
-        let mut counts = self.limits.open.lock();
+        let mut counts = self.limits.open.0.lock();
         // Authenticating connections do not count against `max_open`. This cap keeps them within
         // the file descriptors that `max_open` leaves unused.
         if counts.authenticating() >= MAX_AUTHENTICATING.min(self.limits.max_open / 8) {
@@ -150,7 +147,7 @@ impl ConnectionSlot {
         config: &BrokerConfig,
         listener: &ListenerSecurity,
     ) -> Result<(), String> {
-        let mut counts = self.limits.open.lock();
+        let mut counts = self.limits.open.0.lock();
         counts.end_authentication(self.address, self.id);
         let total: usize = counts.by_listener.values().sum();
         if total >= usize::try_from(config.max_connections).unwrap_or(0) {
@@ -182,7 +179,7 @@ impl ConnectionSlot {
 
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
-        let mut counts = self.limits.open.lock();
+        let mut counts = self.limits.open.0.lock();
         counts.end_authentication(self.address, self.id);
         if let Some(open) = self
             .listener

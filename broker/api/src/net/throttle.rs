@@ -2,9 +2,10 @@
 
 use crate::Broker;
 use millrace_quota::{QuotaWindows, Rate};
+use parking_lot::Mutex;
 use std::net::IpAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// Maximum throttled connections kept open to delay their clients' retries. Further ones are closed
@@ -42,10 +43,7 @@ impl ConnectionThrottle {
     }
 
     fn accept_delay_ms(&self, windows: QuotaWindows, limit: f64, now_ms: u64) -> u64 {
-        let mut broker_rate = self
-            .broker_rate
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut broker_rate = self.broker_rate.lock();
         broker_rate.record(windows, 1.0, now_ms);
         let excess_ms = broker_rate.excess_ms(windows, limit, now_ms);
         excess_ms.min(windows.length_ms)

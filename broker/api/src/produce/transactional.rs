@@ -18,7 +18,8 @@ use millrace_transaction::{Name, ProducerEpoch, Protocol};
 use millrace_wire::batch::BatchHeader;
 use millrace_wire::messages::{ProduceRequest, StrBytes};
 use millrace_wire::{Batch, ErrorCode};
-use std::sync::{Arc, Mutex, PoisonError};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::sync::oneshot::{self, error::TryRecvError};
 
 const FIRST_VERSION_WITH_ABORTABLE: i16 = 11;
@@ -118,12 +119,7 @@ impl TransactionalAppends {
                 is_v2: protocol == Protocol::V2,
             },
         };
-        let mut latest = ctx
-            .caller
-            .deferred_appends
-            .0
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut latest = ctx.caller.deferred_appends.0.lock();
         latest.take_if(|latest| latest.try_recv() != Err(TryRecvError::Empty));
         let is_verified = batches.iter().all(|(it, _)| {
             it.leader_replica

@@ -5,7 +5,7 @@ use super::moves::StartedMoves;
 use super::{
     BalancerError, BalancerReport, BalancerRequest, BalancerResult, Counters, QueuedRequest,
 };
-use crate::context::{Context, lock};
+use crate::context::Context;
 use crate::leadership::{Leadership, PreferredElectionError};
 use crate::quorum::Quorum;
 use crate::reconcile::EffectiveConfig;
@@ -390,7 +390,7 @@ impl Executor {
         let timeout = timeout.filter(|_| {
             term.config.balancer_enabled && term.elected_at.elapsed() >= term.interval()
         });
-        let down_since = lock(&self.context.down_since).clone();
+        let down_since = self.context.down_since.lock().clone();
         let is_dead = |id: &BrokerId| {
             let down_for = down_since.get(id).unwrap_or(&self.started_at).elapsed();
             !self.context.is_up(*id) && timeout.is_some_and(|timeout| down_for >= timeout)

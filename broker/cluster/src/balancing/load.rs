@@ -1,7 +1,7 @@
 //! The size and traffic of each partition. Leaders report them, and the controller averages them.
 
 use crate::connections::dispatcher::{LOAD_REPORT, decode, encode};
-use crate::context::{Context, lock};
+use crate::context::Context;
 use crate::leadership::Leadership;
 use crate::reconcile::EffectiveConfig;
 use futures_util::future::join_all;
@@ -59,7 +59,7 @@ impl LoadReporter {
     pub async fn report(&self) -> Option<LoadReport> {
         let mut state = self.state.clone().try_lock_owned().ok()?;
         let (engine, image) = (self.context.engine()?, self.context.metadata.get()?.image());
-        let waits = lock(&self.context.reassignment_waits).clone();
+        let waits = self.context.reassignment_waits.lock().clone();
         let led = self.leadership.leaders.current_leaderships(self.context.me);
         let report = tokio::task::spawn_blocking(move || {
             let (config, reported_at) = &mut *state;

@@ -8,13 +8,14 @@
 
 use super::dispatcher::{BrokerInfo, decode};
 use crate::InitialController;
-use crate::context::{Context, lock};
+use crate::context::Context;
 use backon::{BackoffBuilder as _, ExponentialBuilder};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_rpc::{PeerAddress, ProbeResult, ProbedBroker};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::{Duration, Instant};
 
 /// The bounds of the exponential backoff between probes.
@@ -50,14 +51,10 @@ struct AddressBook {
 }
 
 impl AddressBook {
-    fn brokers(&self) -> MutexGuard<'_, BTreeMap<BrokerId, DiscoveredBroker>> {
-        lock(&self.brokers)
-    }
-
     /// Records a broker's addresses. Returns true if they are new.
     fn record(&self, broker: BrokerId, mut addresses: Vec<PeerAddress>) -> bool {
         addresses.truncate(MAX_ADDRESSES);
-        let mut brokers = self.brokers();
+        let mut brokers = self.brokers.lock();
         if addresses.is_empty()
             || (brokers.len() >= MAX_DISCOVERED_BROKERS && !brokers.contains_key(&broker))
         {
@@ -74,7 +71,7 @@ impl AddressBook {
     /// Removes unregistered brokers that were discovered at least `ttl` ago. Returns true if any
     /// were removed.
     fn expire(&self, is_unregistered: impl Fn(BrokerId) -> bool, ttl: Duration) -> bool {
-        let mut brokers = self.brokers();
+        let mut brokers = self.brokers.lock();
         let before = brokers.len();
         brokers.retain(|broker, broker_entry| {
             broker_entry.since.elapsed() < ttl || !is_unregistered(*broker)
@@ -83,7 +80,7 @@ impl AddressBook {
     }
 
     fn known(&self) -> BTreeMap<BrokerId, Vec<PeerAddress>> {
-        let brokers = self.brokers();
+        let brokers = self.brokers.lock();
         let known = brokers.iter();
         known
             .map(|(id, entry)| (*id, entry.addresses.clone()))
@@ -91,7 +88,7 @@ impl AddressBook {
     }
 
     fn count_reached(&self) -> usize {
-        let reached = lock(&self.reached);
+        let reached = self.reached.lock();
         reached
             .values()
             .filter(|is_reachable| **is_reachable)
@@ -99,7 +96,7 @@ impl AddressBook {
     }
 
     fn record_probe(&self, at: &PeerAddress, is_reachable: bool) {
-        let mut reached = lock(&self.reached);
+        let mut reached = self.reached.lock();
         reached.insert(at.to_string(), is_reachable);
     }
 }
@@ -158,7 +155,7 @@ impl Discovery {
     pub(crate) fn dial_known_brokers(&self) {
         {
             // Hold the lock so that an older address list cannot overwrite a newer list.
-            let _guard = lock(&self.dial_lock);
+            let _guard = self.dial_lock.lock();
             self.context.peers().set_addresses(self.known_addresses());
         }
         self.context.update_metadata_routes();
@@ -266,7 +263,7 @@ impl Discovery {
                 }) => {
                     let info = decode::<BrokerInfo>(broker, &info);
                     if let Some(claim) = info.as_ref().and_then(|info| info.history.as_ref()) {
-                        lock(&self.context.history).record_if_older(claim);
+                        self.context.history.lock().record_if_older(claim);
                     }
                     knows_a_cluster |= info.is_some_and(|info| info.knows_a_cluster);
                     if self.book.record(broker, addresses) {

@@ -2,7 +2,6 @@
 //! their handlers.
 
 use crate::Components;
-use crate::context::lock;
 use crate::leadership::leaders::LeaderAnnouncements;
 use crate::leadership::preferred_leader::TransferRequest;
 use crate::quorum::history::HistoryClaim;
@@ -139,7 +138,11 @@ impl PeerHandler for Dispatcher {
     fn on_down(&self, broker: BrokerId) {
         if self.cluster.context.is_up(broker) {
             // Record the time before the broker becomes visible as down.
-            lock(&self.cluster.context.down_since).insert(broker, Instant::now());
+            self.cluster
+                .context
+                .down_since
+                .lock()
+                .insert(broker, Instant::now());
         }
         if self.cluster.context.up().remove(&broker).is_some()
             && !self.cluster.context.stop.is_cancelled()

@@ -10,12 +10,13 @@
 //! start.
 
 use super::dispatcher::METADATA_SNAPSHOT;
-use crate::context::{Context, lock};
+use crate::context::Context;
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use millrace_metadata::{BrokerId, GROUP};
 use millrace_rpc::messages;
+use parking_lot::Mutex;
 use raft::eraftpb::Message;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
 
@@ -108,7 +109,7 @@ impl MetadataSnapshots {
 
     /// Handles one chunk, and delivers the snapshot to raft after the last one.
     pub fn handle_chunk(&self, from: BrokerId, chunk: Bytes) -> Bytes {
-        let added = lock(&self.incoming).add(from, chunk);
+        let added = self.incoming.lock().add(from, chunk);
         let is_accepted = match added {
             ChunkOutcome::Rejected => false,
             ChunkOutcome::Incomplete => true,
@@ -125,7 +126,7 @@ impl MetadataSnapshots {
 
     /// Frees the partial snapshot that `broker` was sending, if any.
     pub fn on_broker_down(&self, broker: BrokerId) {
-        let mut incoming = lock(&self.incoming);
+        let mut incoming = self.incoming.lock();
         if incoming.transfer.is_some_and(|(from, ..)| from == broker) {
             *incoming = Reassembly::default();
         }

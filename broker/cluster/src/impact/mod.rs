@@ -19,7 +19,7 @@ pub use report::BrokerReport;
 pub use verdict::{AffectedPartition, ClusterReport, PartitionAssignment, RestartImpact};
 
 use crate::connections::dispatcher::{RESTART_IMPACT, decode, encode};
-use crate::context::{Context, lock};
+use crate::context::Context;
 use crate::leadership::Leadership;
 use crate::leadership::health::STALL_THRESHOLD;
 use crate::quorum::Quorum;
@@ -30,10 +30,11 @@ use millrace_metadata::{self as metadata, BrokerId, GROUP, Partition};
 use millrace_partition::Role;
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::{Engine, PartitionHandle};
+use parking_lot::Mutex;
 use report::{GroupReport, LeaderlessReplica};
 use std::collections::{BTreeSet, HashMap};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 use tokio::time::{Instant, timeout};
 
@@ -84,7 +85,7 @@ impl ImpactReporter {
     /// Returns reports on all groups, which were requested after `since`. Requests that wait at the
     /// same time thus share one collection, and a flood of them cannot starve another caller.
     pub async fn reports_since(&self, since: Instant) -> Arc<ClusterReport> {
-        let latest = lock(&self.latest).clone();
+        let latest = self.latest.lock().clone();
         match latest {
             Some((began, reports)) if began > since => return reports,
             Some((began, _)) => tokio::time::sleep_until(began + MIN_COLLECTION_INTERVAL).await,
@@ -97,7 +98,7 @@ impl ImpactReporter {
             .flat_map(|image| image.brokers.keys().copied())
             .collect();
         let reports = Arc::new(self.collect_reports(&brokers).await);
-        *lock(&self.latest) = Some((began, reports.clone()));
+        *self.latest.lock() = Some((began, reports.clone()));
         reports
     }
 
@@ -198,13 +199,13 @@ impl ImpactReporter {
     /// Returns the groups whose lost local replica has not been replaced by a voter yet. A replica
     /// that has applied its own promotion also has all entries before it.
     async fn unfinished_rebuilds(&self, engine: &Engine) -> Vec<GroupId> {
-        let groups = Vec::from_iter(lock(&self.context.rebuilding).keys().copied());
+        let groups = Vec::from_iter(self.context.rebuilding.lock().keys().copied());
         let replicas = groups
             .into_iter()
             .filter_map(|group| engine.partition(group))
             .collect();
         let statuses = replica_statuses(replicas).await;
-        let mut rebuilding = lock(&self.context.rebuilding);
+        let mut rebuilding = self.context.rebuilding.lock();
         rebuilding.retain(|group, replacement| {
             !statuses.get(group).is_some_and(|status| {
                 status.peer >= *replacement

@@ -8,7 +8,7 @@ use super::IsrManager;
 use super::members;
 use super::planner::{MembershipPlanner, MembershipStep};
 use super::reconfigure::MetadataRefresh;
-use crate::context::{Context, lock};
+use crate::context::Context;
 use crate::leadership::leaders::LeaderAndIsr;
 use crate::statuses::WORKER_TIMEOUT;
 use millrace_common::ports::{GroupId, PeerId};
@@ -222,7 +222,7 @@ impl IsrManager {
             }
             led.is_settled &= tracker.is_settled;
         }
-        *lock(&self.context.reassignment_waits) = waits;
+        *self.context.reassignment_waits.lock() = waits;
         self.leadership.update_isr(updates);
     }
 }

@@ -5,15 +5,14 @@
 use super::Leadership;
 use super::failover::TransferTargets;
 use crate::connections::dispatcher::{decode, encode};
-use crate::context::lock;
 use bytes::Bytes;
 use millrace_metadata::BrokerId;
 use millrace_replica::PartitionHandle;
+use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// How often the disks are checked.
@@ -66,16 +65,6 @@ pub(crate) struct DiskHealth {
 }
 
 impl DiskHealth {
-    fn slow_until(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.slow_until
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn slow(&self) -> MutexGuard<'_, BTreeMap<BrokerId, HealthReport>> {
-        self.slow.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Marks this broker as shutting down. Other brokers then prefer different transfer targets, so
     /// brokers that stop together do not pass leaderships to each other.
     pub(crate) fn mark_leaving(&self) {
@@ -87,18 +76,18 @@ impl DiskHealth {
     }
 
     pub(crate) fn mark_wiped(&self, broker: BrokerId) {
-        lock(&self.wiped).insert(broker);
+        self.wiped.lock().insert(broker);
     }
 
     /// Returns true if the replicas that the metadata lists on `broker` may no longer exist. In an
     /// idle group, their old match index would make them look in sync.
     pub(crate) fn has_unrecorded_losses(&self, broker: BrokerId) -> bool {
-        lock(&self.wiped).contains(&broker)
+        self.wiped.lock().contains(&broker)
     }
 
     pub(crate) fn keepalive_payload(&self) -> Bytes {
         let is_leaving = self.is_leaving.load(Ordering::Relaxed);
-        let is_slow = self.slow_until().is_some() || is_leaving;
+        let is_slow = self.slow_until.lock().is_some() || is_leaving;
         let may_have_losses = !self.are_losses_recorded.load(Ordering::Relaxed);
         if !is_slow && !may_have_losses {
             return Bytes::new();
@@ -122,27 +111,28 @@ impl DiskHealth {
             return false;
         };
         if !report.may_have_losses {
-            lock(&self.wiped).remove(&from);
+            self.wiped.lock().remove(&from);
         }
         let before = match report.is_slow {
-            true => self.slow().insert(from, report),
-            false => self.slow().remove(&from),
+            true => self.slow.lock().insert(from, report),
+            false => self.slow.lock().remove(&from),
         };
         report.is_leaving && !before.is_some_and(|before| before.is_leaving)
     }
 
     pub(crate) fn on_broker_down(&self, broker: BrokerId) {
-        self.slow().remove(&broker);
+        self.slow.lock().remove(&broker);
     }
 
     /// Returns true if other brokers should be preferred over `broker` as leaders.
     pub(crate) fn is_slow(&self, broker: BrokerId) -> bool {
-        self.slow().contains_key(&broker)
+        self.slow.lock().contains_key(&broker)
     }
 
     /// Returns true if `broker` has a disk that is stalled or full right now.
     pub(crate) fn is_stuck(&self, broker: BrokerId) -> bool {
-        self.slow()
+        self.slow
+            .lock()
             .get(&broker)
             .is_some_and(|report| report.is_stuck)
     }
@@ -152,7 +142,8 @@ impl DiskHealth {
         match broker == me {
             true => self.is_leaving.load(Ordering::Relaxed),
             false => self
-                .slow()
+                .slow
+                .lock()
                 .get(&broker)
                 .is_some_and(|report| report.is_leaving),
         }
@@ -162,7 +153,7 @@ impl DiskHealth {
     /// became slow or stopped being slow.
     fn update(&self, is_stuck: bool, now: Instant) -> bool {
         self.is_stuck.store(is_stuck, Ordering::Relaxed);
-        let mut slow_until = self.slow_until();
+        let mut slow_until = self.slow_until.lock();
         let before = slow_until.is_some();
         if is_stuck {
             *slow_until = Some(now + RECOVERY_PERIOD);

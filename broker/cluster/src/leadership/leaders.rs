@@ -7,18 +7,18 @@
 
 use super::Leadership;
 use crate::connections::dispatcher::{ANNOUNCE_LEADERS, BrokerInfo, encode};
-use crate::context::lock;
 use crate::statuses::leader_statuses;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::Role;
 use millrace_partition::epochs::leader_epoch_of;
 use millrace_replica::{Engine, PartitionHandle};
+use parking_lot::{Mutex, RwLock};
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeSet, HashMap};
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::Instant;
@@ -110,21 +110,21 @@ pub struct LeaderCache {
 impl LeaderCache {
     /// Returns the last announced leader, unless its leadership is known to have ended.
     pub fn get(&self, group: GroupId) -> Option<LeaderAndIsr> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.read();
         let current = known.get(&group).filter(|cached| !cached.has_ended);
         current.map(|cached| cached.leader.clone())
     }
 
     /// Returns the highest announced term, even if that leadership has ended.
     pub(crate) fn last_term(&self, group: GroupId) -> Option<u64> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.read();
         known.get(&group).map(|cached| cached.leader.term)
     }
 
     /// Stores `leader` unless its term has ended. Returns true if the cache changed.
     fn update(&self, group: GroupId, leader: impl Into<CachedLeader>) -> bool {
         let new: CachedLeader = leader.into();
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.write();
         match known.get(&group) {
             Some(before) if before.leader.term > new.leader.term => return false,
             Some(before)
@@ -136,7 +136,7 @@ impl LeaderCache {
                 }
             }
             _ => {
-                self.stepped_down().remove(&group);
+                self.stepped_down.lock().remove(&group);
             }
         }
         known.insert(group, new);
@@ -150,17 +150,18 @@ impl LeaderCache {
             cached.has_ended |= cached.leader.broker == broker
                 && cached.incarnation.is_some_and(|known| known != incarnation);
         };
-        self.unconfirmed()
+        self.unconfirmed
+            .lock()
             .values_mut()
             .for_each(|(cached, _)| end(cached));
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.write();
         known.values_mut().for_each(end);
     }
 
     /// Ends and returns the former leaderships of `me` for which no successor has appeared in time.
     fn end_without_successor(&self, me: BrokerId) -> Vec<(GroupId, CachedLeader)> {
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
-        let mut stepped_down = self.stepped_down();
+        let mut known = self.known.write();
+        let mut stepped_down = self.stepped_down.lock();
         let expired = stepped_down.extract_if(|_, since| since.elapsed() >= SUCCESSOR_TIMEOUT);
         let ended = expired.filter_map(|(group, _)| {
             let cached = known
@@ -181,7 +182,7 @@ impl LeaderCache {
         current_image: impl FnOnce() -> Arc<MetadataImage>,
     ) {
         // The image is read under the lock, so that `confirm` cannot miss an announcement.
-        let mut unconfirmed = self.unconfirmed();
+        let mut unconfirmed = self.unconfirmed.lock();
         let image = current_image();
         for announcement in announcements.led {
             let LeaderAnnouncement {
@@ -214,7 +215,7 @@ impl LeaderCache {
     /// Accepts the unconfirmed announcements that the new metadata image confirms, and drops
     /// expired announcements.
     pub(crate) fn confirm(&self, image: &MetadataImage) {
-        let mut unconfirmed = self.unconfirmed();
+        let mut unconfirmed = self.unconfirmed.lock();
         if unconfirmed.is_empty() {
             return;
         }
@@ -226,12 +227,6 @@ impl LeaderCache {
             self.update(group, leader);
         }
         self.updated.notify_waiters();
-    }
-
-    fn unconfirmed(&self) -> MutexGuard<'_, HashMap<(GroupId, BrokerId), (CachedLeader, Instant)>> {
-        self.unconfirmed
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Waits until `is_known` returns true, no successor to `me` is expected for the group, or the
@@ -254,17 +249,12 @@ impl LeaderCache {
         }
     }
 
-    fn stepped_down(&self) -> MutexGuard<'_, HashMap<GroupId, Instant>> {
-        self.stepped_down
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Records that `me` does not lead the group. If it is the last known leader, a successor has
     /// yet to announce itself.
     fn record_step_down(&self, group: GroupId, me: BrokerId) {
         if self.get(group).is_some_and(|leader| leader.broker == me) {
-            self.stepped_down()
+            self.stepped_down
+                .lock()
                 .entry(group)
                 .or_insert_with(Instant::now);
         }
@@ -275,7 +265,8 @@ impl LeaderCache {
     fn expects_successor(&self, group: GroupId, me: BrokerId) -> bool {
         self.get(group).is_some_and(|leader| leader.broker == me)
             && self
-                .stepped_down()
+                .stepped_down
+                .lock()
                 .get(&group)
                 .is_none_or(|since| since.elapsed() < SUCCESSOR_TIMEOUT)
     }
@@ -290,7 +281,7 @@ impl LeaderCache {
 
     /// Returns the partitions whose last leader is `broker`, including ended leaderships.
     fn led_by(&self, broker: BrokerId) -> Vec<(GroupId, CachedLeader)> {
-        let known = self.known.read().unwrap_or_else(PoisonError::into_inner);
+        let known = self.known.read();
         let led = known
             .iter()
             .filter(|(_, cached)| cached.leader.broker == broker);
@@ -303,13 +294,13 @@ impl LeaderCache {
     /// much.
     fn prune_deleted(&self, image: &MetadataImage) {
         let partitions = image.usage.partitions();
-        let mut known = self.known.write().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.known.write();
         if known.len() <= 2 * partitions + MAX_ANNOUNCEMENTS_PER_MESSAGE {
             return;
         }
         let exists = |group: &GroupId| image.partition_of(*group).is_some();
         known.retain(|group, _| exists(group));
-        self.stepped_down().retain(|group, _| exists(group));
+        self.stepped_down.lock().retain(|group, _| exists(group));
     }
 }
 
@@ -328,7 +319,7 @@ impl Leadership {
                 leaders.expects_successor(partition.group, leader.broker)
             }
             Some(leader) => {
-                let down_since = lock(&self.context.down_since).get(&leader.broker).copied();
+                let down_since = self.context.down_since.lock().get(&leader.broker).copied();
                 down_since.is_some_and(|at| at.elapsed() < SUCCESSOR_TIMEOUT)
             }
             None => false,
@@ -399,7 +390,7 @@ impl Leadership {
         let mut reconfigured = Vec::new();
         let mut changed = Vec::new();
         {
-            let _announcing = lock(&self.leaders.announcing);
+            let _announcing = self.leaders.announcing.lock();
             for group in groups {
                 let Some(handle) = engine.partition(*group) else {
                     continue;
@@ -429,7 +420,7 @@ impl Leadership {
             .map(|(handle, _)| handle.group())
             .collect();
         let statuses = leader_statuses(engine, groups).await;
-        let _announcing = lock(&self.leaders.announcing);
+        let _announcing = self.leaders.announcing.lock();
         for (handle, term) in reconfigured {
             let status = statuses.get(&handle.group());
             let is_voter = |peer| {
@@ -484,13 +475,13 @@ impl Leadership {
             .into_iter()
             .map(|(group, leader)| (group, CachedLeader::from(leader)));
         let mut changed = Vec::from_iter(updates);
-        let _announcing = lock(&self.leaders.announcing);
+        let _announcing = self.leaders.announcing.lock();
         changed.retain(|(group, leader)| self.leaders.update(*group, leader.clone()));
         self.announce(&changed, None);
     }
 
     pub(crate) fn announce_leaders_to(&self, broker: BrokerId) {
-        let _announcing = lock(&self.leaders.announcing);
+        let _announcing = self.leaders.announcing.lock();
         self.announce(&self.leaders.led_by(self.context.me), Some(broker));
     }
 

@@ -16,7 +16,6 @@ use super::voters::{self, BootstrapDecision, ControllerState};
 use crate::connections::dispatcher::{
     BOOTSTRAP_STATUS, JOIN_QUORUM, REPLICA_FENCED, decode, encode,
 };
-use crate::context::lock;
 use crate::isr::members;
 use millrace_common::ports::{PeerId, all_members};
 use millrace_metadata::{self as metadata, BrokerId};
@@ -297,7 +296,7 @@ impl Quorum {
             );
         }
         if previous.is_some_and(|previous| status.membership.voters.contains(&previous)) {
-            lock(&self.replacements).insert(broker, replica);
+            self.replacements.lock().insert(broker, replica);
         }
         let changes = voters::admit(&members, replica, previous);
         match self.change_members(changes).await {

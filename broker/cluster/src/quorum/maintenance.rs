@@ -4,7 +4,6 @@
 
 use super::Quorum;
 use super::voters::{self, VoteHandover};
-use crate::context::lock;
 use crate::isr::members;
 use millrace_common::ports::{PeerId, all_members};
 use millrace_metadata::{self as metadata, BrokerId, BrokerState};
@@ -67,14 +66,16 @@ impl Quorum {
         let status = match metadata.status().await {
             Some(status) if status.role == RaftRole::Leader => status,
             _ => {
-                lock(&self.replacements).clear();
+                self.replacements.lock().clear();
                 return down_since.clear();
             }
         };
         if self.future_voters(&status).is_empty() {
             // The admission of a replica that is not a member yet is still in progress.
             let members = Vec::from_iter(all_members(&status.membership));
-            lock(&self.replacements).retain(|_, replica| !members.contains(replica));
+            self.replacements
+                .lock()
+                .retain(|_, replica| !members.contains(replica));
         }
         let now = Instant::now();
         let is_alive = |progress: &PeerProgress| {
@@ -197,7 +198,7 @@ impl Quorum {
 
     /// Returns the learners whose nodes were voters until they lost their disks.
     pub(crate) fn replacements(&self, status: &RaftStatus) -> Vec<BrokerId> {
-        let mut replacements = lock(&self.replacements).clone();
+        let mut replacements = self.replacements.lock().clone();
         replacements.retain(|_, replica| status.membership.learners.contains(replica));
         replacements.into_keys().collect()
     }

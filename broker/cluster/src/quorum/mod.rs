@@ -20,8 +20,9 @@ use crate::connections::discovery::Discovery;
 use crate::context::Context;
 use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 /// This broker's part in the metadata quorum.
 pub struct Quorum {

@@ -16,7 +16,6 @@
 
 use super::Quorum;
 use crate::connections::dispatcher::{BrokerInfo, STALE_DISK, encode};
-use crate::context::lock;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, MetadataCommand, ObservedProgress};
 use millrace_raft::RaftStatus;
@@ -104,7 +103,7 @@ impl Quorum {
 
     pub(crate) fn record_incarnation(&self, info: &BrokerInfo) {
         if let Some(incarnation) = info.incarnation {
-            let mut incarnations = lock(&self.incarnations);
+            let mut incarnations = self.incarnations.lock();
             incarnations.insert(info.metadata_replica, incarnation);
         }
     }
@@ -122,7 +121,7 @@ impl Quorum {
             return;
         }
         let positions: Vec<ObservedProgress> = {
-            let mut incarnations = lock(&self.incarnations);
+            let mut incarnations = self.incarnations.lock();
             incarnations
                 .retain(|replica, _| status.progress.iter().any(|entry| entry.peer == *replica));
             incarnations.insert(status.peer, self.incarnation);

@@ -6,7 +6,6 @@ use super::directory_jobs::DirectoryJobs;
 use super::effective_config::EffectiveConfig;
 use super::topic::{HostedTopic, HostedTopics};
 use super::{evidence, labeling};
-use crate::context::lock;
 use crate::{Cluster, ReplicationThrottles, ThrottleSpec};
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
@@ -313,7 +312,7 @@ impl Reconciler {
         if are_recorded {
             self.cluster.leadership().health.mark_losses_recorded();
         }
-        let mut rebuilding = lock(&self.cluster.context().rebuilding);
+        let mut rebuilding = self.cluster.context().rebuilding.lock();
         rebuilding.extend(lost);
         rebuilding.retain(|group, _| {
             let partition = image.partition_of(*group);

@@ -43,6 +43,7 @@ use millrace_metadata::BrokerId;
 use millrace_replica::{Engine, PartitionHandle};
 use millrace_rpc::RpcError;
 use pacing::ProducerPacing;
+use parking_lot::{Mutex, MutexGuard};
 use raft::eraftpb::{Message, MessageType};
 use rate_limit::{RateLimiter, ReplicationThrottle};
 use receiver::IncomingTransfers;
@@ -51,7 +52,7 @@ use std::collections::HashSet;
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -233,7 +234,7 @@ impl SnapshotTransfer {
 
 impl Inner {
     fn pacing(&self) -> MutexGuard<'_, ProducerPacing> {
-        self.pacing.lock().unwrap_or_else(PoisonError::into_inner)
+        self.pacing.lock()
     }
 
     fn engine(&self) -> Option<Arc<Engine>> {

@@ -1,8 +1,8 @@
 //! Rate limits for sending and receiving snapshot transfers.
 
 use millrace_common::ports::GroupId;
+use parking_lot::Mutex;
 use std::collections::HashSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -22,17 +22,13 @@ impl RateLimiter {
         }
     }
 
-    fn free_at(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.free_at.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Sets the rate. A change releases all callers that are waiting at the old rate.
     pub fn set(&self, bytes_per_second: u64) {
         self.bytes_per_second.send_if_modified(|current| {
             let changed = *current != bytes_per_second;
             if changed {
                 *current = bytes_per_second;
-                *self.free_at() = None;
+                *self.free_at.lock() = None;
             }
             changed
         });
@@ -54,7 +50,7 @@ impl RateLimiter {
         let bytes_per_second = (*self.bytes_per_second.borrow()).max(1);
         // Cap the delay at one year to avoid overflow.
         let seconds = (bytes as f64 / bytes_per_second as f64).min(31_536_000.0);
-        let mut free_at = self.free_at();
+        let mut free_at = self.free_at.lock();
         let at = free_at.map_or(now, |free| free.max(now));
         *free_at = Some(at + Duration::from_secs_f64(seconds));
         at

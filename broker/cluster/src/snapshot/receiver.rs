@@ -11,10 +11,10 @@ use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::PartitionHandle;
 use millrace_storage::purge::ImportSource;
+use parking_lot::Mutex;
 use raft::eraftpb::Message;
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 /// Timeouts for finding the first missing offset, validating a transfer batch, and importing it.
@@ -69,14 +69,10 @@ struct CompleteBatch {
 }
 
 impl IncomingTransfers {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<GroupId, IncomingTransfer>> {
-        self.by_group.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Registers a transfer, replacing any earlier transfer of the group. Returns false if there
     /// are too many.
     fn admit(&self, group: GroupId, transfer: IncomingTransfer) -> bool {
-        let mut transfers = self.lock();
+        let mut transfers = self.by_group.lock();
         transfers
             .retain(|id, transfer| *id != group && transfer.last_activity.elapsed() < IDLE_TIMEOUT);
         let has_slot = transfers.len() < MAX_INCOMING_TRANSFERS;
@@ -87,11 +83,11 @@ impl IncomingTransfers {
     }
 
     fn remove(&self, group: GroupId) {
-        self.lock().remove(&group);
+        self.by_group.lock().remove(&group);
     }
 
     fn end(&self, group: GroupId, transfer_id: u64) {
-        let mut transfers = self.lock();
+        let mut transfers = self.by_group.lock();
         if transfers
             .get(&group)
             .is_some_and(|transfer| transfer.transfer_id == transfer_id)
@@ -108,7 +104,7 @@ impl IncomingTransfers {
         chunk: &Chunk,
         data: &[u8],
     ) -> Result<Option<CompleteBatch>, String> {
-        let mut transfers = self.lock();
+        let mut transfers = self.by_group.lock();
         let transfer = transfers.get_mut(&chunk.group);
         let current = transfer
             .filter(|transfer| transfer.from == from && transfer.transfer_id == chunk.transfer_id);
@@ -127,7 +123,7 @@ impl IncomingTransfers {
         match first_missing {
             None => self.end(group, transfer_id),
             Some(first_missing) => {
-                if let Some(transfer) = self.lock().get_mut(&group)
+                if let Some(transfer) = self.by_group.lock().get_mut(&group)
                     && transfer.transfer_id == transfer_id
                 {
                     transfer.last_activity = Instant::now();
@@ -139,7 +135,9 @@ impl IncomingTransfers {
 
     /// Drops all transfers from a broker that went down.
     fn on_broker_down(&self, broker: BrokerId) {
-        self.lock().retain(|_, transfer| transfer.from != broker);
+        self.by_group
+            .lock()
+            .retain(|_, transfer| transfer.from != broker);
     }
 }
 
@@ -461,7 +459,7 @@ mod tests {
         );
         transfers.on_broker_down(7);
         assert_eq!(
-            transfers.lock().len(),
+            transfers.by_group.lock().len(),
             1,
             "transfers from the down broker are dropped"
         );

@@ -16,10 +16,11 @@ use millrace_rpc::RpcError;
 use millrace_storage as storage;
 use millrace_storage::import::ImportBatch;
 use millrace_storage::purge::PurgeMark;
+use parking_lot::Mutex;
 use raft::eraftpb::Message;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -63,13 +64,9 @@ struct QueueState {
 }
 
 impl TransferQueue {
-    fn lock(&self) -> MutexGuard<'_, QueueState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues a snapshot. Returns true if the caller must spawn another worker.
     fn add(&self, target: Target, message: Message) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let is_further_round = state.catch_ups.on_queued(target, Instant::now());
         if state.waiting.insert(target, message).is_none() {
             // A snapshot ages while it waits. If every round waited behind all other followers, the
@@ -87,7 +84,7 @@ impl TransferQueue {
     /// Returns the next target that has no transfer in progress. On `None`, the calling worker must
     /// exit.
     fn next(&self) -> Option<(Target, Message)> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let is_free = |target: &Target| !state.in_progress.contains(target);
         let at = state.order.iter().position(is_free);
         let target = at.and_then(|at| state.order.remove(at));
@@ -104,25 +101,28 @@ impl TransferQueue {
     /// Marks a transfer as finished. Returns true if raft has since produced a newer snapshot for
     /// the target.
     fn done(&self, target: Target) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.in_progress.remove(&target);
         state.waiting.contains_key(&target)
     }
 
     fn has_newer(&self, target: Target) -> bool {
-        self.lock().waiting.contains_key(&target)
+        self.state.lock().waiting.contains_key(&target)
     }
 
     pub fn is_stalled(&self, target: Target) -> bool {
-        self.lock().catch_ups.is_stalled(target, Instant::now())
+        self.state
+            .lock()
+            .catch_ups
+            .is_stalled(target, Instant::now())
     }
 
     pub fn stalled(&self) -> [u64; 4] {
-        self.lock().catch_ups.stalled(Instant::now())
+        self.state.lock().catch_ups.stalled(Instant::now())
     }
 
     pub fn in_progress(&self) -> usize {
-        self.lock().in_progress.len()
+        self.state.lock().in_progress.len()
     }
 }
 
@@ -253,7 +253,12 @@ impl Inner {
             Err(_) => RoundOutcome::Failed,
         };
         let now = Instant::now();
-        let stall = self.queue.lock().catch_ups.on_ended(target, outcome, now);
+        let stall = self
+            .queue
+            .state
+            .lock()
+            .catch_ups
+            .on_ended(target, outcome, now);
         if let Some(reason) = stall {
             tracing::warn!(
                 %group,
@@ -313,7 +318,7 @@ impl Inner {
             .ok_or(TransferError::NoBroker)?;
         let header = header.ok_or(TransferError::NoHeader)?;
         let (target, end) = ((group, message.to), header.next_offset);
-        let backlog_end = self.queue.lock().catch_ups.on_started(target, end);
+        let backlog_end = self.queue.state.lock().catch_ups.on_started(target, end);
         let handle = self.leader_handle(group, message.from)?;
         let mark = blocking(READ_TIMEOUT, move || handle.purge_mark()).await;
         let mark = mark.ok_or(TransferError::ReadTimeout)??;
@@ -383,7 +388,13 @@ impl OutgoingTransfer<'_> {
                 return Err(TransferError::InvalidResponse);
             }
             // A follower that accepts nothing must not postpone purges with each attempt.
-            let is_failing = self.inner.queue.lock().catch_ups.is_failing(self.target());
+            let is_failing = self
+                .inner
+                .queue
+                .state
+                .lock()
+                .catch_ups
+                .is_failing(self.target());
             self.held_from = (previous.is_some() || !is_failing).then_some(requested);
             previous = Some(requested);
             let (read_at, sent_before) = (Instant::now(), self.sent);
@@ -631,7 +642,7 @@ mod tests {
         queue.add(a, message(1));
         queue.add(b, message(1));
         assert_eq!(queue.next().map(|(target, _)| target), Some(a));
-        queue.lock().catch_ups.on_started(a, Offset(10));
+        queue.state.lock().catch_ups.on_started(a, Offset(10));
         queue.done(a);
         queue.add(a, message(2));
         assert_eq!(queue.next().map(|(target, _)| target), Some(a));

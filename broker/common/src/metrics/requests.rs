@@ -2,9 +2,10 @@
 
 use super::histogram::{Histogram, HistogramSnapshot};
 use millrace_wire::{ApiKey, ErrorCode};
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 /// The error label, alongside Kafka's error names, for a request whose connection was closed
@@ -92,10 +93,7 @@ impl RequestMetrics {
     }
 
     pub fn errors(&self) -> BTreeMap<(ApiKey, &'static str), u64> {
-        self.errors
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.errors.lock().clone()
     }
 
     fn api(&self, api: ApiKey) -> Option<&ApiCounters> {
@@ -103,7 +101,7 @@ impl RequestMetrics {
     }
 
     fn count(&self, api: ApiKey, error: &'static str) {
-        let mut errors = self.errors.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut errors = self.errors.lock();
         *errors.entry((api, error)).or_default() += 1;
     }
 }
@@ -133,18 +131,12 @@ pub struct ListenerCounters {
 
 impl ConnectionMetrics {
     pub fn listener(&self, name: &Arc<str>) -> Arc<ListenerCounters> {
-        let mut listeners = self
-            .listeners
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut listeners = self.listeners.lock();
         listeners.entry(name.clone()).or_default().clone()
     }
 
     pub fn all(&self) -> BTreeMap<Arc<str>, Arc<ListenerCounters>> {
-        self.listeners
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .clone()
+        self.listeners.lock().clone()
     }
 }
 

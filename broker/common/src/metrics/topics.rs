@@ -1,8 +1,9 @@
 //! Per-topic traffic counters, with a limit on the number of distinct topic labels.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 /// The label shared by all topics beyond the limit. A topic with this name is also counted under
 /// it.
@@ -49,7 +50,7 @@ impl TopicMetrics {
     /// Returns a topic's counters. The first `max` topics get their own label. Later ones share
     /// [`OTHER`], unless a deletion has freed a label by the time they are looked up again.
     pub fn for_topic(&self, name: &str) -> Arc<TopicCounters> {
-        let mut named = self.named();
+        let mut named = self.named.lock();
         if let Some(counters) = named.get(name) {
             return counters.clone();
         }
@@ -63,21 +64,17 @@ impl TopicMetrics {
 
     /// Drops the counters of deleted topics.
     pub fn retain(&self, exists: impl Fn(&str) -> bool) {
-        self.named().retain(|name, _| exists(name));
+        self.named.lock().retain(|name, _| exists(name));
     }
 
     /// Returns all counters sorted by label, with [`OTHER`] last.
     pub fn read(&self) -> Vec<TopicTraffic> {
-        let named = self.named();
+        let named = self.named.lock();
         named
             .values()
             .chain([&self.other])
             .map(|counters| counters.read())
             .collect()
-    }
-
-    fn named(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Arc<TopicCounters>>> {
-        self.named.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

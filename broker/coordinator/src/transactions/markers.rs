@@ -18,9 +18,10 @@ use millrace_raft::RaftError;
 use millrace_replica::AppendError;
 use millrace_transaction::{Marker, Name, Partitions};
 use millrace_wire::ErrorCode;
+use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
 use tokio::time::Instant;
@@ -41,9 +42,7 @@ pub(super) struct MarkerRequest {
 
 impl TransactionCoordinators {
     fn completing(&self) -> MutexGuard<'_, HashMap<Name, watch::Receiver<()>>> {
-        self.completing
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        self.completing.lock()
     }
 
     /// Waits for the ID's prepared transaction to complete. Returns false after `deadline`.

@@ -24,8 +24,9 @@ use millrace_transaction::{
     Name, Partitions, ProducerEpoch, Rejection, Step, Transaction, TransactionStateMachine,
 };
 use millrace_wire::ErrorCode;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tokio::sync::watch;
 use tokio::time::Instant;

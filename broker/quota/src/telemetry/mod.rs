@@ -12,10 +12,11 @@ pub mod series;
 use millrace_config::{ClientMetricsSettings, ClientSelector};
 use millrace_metadata::MetadataImage;
 use otlp::{MalformedPayload, Sample};
+use parking_lot::{Mutex, MutexGuard};
 use regex::Regex;
 use series::{Series, SeriesStore};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
@@ -375,7 +376,7 @@ impl Default for Telemetry {
 
 impl Telemetry {
     fn state(&self) -> MutexGuard<'_, TelemetryState> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Returns the subscription that `client` must push for.

@@ -1,9 +1,10 @@
 //! A single-threaded test cluster with an in-memory network.
 
+use parking_lot::Mutex;
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use raft::SnapshotStatus;
 use raft::eraftpb::{
@@ -45,7 +46,7 @@ type Outcome<T, R> = Result<T, RaftError<R>>;
 
 impl<T: Clone, R: Clone> ResponseSlot<T, R> {
     pub(super) fn get(&self) -> Option<Result<T, RaftError<R>>> {
-        self.0.lock().unwrap().clone()
+        self.0.lock().clone()
     }
 }
 
@@ -54,7 +55,7 @@ pub(super) fn reply_pair<T: Send + 'static, R: Send + 'static>() -> (Reply<T, R>
     let slot = Arc::new(Mutex::new(None));
     let response = ResponseSlot(slot.clone());
     let reply = Reply::new(move |result| {
-        let before = slot.lock().unwrap().replace(result);
+        let before = slot.lock().replace(result);
         assert!(before.is_none(), "the reply was sent twice");
     });
     (reply, response)

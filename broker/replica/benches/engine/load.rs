@@ -8,8 +8,9 @@ use millrace_partition::{FetchIsolation, Role, TopicConfig};
 use millrace_replica::{Engine, EngineOptions, PartitionHandle};
 use millrace_storage::stats::LogDirStats;
 use millrace_wire::{BatchBuilder, BatchSettings};
+use parking_lot::{Condvar, Mutex};
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// The limit on unacknowledged data: several commit groups, and at least `MIN_WINDOW` appends.
@@ -52,7 +53,7 @@ struct AckState {
 
 impl AckCollector {
     fn record(&self, elapsed: Duration) {
-        let mut state = self.state.lock().expect(LOCK_POISONED);
+        let mut state = self.state.lock();
         state.elapsed.push(elapsed);
         if state.elapsed.len() == state.count {
             self.enough.notify_one();
@@ -62,10 +63,10 @@ impl AckCollector {
     /// Waits for at least `count` latencies, moves all available ones to `into`, and returns their
     /// number.
     fn take(&self, count: usize, into: &mut Vec<Duration>) -> usize {
-        let mut state = self.state.lock().expect(LOCK_POISONED);
+        let mut state = self.state.lock();
         state.count = count;
         while state.elapsed.len() < count {
-            state = self.enough.wait(state).expect(LOCK_POISONED);
+            self.enough.wait(&mut state);
         }
         state.count = 0;
         let taken = state.elapsed.len();
@@ -73,8 +74,6 @@ impl AckCollector {
         taken
     }
 }
-
-const LOCK_POISONED: &str = "lock poisoned";
 
 pub struct RunResult {
     pub bytes: u64,

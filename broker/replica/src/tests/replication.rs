@@ -8,10 +8,11 @@ use crate::{
 use millrace_common::ports::{Ack, GroupId, PeerId, Transport};
 use millrace_metadata::BrokerId;
 use millrace_partition::TopicConfig;
+use parking_lot::Mutex;
 use raft::eraftpb::Message;
 use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use tempfile::TempDir;
 
 const BROKERS: [BrokerId; 3] = [0, 1, 2];
@@ -31,7 +32,7 @@ impl Transport for InProcessNetwork {
     fn send(&mut self, group: GroupId, messages: Vec<Message>) {
         for message in messages {
             let to = self.routes.get(&(group, message.to)).copied();
-            let registry = self.registry.lock().expect("the lock is not poisoned");
+            let registry = self.registry.lock();
             let engine = to.and_then(|to| registry.get(&to)?.upgrade());
             drop(registry);
             if let Some(engine) = engine {
@@ -125,7 +126,7 @@ impl Cluster {
     fn open(&mut self, broker: BrokerId) -> Arc<Engine> {
         let engine = Engine::open_dormant(&self.options(broker)).expect("it opens");
         let engine = Arc::new(engine);
-        let mut registry = self.registry.lock().expect("the lock is not poisoned");
+        let mut registry = self.registry.lock();
         registry.insert(broker, Arc::downgrade(&engine));
         drop(registry);
         self.engines.insert(broker, engine.clone());
@@ -159,10 +160,7 @@ impl Cluster {
     }
 
     fn stop(&mut self, broker: BrokerId) {
-        self.registry
-            .lock()
-            .expect("the lock is not poisoned")
-            .remove(&broker);
+        self.registry.lock().remove(&broker);
         let mut engine = self.engines.remove(&broker).expect("it runs");
         // A thread that delivers a message holds a reference to the engine briefly.
         wait_until("the last reference to the engine", || {
@@ -266,7 +264,7 @@ fn uncommitted_tail_does_not_stop_sealing_for_other_partitions() {
     let (stuck, follower) = (pair[leader].clone(), 1 - leader as BrokerId);
     drop(pair);
     // Cut the follower off first, because the leader steps down soon after losing it.
-    let mut registry = cluster.registry.lock().expect("the lock is not poisoned");
+    let mut registry = cluster.registry.lock();
     registry.remove(&follower);
     drop(registry);
     let appended = stuck.append(batch("k", &["acks=1"]), 1000, Ack::Persisted);

@@ -1,8 +1,9 @@
 //! Test brokers with handlers that record their callbacks.
 
+use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -43,17 +44,11 @@ pub struct Recorder {
 
 impl Recorder {
     fn add(&self, event: Event) {
-        self.events
-            .lock()
-            .expect("the lock is not poisoned")
-            .push(event);
+        self.events.lock().push(event);
     }
 
     pub fn events(&self) -> Vec<Event> {
-        self.events
-            .lock()
-            .expect("the lock is not poisoned")
-            .clone()
+        self.events.lock().clone()
     }
 
     pub fn ups_and_downs(&self) -> Vec<Event> {
@@ -122,7 +117,7 @@ impl PeerHandler for Recorder {
         match kind {
             ECHO => responder.send(body),
             _ => {
-                let mut requests = self.requests.lock().expect("the lock is not poisoned");
+                let mut requests = self.requests.lock();
                 requests.push((from, responder));
             }
         }

@@ -1,6 +1,7 @@
 //! Delivery tests: a queued message either arrives or is reported as lost.
 
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -195,20 +196,17 @@ impl StalledBulkPeer {
             .await
             .expect("the handshake completes");
         if lane == Lane::Bulk {
-            bulk.lock().expect("the lock is not poisoned").push(stream);
+            bulk.lock().push(stream);
             return;
         }
         let mut reader = FrameReader::new(stream, frame_mac, 1 << 20);
         while let Ok(Some(frame)) = reader.next(TEST_TIMEOUT).await {
-            received
-                .lock()
-                .expect("the lock is not poisoned")
-                .push(frame.kind);
+            received.lock().push(frame.kind);
         }
     }
 
     fn count(&self, kind: FrameKind) -> usize {
-        let received = self.received.lock().expect("the lock is not poisoned");
+        let received = self.received.lock();
         received
             .iter()
             .filter(|received| **received == kind)
@@ -216,7 +214,7 @@ impl StalledBulkPeer {
     }
 
     fn bulk_connections(&self) -> usize {
-        self.bulk.lock().expect("the lock is not poisoned").len()
+        self.bulk.lock().len()
     }
 }
 
@@ -316,18 +314,12 @@ async fn late_response_is_discarded() {
         .peers
         .request(2, LATER, Bytes::new(), Duration::from_millis(1));
     assert_eq!(request.await, Err(RpcError::TimedOut));
-    two.until_recorded("the request arrives", |it| {
-        !it.requests
-            .lock()
-            .expect("the lock is not poisoned")
-            .is_empty()
-    })
-    .await;
+    two.until_recorded("the request arrives", |it| !it.requests.lock().is_empty())
+        .await;
     let (from, response) = two
         .recorder
         .requests
         .lock()
-        .expect("the lock is not poisoned")
         .pop()
         .expect("the request arrived");
     assert_eq!(from, 1);
@@ -354,7 +346,7 @@ async fn pending_requests_are_bounded_and_fail_on_disconnect() {
         })
         .collect();
     two.until_recorded("all requests arrive", |it| {
-        it.requests.lock().expect("the lock is not poisoned").len() == 1_024
+        it.requests.lock().len() == 1_024
     })
     .await;
     two.kill().await;

@@ -1,6 +1,7 @@
 //! Tests of hostile and misdirected clients on the inter-broker port.
 
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -73,9 +74,7 @@ impl Tap {
                     continue;
                 };
                 let record = Arc::new(Mutex::new(Vec::new()));
-                all.lock()
-                    .expect("the lock is not poisoned")
-                    .push(record.clone());
+                all.lock().push(record.clone());
                 tokio::spawn(pass(stream, to, record, corrupt_flag.clone()));
             }
         });
@@ -101,7 +100,7 @@ async fn pass(
                 if corrupt_next.swap(false, std::sync::atomic::Ordering::SeqCst) {
                     forward[count - 1] ^= 0x10;
                 }
-                record.lock().expect("the lock is not poisoned").extend(&forward[..count]);
+                record.lock().extend(&forward[..count]);
                 if right.write_all(&forward[..count]).await.is_err() {
                     return;
                 }
@@ -134,14 +133,10 @@ async fn replayed_connection_delivers_nothing() {
     drop(one);
     until("broker 1 is down", || !two.peers.is_up(1)).await;
 
-    let records = tap
-        .recorded
-        .lock()
-        .expect("the lock is not poisoned")
-        .clone();
+    let records = tap.recorded.lock().clone();
     assert!(records.len() >= 2, "both lanes were recorded");
     for record in records {
-        let bytes = record.lock().expect("the lock is not poisoned").clone();
+        let bytes = record.lock().clone();
         let mut stream = TcpStream::connect(two.addr).await.expect("it listens");
         let _ = stream.write_all(&bytes).await;
         // The broker only responds with a version and a nonce, which reveal nothing.
@@ -162,7 +157,7 @@ async fn corrupted_frame_causes_a_reconnect() {
     two.set_peers(&[(1, one.addr)]);
     two.until_up(1).await;
     one.until_up(2).await;
-    let connections = || tap.recorded.lock().expect("the lock is not poisoned").len();
+    let connections = || tap.recorded.lock().len();
     let before = connections();
     tap.corrupt_next
         .store(true, std::sync::atomic::Ordering::SeqCst);

@@ -37,9 +37,10 @@ use millrace_common::log_filter::LogFilter;
 use millrace_common::metrics::Metrics;
 use millrace_config::{BrokerConfig, HostPort};
 use millrace_http::HttpServer;
+use parking_lot::Mutex;
 use std::io;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime};
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
@@ -100,11 +101,11 @@ impl Admin {
     }
 
     pub fn readiness(&self) -> Readiness {
-        *self.lock()
+        *self.readiness.lock()
     }
 
     pub fn set_starting(&self, phase: &'static str) {
-        *self.lock() = Readiness::Starting(phase);
+        *self.readiness.lock() = Readiness::Starting(phase);
     }
 
     /// Makes `/healthz` fail while a raft worker or the client runtime has been stuck for
@@ -122,17 +123,11 @@ impl Admin {
     pub fn set_serving(&self, broker: &Arc<Broker>, limits: &Arc<ConnectionLimits>) {
         // Only the first call sets this, since an `Admin` belongs to one broker.
         let _ = self.serving.set((Arc::downgrade(broker), limits.clone()));
-        *self.lock() = Readiness::Serving;
+        *self.readiness.lock() = Readiness::Serving;
     }
 
     pub fn set_stopping(&self) {
-        *self.lock() = Readiness::Stopping;
-    }
-
-    fn lock(&self) -> std::sync::MutexGuard<'_, Readiness> {
-        self.readiness
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
+        *self.readiness.lock() = Readiness::Stopping;
     }
 
     /// Returns the broker, from when it starts serving until it has shut down.

@@ -15,9 +15,10 @@ use millrace_raft::RaftError;
 use millrace_replica::{AppendError, Engine, EngineOptions, PartitionHandle, ReadError};
 use millrace_storage::log::LogOptions;
 use millrace_wire::{BatchBuilder, BatchSettings};
+use parking_lot::Mutex;
 use std::io::Write;
 use std::path::Path;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use tempfile::TempDir;
 use wait::wait_until;
 
@@ -67,7 +68,7 @@ struct Log(Arc<Mutex<Vec<u8>>>);
 
 impl Write for Log {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().expect("lock poisoned").write(bytes)
+        self.0.lock().write(bytes)
     }
 
     fn flush(&mut self) -> std::io::Result<()> {
@@ -77,7 +78,7 @@ impl Write for Log {
 
 impl Log {
     fn lines_with(&self, needle: &str) -> Vec<String> {
-        let text = self.0.lock().expect("lock poisoned").clone();
+        let text = self.0.lock().clone();
         let text = String::from_utf8(text).expect("valid UTF-8");
         let lines = text.lines().filter(|line| line.contains(needle));
         lines.map(str::to_owned).collect()

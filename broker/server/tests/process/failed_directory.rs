@@ -16,12 +16,13 @@ use millrace_wire::messages::{
 use millrace_wire::{
     ApiKey, BatchBuilder, BatchSettings, ErrorCode, decode_response, encode_request,
 };
+use parking_lot::Mutex;
 use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::net::TcpStream;
 use std::path::Path;
 use std::process::{Child, Command, ExitStatus, Stdio};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 use wait::wait_until;
 
@@ -46,14 +47,14 @@ impl Broker {
         let lines = log.clone();
         std::thread::spawn(move || {
             for line in stderr.lines().map_while(Result::ok) {
-                lines.lock().expect("lock is not poisoned").push(line);
+                lines.lock().push(line);
             }
         });
         Broker { child, log }
     }
 
     fn lines_with(&self, text: &str) -> Vec<String> {
-        let lines = self.log.lock().expect("lock is not poisoned");
+        let lines = self.log.lock();
         let found = lines.iter().filter(|line| line.contains(text));
         found.cloned().collect()
     }

@@ -10,13 +10,14 @@ use millrace_client::admin::NewTopic;
 use millrace_client::consumer::{Consumer, ConsumerConfig, StartPosition};
 use millrace_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use millrace_client::{Client, ClientConfig, TopicPartition};
+use parking_lot::Mutex;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use server::ServerProcess;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 const ROUNDS: usize = 10;
@@ -91,7 +92,7 @@ async fn produce(client: Client, acknowledged: Acknowledged, stop: Arc<AtomicBoo
                 at.offset, expected,
                 "record {number} of partition {partition}"
             );
-            let mut acknowledged = acknowledged.lock().expect("lock poisoned");
+            let mut acknowledged = acknowledged.lock();
             acknowledged.insert((partition, at.offset), number);
         });
         number += 1;
@@ -165,7 +166,7 @@ impl Reader {
                     number, self.next_number[at],
                     "{position}: a record was lost, duplicated or reordered"
                 );
-                let known = known.lock().expect("lock poisoned");
+                let known = known.lock();
                 if let Some(acknowledged) = known.get(&(record.partition, record.offset)) {
                     assert_eq!(
                         *acknowledged, number,
@@ -182,7 +183,7 @@ impl Reader {
 /// Returns the offset after the last acknowledged record of each partition.
 fn acknowledged_end_offsets(acknowledged: &Acknowledged) -> [i64; PARTITIONS as usize] {
     let mut acknowledged_end_offsets = [0; PARTITIONS as usize];
-    for (partition, offset) in acknowledged.lock().expect("lock poisoned").keys() {
+    for (partition, offset) in acknowledged.lock().keys() {
         let end = &mut acknowledged_end_offsets[*partition as usize];
         *end = (*end).max(offset + 1);
     }
@@ -212,10 +213,10 @@ async fn acknowledged_records_survive_a_kill_exactly_once_and_in_order() {
     let producing = tokio::spawn(produce(client.clone(), acknowledged.clone(), stop.clone()));
     let mut reader = Reader::new();
     for round in 0..rounds {
-        let before = acknowledged.lock().expect("lock poisoned").len();
+        let before = acknowledged.lock().len();
         // A round in which nothing is acknowledged would prove nothing.
         let deadline = Instant::now() + PROGRESS_TIMEOUT;
-        while acknowledged.lock().expect("lock poisoned").len() < before + 50 {
+        while acknowledged.lock().len() < before + 50 {
             assert!(
                 Instant::now() < deadline && !producing.is_finished(),
                 "round {round}: timed out waiting for 50 more acknowledgments after {before}: {}",
@@ -235,7 +236,7 @@ async fn acknowledged_records_survive_a_kill_exactly_once_and_in_order() {
     }
     stop.store(true, Ordering::Relaxed);
     let sent = producing.await.expect("everything is delivered");
-    let all = acknowledged.lock().expect("lock poisoned").len() as u64;
+    let all = acknowledged.lock().len() as u64;
     assert_eq!(all, sent, "every sent record is acknowledged");
     // Read again from the beginning, because a kill could also lose records from earlier rounds.
     let mut again = Reader::new();

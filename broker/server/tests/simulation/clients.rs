@@ -8,8 +8,9 @@ use millrace_partition::{Output, PartitionRejection, PartitionView};
 use millrace_raft::{RaftError, Reply};
 use millrace_wire::control::{ControlType, EndMarker};
 use millrace_wire::{BatchBuilder, BatchSettings};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 pub type Response = Result<Output, RaftError<PartitionRejection>>;
 type ResponseQueue = Arc<Mutex<Vec<(u64, Response)>>>;
@@ -198,16 +199,13 @@ impl Clients {
             if let Some(partition) = partition {
                 partition.record_result(&response);
             }
-            responses
-                .lock()
-                .expect("lock is not poisoned")
-                .push((id, response));
+            responses.lock().push((id, response));
         });
         (id, reply)
     }
 
     pub fn take_responses(&self) -> Vec<(u64, Response)> {
-        std::mem::take(&mut *self.responses.lock().expect("lock is not poisoned"))
+        std::mem::take(&mut *self.responses.lock())
     }
 
     /// Builds a batch with unique contents and returns it with its CRC.

@@ -58,9 +58,9 @@ mod uncommitted_tail;
 mod world;
 
 use oracle::Violation;
+use parking_lot::Mutex;
 use plan::{InjectedBug, Scenario};
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 use trace::Trace;
@@ -133,13 +133,13 @@ fn first_failure(from: u64, count: u64, scenario: Scenario) -> Option<(u64, Stri
     std::thread::scope(|scope| {
         for _ in 0..THREADS {
             scope.spawn(|| {
-                while failure.lock().unwrap().is_none() {
+                while failure.lock().is_none() {
                     let seed = next.fetch_add(1, Ordering::Relaxed);
                     if seed >= from + count {
                         return;
                     }
                     if let Err((message, trace)) = run(seed, scenario) {
-                        let mut failure = failure.lock().unwrap();
+                        let mut failure = failure.lock();
                         if failure.as_ref().is_none_or(|(other, ..)| seed < *other) {
                             *failure = Some((seed, message, trace));
                         }
@@ -148,7 +148,7 @@ fn first_failure(from: u64, count: u64, scenario: Scenario) -> Option<(u64, Stri
             });
         }
     });
-    failure.into_inner().unwrap()
+    failure.into_inner()
 }
 
 fn check(scenario: Scenario) {

@@ -10,9 +10,10 @@ use millrace_metadata::{
     Placement,
 };
 use millrace_raft::{RaftError, RaftRole, Reply};
+use parking_lot::Mutex;
 use rand::Rng;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use uuid::Uuid;
 
 const ADMIN_CLIENT_COUNT: usize = 3;
@@ -63,13 +64,13 @@ impl AdminClients {
         let (id, responses) = (self.requests, self.responses.clone());
         self.all[client_index].request = Some(id);
         Reply::new(move |response| {
-            let mut responses = responses.lock().expect("lock is not poisoned");
+            let mut responses = responses.lock();
             responses.push((client_index, id, into_metadata_result(response)));
         })
     }
 
     fn take_responses(&self) -> Vec<(usize, u64, Response)> {
-        std::mem::take(&mut *self.responses.lock().expect("lock is not poisoned"))
+        std::mem::take(&mut *self.responses.lock())
     }
 }
 

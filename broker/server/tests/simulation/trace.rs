@@ -1,7 +1,8 @@
 //! A bounded log of the most recent events of a run.
 
+use parking_lot::Mutex;
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The most recent events, printed when a run fails.
 #[derive(Clone, Default)]
@@ -11,7 +12,7 @@ const MAX_EVENTS: usize = 60;
 
 impl Trace {
     pub fn record(&self, event: String) {
-        let mut events = self.0.lock().expect("lock is not poisoned");
+        let mut events = self.0.lock();
         if events.len() == MAX_EVENTS {
             events.pop_front();
         }
@@ -19,7 +20,7 @@ impl Trace {
     }
 
     pub fn text(&self) -> String {
-        let events = self.0.lock().expect("lock is not poisoned");
+        let events = self.0.lock();
         events.iter().map(|event| format!("  {event}\n")).collect()
     }
 }

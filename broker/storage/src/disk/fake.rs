@@ -4,9 +4,10 @@
 //! a crash.
 
 use super::{Disk, DiskFile};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 const SECTOR_BYTES: usize = 512;
 
@@ -79,9 +80,9 @@ impl FakeDisk {
     /// Simulates a power failure and reboot. Existing handles and open files fail from now on, and
     /// injected faults are cleared.
     pub fn crash(&self, mut unsynced: UnsyncedWrites<'_>) -> FakeDisk {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         for file in state.files.values_mut() {
-            let mut contents = std::mem::take(&mut *lock(file));
+            let mut contents = std::mem::take(&mut *file.lock());
             contents.apply_crash(&mut unsynced);
             *file = Arc::new(Mutex::new(contents));
         }
@@ -95,9 +96,9 @@ impl FakeDisk {
     /// Simulates killing the process. Unsynced writes remain readable but are still not durable.
     /// Existing handles and open files fail from now on, and injected faults remain.
     pub fn kill(&self) -> FakeDisk {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         for file in state.files.values_mut() {
-            let contents = std::mem::take(&mut *lock(file));
+            let contents = std::mem::take(&mut *file.lock());
             *file = Arc::new(Mutex::new(contents));
         }
         self.reboot(&mut state)
@@ -114,14 +115,14 @@ impl FakeDisk {
     /// Returns an independent copy in which all contents are durable and no faults are injected.
     pub fn fork(&self) -> FakeDisk {
         let fork = FakeDisk::new();
-        let state = lock(&self.state);
+        let state = self.state.lock();
         for (name, file) in &state.files {
             let contents = Contents {
-                data: lock(file).data.clone(),
+                data: file.lock().data.clone(),
                 unsynced: BTreeMap::new(),
             };
             let contents = Arc::new(Mutex::new(contents));
-            lock(&fork.state).files.insert(name.clone(), contents);
+            fork.state.lock().files.insert(name.clone(), contents);
         }
         drop(state);
         fork
@@ -129,38 +130,38 @@ impl FakeDisk {
 
     /// Returns the number of mutating operations since the last crash, including failed ones.
     pub fn ops(&self) -> u64 {
-        lock(&self.state).ops
+        self.state.lock().ops
     }
 
     /// Fails every operation, including reads, once more than `ops` mutations have been attempted
     /// since the last crash. The first failing operation may be partly applied: a write may reach
     /// some sectors, and a created file exists but is empty.
     pub fn fail_after_ops(&self, ops: u64) {
-        lock(&self.state).fail_after_ops = Some(ops);
+        self.state.lock().fail_after_ops = Some(ops);
     }
 
     /// Makes writes fail. Part of a failed write may still reach the disk.
     pub fn fail_writes(&self, fail: bool) {
-        lock(&self.state).fail_writes = fail;
+        self.state.lock().fail_writes = fail;
     }
 
     /// Makes syncs fail. As on Linux, a later successful sync does not persist the data of a failed
     /// one.
     pub fn fail_syncs(&self, fail: bool) {
-        lock(&self.state).fail_syncs = fail;
+        self.state.lock().fail_syncs = fail;
     }
 
     /// Limits the total size of all files. Exceeding it fails with `StorageFull`.
     pub fn set_capacity(&self, bytes: Option<u64>) {
-        lock(&self.state).capacity = bytes;
+        self.state.lock().capacity = bytes;
     }
 
     /// Corrupts one bit of a file in place. Panics if the byte does not exist, which is a bug in
     /// the test.
     pub fn flip_bit(&self, name: &str, offset: u64, bit: u8) {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let file = state.files.get(name).expect("the file to corrupt exists");
-        let mut contents = lock(file);
+        let mut contents = file.lock();
         let offset = offset as usize;
         contents.data[offset] ^= 1 << bit;
         if let Some(sector) = contents.unsynced.get_mut(&(offset / SECTOR_BYTES)) {
@@ -172,12 +173,12 @@ impl FakeDisk {
 
     /// Returns the contents of a file as a read would see them.
     pub fn contents(&self, name: &str) -> Option<Vec<u8>> {
-        let state = lock(&self.state);
-        state.files.get(name).map(|file| lock(file).data.clone())
+        let state = self.state.lock();
+        state.files.get(name).map(|file| file.lock().data.clone())
     }
 
     fn lock_if_running(&self) -> io::Result<MutexGuard<'_, State>> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         if state.boot_id != self.boot_id {
             return Err(io::Error::other(
                 "stale handle: the disk has been restarted",
@@ -263,7 +264,11 @@ impl Disk for FakeDisk {
 
 impl State {
     fn free_bytes(&self) -> u64 {
-        let used: u64 = self.files.values().map(|f| lock(f).data.len() as u64).sum();
+        let used: u64 = self
+            .files
+            .values()
+            .map(|f| f.lock().data.len() as u64)
+            .sum();
         self.capacity
             .map_or(u64::MAX, |all| all.saturating_sub(used))
     }
@@ -277,14 +282,14 @@ struct FakeFile {
 impl DiskFile for FakeFile {
     fn len(&self) -> io::Result<u64> {
         let _state = self.disk.lock_if_running()?;
-        Ok(lock(&self.contents).data.len() as u64)
+        Ok(self.contents.lock().data.len() as u64)
     }
 
     /// Unlike a real file, a fake file does not grow when written, so that tests catch writes
     /// outside the preallocated space.
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
         let (state, power_fails) = self.disk.begin_mutation()?;
-        let mut contents = lock(&self.contents);
+        let mut contents = self.contents.lock();
         let range = contents.range(bytes.len(), offset, io::ErrorKind::InvalidInput)?;
         contents.write(bytes, range.start);
         match power_fails {
@@ -296,7 +301,7 @@ impl DiskFile for FakeFile {
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
         let _state = self.disk.lock_if_running()?;
-        let contents = lock(&self.contents);
+        let contents = self.contents.lock();
         let range = contents.range(buffer.len(), offset, io::ErrorKind::UnexpectedEof)?;
         buffer.copy_from_slice(&contents.data[range]);
         Ok(())
@@ -311,7 +316,7 @@ impl DiskFile for FakeFile {
         if power_fails {
             return Err(power_failure());
         }
-        let mut contents = lock(&self.contents);
+        let mut contents = self.contents.lock();
         if state.fail_syncs {
             contents
                 .unsynced
@@ -329,7 +334,7 @@ impl DiskFile for FakeFile {
             return Err(power_failure());
         }
         let free = state.free_bytes();
-        let mut contents = lock(&self.contents);
+        let mut contents = self.contents.lock();
         if len > (contents.data.len() as u64).saturating_add(free) {
             return Err(io::Error::new(io::ErrorKind::StorageFull, "no space left"));
         }
@@ -407,12 +412,6 @@ fn not_found(name: &str) -> io::Error {
 
 fn power_failure() -> io::Error {
     io::Error::other("simulated power failure")
-}
-
-/// Ignores poisoning. A panic under the lock has already failed the test, and the state is never
-/// left half-updated.
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

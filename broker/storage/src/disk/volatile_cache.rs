@@ -7,8 +7,9 @@
 //! file once.
 
 use super::{Disk, DiskFile};
+use parking_lot::Mutex;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 pub struct VolatileCacheDisk<D>(pub D);
 
@@ -52,13 +53,9 @@ struct VolatileCacheFile {
 }
 
 impl VolatileCacheFile {
-    fn unsynced(&self) -> MutexGuard<'_, Vec<(u64, Vec<u8>)>> {
-        self.unsynced.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Passes the buffered writes to the kernel.
     fn write_out(&self) -> io::Result<()> {
-        let mut unsynced = self.unsynced();
+        let mut unsynced = self.unsynced.lock();
         for (offset, bytes) in unsynced.drain(..) {
             self.file.write_at(&bytes, offset)?;
         }
@@ -72,12 +69,12 @@ impl DiskFile for VolatileCacheFile {
     }
 
     fn write_at(&self, bytes: &[u8], offset: u64) -> io::Result<()> {
-        self.unsynced().push((offset, bytes.to_vec()));
+        self.unsynced.lock().push((offset, bytes.to_vec()));
         Ok(())
     }
 
     fn read_at(&self, buffer: &mut [u8], offset: u64) -> io::Result<()> {
-        let unsynced = self.unsynced();
+        let unsynced = self.unsynced.lock();
         self.file.read_at(buffer, offset)?;
         let end = offset + buffer.len() as u64;
         for (at, bytes) in unsynced.iter() {

@@ -18,14 +18,14 @@ mod trim;
 use crate::column_families::{ColumnFamily, RowChange};
 use crate::error::Error;
 use crate::keys;
-use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::log_dir::LogDir;
 use crate::rows::{decode_timestamp, encode_timestamp};
 use crate::seal::Checkpoint;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
+use parking_lot::Mutex;
 use pass::{ErasurePass, PassProgress};
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -89,9 +89,9 @@ impl ErasureSignals {
     /// Takes on the deadline of the directory from which a replica has moved here. Otherwise, each
     /// move would restart the delay for the removed records that were copied with the replica.
     pub fn inherit(&self, source: &ErasureSignals) {
-        let unpublished = *source.inherited_ms.lock().expect(LOCK_POISONED);
-        let published = source.status.lock().expect(LOCK_POISONED).oldest_removal_ms;
-        let mut inherited = self.inherited_ms.lock().expect(LOCK_POISONED);
+        let unpublished = *source.inherited_ms.lock();
+        let published = source.status.lock().oldest_removal_ms;
+        let mut inherited = self.inherited_ms.lock();
         *inherited = earlier(*inherited, earlier(unpublished, published));
     }
 
@@ -114,7 +114,7 @@ fn earlier(a_ms: Option<i64>, b_ms: Option<i64>) -> Option<i64> {
 impl LogDir {
     /// Never waits for the disk.
     pub fn erasure_status(&self) -> ErasureStatus {
-        *self.erasure.status.lock().expect(LOCK_POISONED)
+        *self.erasure.status.lock()
     }
 }
 
@@ -265,7 +265,7 @@ impl Eraser {
             // The removal may have happened right after the previous check.
             self.pending_ms = Some(self.checked_ms);
         }
-        let mut inherited = log_dir.erasure.inherited_ms.lock().expect(LOCK_POISONED);
+        let mut inherited = log_dir.erasure.inherited_ms.lock();
         self.pending_ms = earlier(self.pending_ms, inherited.take());
         self.checked_ms = now_ms;
     }
@@ -282,7 +282,7 @@ impl Eraser {
             checked_ms: Some(self.checked_ms),
             salvage_files: log_dir.salvage_file_count(),
         };
-        *log_dir.erasure.status.lock().expect(LOCK_POISONED) = status;
+        *log_dir.erasure.status.lock() = status;
     }
 
     /// Brings the metadata row up to date.

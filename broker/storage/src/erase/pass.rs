@@ -6,7 +6,7 @@
 
 use super::ErasureHost;
 use crate::error::Error;
-use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::log_dir::LogDir;
 use crate::seal::{Checkpoint, MAX_SEAL_BATCH_BYTES};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
@@ -83,11 +83,7 @@ impl ErasurePass {
     }
 
     fn roll(&mut self, log_dir: &LogDir) -> Result<PassProgress, Error> {
-        let rolled = log_dir
-            .log
-            .lock()
-            .expect(LOCK_POISONED)
-            .roll_to_new_file()?;
+        let rolled = log_dir.log.lock().roll_to_new_file()?;
         let Some(segment) = rolled else {
             return Ok(PassProgress::Advanced);
         };
@@ -102,7 +98,7 @@ impl ErasurePass {
         host: &dyn ErasureHost,
         below: u64,
     ) -> Result<PassProgress, Error> {
-        let oldest_segment = || log_dir.log.lock().expect(LOCK_POISONED).oldest_segment();
+        let oldest_segment = || log_dir.log.lock().oldest_segment();
         let oldest = oldest_segment();
         if oldest < below {
             if host.vacate_oldest_segment() || oldest_segment() > oldest {

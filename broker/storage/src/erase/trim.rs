@@ -6,7 +6,7 @@
 
 use crate::compact::{RunEntry, RunReplacement};
 use crate::error::Error;
-use crate::log_dir::{LOCK_POISONED, LogDir};
+use crate::log_dir::LogDir;
 use crate::rows::SealedRun;
 use crate::seal::Checkpoint;
 use bytes::Bytes;
@@ -38,7 +38,7 @@ impl LogDir {
                 continue;
             };
             let (first, cleaned_to) = {
-                let sealed = group.sealed.lock().expect(LOCK_POISONED);
+                let sealed = group.sealed.lock();
                 (sealed.runs.first().copied(), sealed.row.cleaned_to)
             };
             let Some(run) = first.filter(|run| run.base_offset < log_start) else {

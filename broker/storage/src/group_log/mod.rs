@@ -28,9 +28,10 @@ use super::log::{LogReader, Position, RecordLocation};
 use super::rows::GroupRow;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
+use parking_lot::Mutex;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 
 struct Inner {
     slots: Slots,
@@ -93,12 +94,6 @@ impl GroupLog {
         self.shared.id
     }
 
-    fn lock(&self) -> MutexGuard<'_, Inner> {
-        // A panic under this lock is a bug. Continuing with a half-applied change would be worse
-        // than panicking.
-        self.shared.inner.lock().expect("lock poisoned")
-    }
-
     /// Updates the lock-free indexes. Must be called with the lock held whenever entries are added
     /// or removed.
     fn publish(&self, slots: &Slots) {
@@ -118,7 +113,7 @@ impl GroupLog {
         entry: Entry,
         location: RecordLocation,
     ) -> Result<(), String> {
-        let inner = &mut *self.lock();
+        let inner = &mut *self.shared.inner.lock();
         let slots = &mut inner.slots;
         if entry.index <= slots.truncated_index {
             return Ok(());
@@ -140,7 +135,7 @@ impl GroupLog {
     }
 
     pub(super) fn replay_hard_state(&self, hard_state: HardState, at: Position) {
-        let mut inner = self.lock();
+        let mut inner = self.shared.inner.lock();
         let commit = inner.hard_state.commit.max(hard_state.commit);
         inner.hard_state = hard_state;
         // The commit index never decreases, and `applied` relies on the one in the group row.
@@ -155,7 +150,7 @@ impl GroupLog {
     /// acknowledged, and this replica had not voted in their term, so the term is advanced with an
     /// empty vote.
     pub(super) fn check_replayed(&self, applied: u64) -> Result<(), String> {
-        let mut inner = self.lock();
+        let mut inner = self.shared.inner.lock();
         let last = inner.slots.last_index();
         if applied == GroupRow::QUARANTINED {
             return Err("it was quarantined because an entry was unreadable".to_owned());
@@ -182,7 +177,7 @@ impl GroupLog {
     /// Records where the log thread wrote `entries`. `locations` has one item per entry, followed
     /// by one for the hard state if it was written.
     pub(super) fn set_locations(&self, entries: &[Entry], locations: &[RecordLocation]) {
-        let mut inner = self.lock();
+        let mut inner = self.shared.inner.lock();
         let (entry_locations, state_at) = locations.split_at(entries.len());
         if let [at] = state_at {
             inner.hard_state_at = Some(at.position);
@@ -194,7 +189,7 @@ impl GroupLog {
 
     /// Evicts cached entries up to index `through`, if they can be read from disk.
     pub(super) fn evict(&self, through: u64) {
-        self.lock().slots.evict(through);
+        self.shared.inner.lock().slots.evict(through);
     }
 
     /// Returns the oldest position in the shared log that this group still needs. `row` is the
@@ -203,7 +198,7 @@ impl GroupLog {
         if row.is_quarantined() {
             return None;
         }
-        let inner = self.lock();
+        let inner = self.shared.inner.lock();
         let slots = &inner.slots;
         // A snapshot, or entries that replace the whole log, may be staged but not written. A crash
         // would restore the replaced entries, so they must all be kept.
@@ -233,25 +228,25 @@ impl GroupLog {
 
     /// Returns the offset after the last entry.
     pub fn log_end(&self) -> Offset {
-        self.lock().slots.next_offset_at(u64::MAX)
+        self.shared.inner.lock().slots.next_offset_at(u64::MAX)
     }
 
     /// Returns the offset after entry `index`, which must be in the log or immediately precede it.
     pub fn next_offset_at(&self, index: u64) -> Offset {
-        self.lock().slots.next_offset_at(index)
+        self.shared.inner.lock().slots.next_offset_at(index)
     }
 
     /// Returns the first unsealed offset.
     pub fn tail_start(&self) -> Offset {
-        self.lock().slots.truncated_next_offset
+        self.shared.inner.lock().slots.truncated_next_offset
     }
 
     pub fn hard_state(&self) -> HardState {
-        self.lock().hard_state.clone()
+        self.shared.inner.lock().hard_state.clone()
     }
 
     pub fn conf_state(&self) -> ConfState {
-        self.lock().conf_state.clone()
+        self.shared.inner.lock().conf_state.clone()
     }
 
     pub(super) fn downgrade(&self) -> WeakGroupLog {

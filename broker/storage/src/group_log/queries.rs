@@ -90,7 +90,7 @@ impl GroupLog {
     /// Returns the end offset, size and largest timestamp of each entry that holds records, oldest
     /// first. The size counts only the record batches.
     pub(crate) fn tail_spans(&self) -> Vec<(Offset, u64, i64)> {
-        let inner = self.lock();
+        let inner = self.shared.inner.lock();
         let spans = inner
             .slots
             .iter_from(0)
@@ -106,7 +106,7 @@ impl GroupLog {
     /// Returns the entries with records from the one containing `from` up to `upto`: at least one,
     /// and more while they fit in `max_bytes`. Returns `None` if `from` precedes the log.
     pub(crate) fn pieces(&self, from: Offset, upto: Offset, max_bytes: u64) -> Option<EntryRefs> {
-        let slots = &self.lock().slots;
+        let slots = &self.shared.inner.lock().slots;
         if from < slots.truncated_next_offset {
             return None;
         }
@@ -127,7 +127,7 @@ impl GroupLog {
         from: Offset,
         upto: Offset,
     ) -> Option<(Offset, EntryRef)> {
-        let slots = &self.lock().slots;
+        let slots = &self.shared.inner.lock().slots;
         let start = slots.count_ending_by(from);
         let hit = |slot: &Slot| {
             slot.has_records && slot.max_timestamp_ms >= timestamp_ms && slot.next_offset <= upto
@@ -138,7 +138,7 @@ impl GroupLog {
 
     /// Returns the largest timestamp of the entries that overlap `from..upto`.
     pub(crate) fn max_timestamp(&self, from: Offset, upto: Offset) -> Option<i64> {
-        let inner = self.lock();
+        let inner = self.shared.inner.lock();
         between(&inner.slots, from, upto)
             .map(|(_, slot)| slot.max_timestamp_ms)
             .max()
@@ -147,7 +147,7 @@ impl GroupLog {
     /// Returns the size of the entries that overlap `from..upto`. Stops counting once it reaches
     /// `enough`.
     pub(crate) fn bytes_between(&self, from: Offset, upto: Offset, enough: u64) -> u64 {
-        let inner = self.lock();
+        let inner = self.shared.inner.lock();
         let mut bytes = 0;
         for (index, _) in between(&inner.slots, from, upto) {
             bytes += inner.slots.bytes(index);
@@ -169,7 +169,7 @@ impl GroupLog {
         max_bytes: u64,
         last_segment: u64,
     ) -> Option<SealableEntries> {
-        let inner = self.lock();
+        let inner = self.shared.inner.lock();
         let (slots, limit) = (&inner.slots, applied.min(inner.hard_state.commit));
         let mut found = collect(slots, 0, max_bytes, |index, slot| {
             let is_in_scope = |at: RecordLocation| at.position.segment <= last_segment;
@@ -195,7 +195,7 @@ impl GroupLog {
         through: u64,
         synced: Position,
     ) -> Option<TruncationPoint> {
-        let inner = self.lock();
+        let inner = self.shared.inner.lock();
         let slots = &inner.slots;
         let through = through.max(slots.truncated_index);
         let mut kept = slots
@@ -232,7 +232,7 @@ impl GroupLog {
     /// Truncates the log through index `through`, after a group row with `row_hard_state` has
     /// become durable. Returns true if any entries were removed.
     pub(crate) fn truncate_through(&self, through: u64, row_hard_state: &HardState) -> bool {
-        let mut inner = self.lock();
+        let mut inner = self.shared.inner.lock();
         let removed_entries = through > inner.slots.truncated_index;
         inner.slots.truncate_through(through);
         self.publish(&inner.slots);

@@ -11,7 +11,7 @@ impl GroupLog {
     /// Looks up the entries in `low..high` that fit in `max_bytes`, and at least one. Does not read
     /// from disk.
     fn lookup(&self, low: u64, high: u64, max_bytes: u64) -> raft::Result<Vec<(u64, StoredEntry)>> {
-        let slots = &self.lock().slots;
+        let slots = &self.shared.inner.lock().slots;
         if low <= slots.truncated_index {
             return Err(raft::Error::Store(StorageError::Compacted));
         }
@@ -54,7 +54,7 @@ impl GroupLog {
     /// Returns all entries after the truncation point, in order.
     pub(crate) fn tail_entries(&self) -> Result<Vec<Entry>, log::Error> {
         let stored: Vec<(u64, StoredEntry)> = {
-            let slots = &self.lock().slots;
+            let slots = &self.shared.inner.lock().slots;
             let indexes = slots.truncated_index + 1..=slots.last_index();
             let look_up = |index| {
                 let stored = slots.stored_entry(index);
@@ -95,7 +95,7 @@ impl GroupLog {
 
 impl raft::Storage for GroupLog {
     fn initial_state(&self) -> raft::Result<RaftState> {
-        let inner = self.lock();
+        let inner = self.shared.inner.lock();
         Ok(RaftState {
             hard_state: inner.hard_state.clone(),
             conf_state: inner.conf_state.clone(),
@@ -117,7 +117,7 @@ impl raft::Storage for GroupLog {
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        let slots = &self.lock().slots;
+        let slots = &self.shared.inner.lock().slots;
         if index < slots.truncated_index {
             return Err(raft::Error::Store(StorageError::Compacted));
         }
@@ -135,7 +135,7 @@ impl raft::Storage for GroupLog {
     }
 
     fn snapshot(&self, request_index: u64, _to: u64) -> raft::Result<Snapshot> {
-        let mut inner = self.lock();
+        let mut inner = self.shared.inner.lock();
         let needed = request_index.max(inner.slots.truncated_index);
         match inner.snapshot.take() {
             Some(snapshot) if snapshot.get_metadata().index >= needed => Ok(snapshot),
@@ -151,7 +151,7 @@ impl raft::Storage for GroupLog {
 
 impl ports::GroupLog for GroupLog {
     fn stage(&mut self, write: &GroupWrite) {
-        let mut inner = self.lock();
+        let mut inner = self.shared.inner.lock();
         if let Some(hard_state) = &write.hard_state {
             inner.hard_state = hard_state.clone();
         }
@@ -180,20 +180,20 @@ impl ports::GroupLog for GroupLog {
     }
 
     fn note_commit(&mut self, hard_state: &HardState) {
-        self.lock().hard_state = hard_state.clone();
+        self.shared.inner.lock().hard_state = hard_state.clone();
     }
 
     fn set_conf_state(&mut self, _index: u64, conf_state: &ConfState) {
         // This becomes durable with the next checkpoint, together with the applied index from which
         // the log is reopened.
-        self.lock().conf_state = conf_state.clone();
+        self.shared.inner.lock().conf_state = conf_state.clone();
     }
 
     fn take_snapshot_request(&mut self) -> Option<u64> {
-        self.lock().snapshot_requested.take()
+        self.shared.inner.lock().snapshot_requested.take()
     }
 
     fn offer_snapshot(&mut self, snapshot: Snapshot) {
-        self.lock().snapshot = Some(snapshot);
+        self.shared.inner.lock().snapshot = Some(snapshot);
     }
 }

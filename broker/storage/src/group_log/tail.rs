@@ -24,18 +24,18 @@ impl Inner {
 
 impl GroupLog {
     pub(crate) fn tail_version(&self) -> TailVersion {
-        self.lock().tail_version()
+        self.shared.inner.lock().tail_version()
     }
 
     /// Returns how often entries were overwritten or replaced by a snapshot.
     pub(crate) fn rewinds(&self) -> u64 {
-        self.lock().rewinds
+        self.shared.inner.lock().rewinds
     }
 
     /// Returns the version and size of the log. Returns `None` if it has staged writes, because
     /// those may replace entries that a crash would still need.
     pub(crate) fn settled_tail(&self, row: &GroupRow) -> Option<(TailVersion, u64)> {
-        let inner = self.lock();
+        let inner = self.shared.inner.lock();
         let lens = inner.slots.iter_from(0);
         let lens = lens.map(|(_, slot)| Some(u64::from(slot.location()?.len)));
         let bytes = lens.sum::<Option<u64>>()?;
@@ -43,12 +43,12 @@ impl GroupLog {
     }
 
     pub(crate) fn location_of(&self, index: u64) -> Option<RecordLocation> {
-        self.lock().slots.get(index)?.location()
+        self.shared.inner.lock().slots.get(index)?.location()
     }
 
     /// Returns the index and location of every written entry.
     pub(crate) fn locations(&self) -> Vec<(u64, RecordLocation)> {
-        let inner = self.lock();
+        let inner = self.shared.inner.lock();
         let slots = inner.slots.iter_from(0);
         let written = slots.filter_map(|(index, slot)| Some((index, slot.location()?)));
         written.collect()
@@ -62,7 +62,7 @@ impl GroupLog {
             let Some(location) = self.location_of(index) else {
                 break;
             };
-            let stored = self.lock().slots.stored_entry(index);
+            let stored = self.shared.inner.lock().slots.stored_entry(index);
             entries.push(match stored {
                 Some(StoredEntry::InMemory(entry)) => entry,
                 _ => self.read_entry(index, location)?,
@@ -75,7 +75,7 @@ impl GroupLog {
     /// Switches the first entries of the log to their durable copies, all at once so that slots
     /// stay in log order. Returns false and changes nothing if the log is no longer at `version`.
     pub(crate) fn switch_to_copies(&self, version: TailVersion, copies: &[RecordLocation]) -> bool {
-        let mut inner = self.lock();
+        let mut inner = self.shared.inner.lock();
         if inner.tail_version() != version {
             return false;
         }

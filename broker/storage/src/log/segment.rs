@@ -4,9 +4,10 @@
 use super::Error;
 use super::format::SegmentHeader;
 use crate::disk::{Disk, DiskFile};
+use parking_lot::{Mutex, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::ErrorKind;
-use std::sync::{Arc, Mutex, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
+use std::sync::Arc;
 
 pub(super) fn name(number: u64) -> String {
     format!("{number:020}.log")
@@ -61,7 +62,7 @@ impl Segment {
     /// Makes all earlier writes durable. Syncs are serialized and a failure is remembered, because
     /// the kernel reports a lost page only once and the next sync would appear to succeed.
     pub(super) fn sync(&self) -> Result<(), Error> {
-        let mut failure = self.failure.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut failure = self.failure.lock();
         if let Some(error) = &*failure {
             return Err(error.clone());
         }
@@ -79,11 +80,11 @@ pub(super) struct LiveSegments(Arc<RwLock<BTreeMap<u64, Arc<Segment>>>>);
 
 impl LiveSegments {
     pub(super) fn read(&self) -> RwLockReadGuard<'_, BTreeMap<u64, Arc<Segment>>> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 
     pub(super) fn write(&self) -> RwLockWriteGuard<'_, BTreeMap<u64, Arc<Segment>>> {
-        self.0.write().unwrap_or_else(PoisonError::into_inner)
+        self.0.write()
     }
 
     pub(super) fn get(&self, number: u64) -> Option<Arc<Segment>> {

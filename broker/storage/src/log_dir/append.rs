@@ -1,6 +1,6 @@
 //! Appending raft writes to the shared log, and installing snapshots.
 
-use super::{GroupStorage, LOCK_POISONED, LogDir};
+use super::{GroupStorage, LogDir};
 use crate::error::Error;
 use crate::keys;
 use crate::log::{Position, RecordRef, SharedLog};
@@ -15,7 +15,7 @@ impl LogDir {
     /// Writes a batch, which is durable after the next [`LogDir::sync`]. Its entries must have been
     /// staged earlier, in the same order.
     pub fn append(&self, batch: &[(GroupId, GroupWrite)]) -> Result<(), Error> {
-        let mut log = self.log.lock().expect(LOCK_POISONED);
+        let mut log = self.log.lock();
         let groups = self.find_groups(batch);
         let mut pending: Vec<(&GroupStorage, &GroupWrite)> = Vec::with_capacity(batch.len());
         for ((_, write), group) in batch.iter().zip(&groups) {
@@ -37,7 +37,7 @@ impl LogDir {
 
     /// Looks up the group of each write. A deleted group gives `None`.
     fn find_groups(&self, batch: &[(GroupId, GroupWrite)]) -> Vec<Option<Arc<GroupStorage>>> {
-        let groups = self.groups.read().expect(LOCK_POISONED);
+        let groups = self.groups.read();
         batch
             .iter()
             .map(|(id, _)| groups.get(id).cloned())
@@ -81,13 +81,10 @@ impl LogDir {
 
     /// Makes all earlier appends durable. Other threads can append concurrently.
     pub fn sync(&self) -> Result<(), Error> {
-        let pending_sync = self.log.lock().expect(LOCK_POISONED).pending_sync()?;
+        let pending_sync = self.log.lock().pending_sync()?;
         if let Some(pending_sync) = pending_sync {
             let result = pending_sync.sync();
-            self.log
-                .lock()
-                .expect(LOCK_POISONED)
-                .complete_sync(&pending_sync, result)?;
+            self.log.lock().complete_sync(&pending_sync, result)?;
         }
         self.counters.synced();
         Ok(())
@@ -95,7 +92,7 @@ impl LogDir {
 
     /// Makes the log's end marker durable. Appends and syncs can continue concurrently.
     pub(crate) fn sync_end_marker(&self) -> Result<(), Error> {
-        let marker = self.log.lock().expect(LOCK_POISONED).end_marker();
+        let marker = self.log.lock().end_marker();
         if let Some(marker) = marker {
             marker.sync()?;
         }
@@ -128,7 +125,7 @@ impl LogDir {
     ) -> Result<(), Error> {
         let id = group.log.id();
         let mut rows = self.lock_rows()?;
-        let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let mut sealed = group.sealed.lock();
         // The group was deleted while this call waited for the lock.
         if sealed.deleted {
             return Ok(());

@@ -1,6 +1,5 @@
 //! The storage state of one raft group in a log directory.
 
-use super::LOCK_POISONED;
 use crate::column_families::ColumnFamily;
 use crate::error::Error;
 use crate::group_log::GroupLog;
@@ -10,8 +9,8 @@ use crate::rows::{GroupRow, SealedRun};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, PeerId};
+use parking_lot::{Mutex, MutexGuard};
 use raft::eraftpb::{ConfState, HardState};
-use std::sync::{Mutex, MutexGuard};
 
 /// A group's log and its sealed state.
 pub struct GroupStorage {
@@ -60,7 +59,7 @@ impl GroupStorage {
     /// after it has scanned a column family. A concurrent deletion drops the rows, which the reader
     /// would otherwise take for a gap that compaction left, or for a lack of aborted transactions.
     pub(crate) fn lock_unless_deleted(&self) -> Result<MutexGuard<'_, SealedState>, Error> {
-        let sealed = self.sealed.lock().expect(LOCK_POISONED);
+        let sealed = self.sealed.lock();
         if sealed.deleted {
             return Err(Error::UnknownGroup(self.log.id()));
         }
@@ -87,17 +86,16 @@ impl GroupStorage {
 
     /// Returns the oldest position in the shared log that this group still needs.
     pub(crate) fn oldest_needed(&self) -> Option<Position> {
-        self.log
-            .oldest_needed(&self.sealed.lock().expect(LOCK_POISONED).row)
+        self.log.oldest_needed(&self.sealed.lock().row)
     }
 
     pub(crate) fn is_quarantined(&self) -> bool {
-        let sealed = self.sealed.lock().expect(LOCK_POISONED);
+        let sealed = self.sealed.lock();
         sealed.row.is_quarantined()
     }
 
     pub(super) fn replay(&self, location: RecordLocation, record: Record) -> Result<(), String> {
-        let sealed = self.sealed.lock().expect(LOCK_POISONED);
+        let sealed = self.sealed.lock();
         match record {
             Record::Entry { entry, .. } if location.position >= sealed.row.entries_from => {
                 self.log.replay_entry(entry, location)

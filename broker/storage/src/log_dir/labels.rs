@@ -3,7 +3,7 @@
 //! A label identifies a replica even if the cluster metadata has forgotten it. Storage only keeps
 //! the label, moves it and deletes it together with its group.
 
-use super::{LOCK_POISONED, LogDir};
+use super::LogDir;
 use crate::column_families::{ColumnFamilies, ColumnFamily, RowChange};
 use crate::error::Error;
 use crate::keys;
@@ -85,7 +85,7 @@ impl ReplicaLabel {
 impl LogDir {
     /// Returns a group's label. Never waits for the disk.
     pub fn label(&self, id: GroupId) -> Option<Arc<ReplicaLabel>> {
-        self.labels.read().expect(LOCK_POISONED).get(&id).cloned()
+        self.labels.read().get(&id).cloned()
     }
 
     /// Returns [`ReplicaLabel::origin`], which is zero for a group without a label.
@@ -112,7 +112,7 @@ impl LogDir {
 
     /// Updates the in-memory copy of a label whose row has changed.
     pub(crate) fn cache_label(&self, id: GroupId, label: Option<Arc<ReplicaLabel>>) {
-        let mut labels = self.labels.write().expect(LOCK_POISONED);
+        let mut labels = self.labels.write();
         match label {
             Some(label) => labels.insert(id, label),
             None => labels.remove(&id),

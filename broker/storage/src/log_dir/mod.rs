@@ -45,9 +45,10 @@ use super::stats::{Counters, LogDirStats};
 use group::initial_row;
 use millrace_common::ports::{GroupId, PeerId};
 use opening::{check_format, finish_deletions, read_rows, read_runs};
+use parking_lot::{Mutex, MutexGuard, RwLock};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, RwLock};
+use std::sync::{Arc, OnceLock};
 
 /// An upper bound on the combined size of the segment, block, record and entry headers.
 const ENTRY_OVERHEAD_BYTES: usize = 8 << 10;
@@ -182,7 +183,7 @@ impl LogDir {
         )?;
         let _ = reader.set(log.reader());
         for (id, group) in &groups {
-            let applied = group.sealed.lock().expect(LOCK_POISONED).row.applied;
+            let applied = group.sealed.lock().row.applied;
             if let Err(reason) = group.log.check_replayed(applied) {
                 corrupt_groups
                     .entry(*id)
@@ -231,46 +232,32 @@ impl LogDir {
 
     /// Returns the groups that were found corrupt at startup and must stay offline, with the error.
     pub fn corrupt_groups(&self) -> BTreeMap<GroupId, Error> {
-        self.corrupt_groups.lock().expect(LOCK_POISONED).clone()
+        self.corrupt_groups.lock().clone()
     }
 
     pub(super) fn is_corrupt(&self, id: GroupId) -> bool {
-        self.corrupt_groups
-            .lock()
-            .expect(LOCK_POISONED)
-            .contains_key(&id)
+        self.corrupt_groups.lock().contains_key(&id)
     }
 
     pub fn group_ids(&self) -> Vec<GroupId> {
-        self.groups
-            .read()
-            .expect(LOCK_POISONED)
-            .keys()
-            .copied()
-            .collect()
+        self.groups.read().keys().copied().collect()
     }
 
     pub fn group(&self, id: GroupId) -> Result<Arc<GroupStorage>, Error> {
         self.groups
             .read()
-            .expect(LOCK_POISONED)
             .get(&id)
             .cloned()
             .ok_or(Error::UnknownGroup(id))
     }
 
     pub(super) fn all_groups(&self) -> Vec<Arc<GroupStorage>> {
-        self.groups
-            .read()
-            .expect(LOCK_POISONED)
-            .values()
-            .cloned()
-            .collect()
+        self.groups.read().values().cloned().collect()
     }
 
     pub fn start_state(&self, id: GroupId) -> Result<GroupStartState, Error> {
         let group = self.group(id)?;
-        let sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let sealed = group.sealed.lock();
         Ok(GroupStartState {
             log: group.log.clone(),
             applied: sealed.row.applied,
@@ -281,11 +268,11 @@ impl LogDir {
     /// Creates groups, durable on return. A group starts either with its initial voters, or with
     /// none if it is a replica that waits for a snapshot from the leader.
     pub fn create(&self, new: &[(GroupId, Vec<PeerId>)]) -> Result<(), Error> {
-        let position = self.log.lock().expect(LOCK_POISONED).position();
+        let position = self.log.lock().position();
         let mut changes: Vec<RowChange> = Vec::with_capacity(new.len());
         let mut created = Vec::with_capacity(new.len());
         for (id, voters) in new {
-            if self.groups.read().expect(LOCK_POISONED).contains_key(id) || self.is_corrupt(*id) {
+            if self.groups.read().contains_key(id) || self.is_corrupt(*id) {
                 return Err(Error::GroupExists(*id));
             }
             let row = initial_row(voters, position);
@@ -299,14 +286,14 @@ impl LogDir {
         }
         let mut rows = self.lock_rows()?;
         self.commit_rows(&mut rows, &changes)?;
-        self.groups.write().expect(LOCK_POISONED).extend(created);
+        self.groups.write().extend(created);
         Ok(())
     }
 
     /// Locks the metadata rows and completes any pending rollback. Hold the guard while changing
     /// rows or inspecting the data that they refer to.
     pub(super) fn lock_rows(&self) -> Result<MutexGuard<'_, Vec<RowChange>>, Error> {
-        let mut pending_rollback = self.rows.lock().expect(LOCK_POISONED);
+        let mut pending_rollback = self.rows.lock();
         self.ensure_space_for_rows();
         self.roll_back_rows(&mut pending_rollback)?;
         Ok(pending_rollback)
@@ -351,7 +338,7 @@ impl LogDir {
         if self.is_corrupt(id) {
             self.remove_salvaged(id)?;
             self.discard(id)?;
-            self.corrupt_groups.lock().expect(LOCK_POISONED).remove(&id);
+            self.corrupt_groups.lock().remove(&id);
             return Ok(());
         }
         if self.group(id).is_err() && self.is_partly_deleted(id)? {
@@ -371,10 +358,7 @@ impl LogDir {
         for group in groups.iter().filter(|group| group.is_quarantined()) {
             self.remove_salvaged(group.log.id())?;
         }
-        let mut sealed: Vec<_> = groups
-            .iter()
-            .map(|group| group.sealed.lock().expect(LOCK_POISONED))
-            .collect();
+        let mut sealed: Vec<_> = groups.iter().map(|group| group.sealed.lock()).collect();
         let mut changes = Vec::new();
         for (id, sealed) in ids.iter().zip(&sealed) {
             changes.push((keys::group(*id), None));
@@ -389,10 +373,7 @@ impl LogDir {
         sealed.iter_mut().for_each(|sealed| sealed.deleted = true);
         // Remove the groups before their records. Otherwise a reader would report the missing
         // records as corruption.
-        self.groups
-            .write()
-            .expect(LOCK_POISONED)
-            .retain(|id, _| !ids.contains(id));
+        self.groups.write().retain(|id, _| !ids.contains(id));
         ids.iter().for_each(|id| self.cache_label(*id, None));
         drop((rows, sealed));
         // If one fails, it and the remaining groups stay partly deleted, and a retry detects that.
@@ -425,8 +406,8 @@ impl LogDir {
     pub(super) fn has_group_or_copy(&self, id: GroupId) -> bool {
         // Check the incoming copies first. A completed move adds the group before it removes the
         // copy, so this order cannot miss it.
-        let is_arriving = self.incoming.lock().expect(LOCK_POISONED).contains_key(&id);
-        is_arriving || self.groups.read().expect(LOCK_POISONED).contains_key(&id)
+        let is_arriving = self.incoming.lock().contains_key(&id);
+        is_arriving || self.groups.read().contains_key(&id)
     }
 
     /// Returns the activity counters since the directory was opened.
@@ -447,7 +428,7 @@ impl LogDir {
 
     /// Like [`LogDir::budgeted_log_bytes`], but excludes the unused part of the active segment.
     pub fn filled_log_bytes(&self) -> u64 {
-        let log = self.log.lock().expect(LOCK_POISONED);
+        let log = self.log.lock();
         let with_newest = log.bytes_in_use() + u64::from(log.position().offset);
         with_newest.saturating_sub(self.options.log.segment_bytes + self.relocated_log_bytes())
     }
@@ -472,5 +453,3 @@ impl LogDir {
         Ok(self.column_families.disk_bytes()?)
     }
 }
-
-pub(super) const LOCK_POISONED: &str = "lock poisoned";

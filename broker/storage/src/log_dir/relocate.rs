@@ -17,7 +17,7 @@
 //! once for each budget of new writes, however large it is.
 
 use super::opening::RELOCATION_FORMAT_VERSION;
-use super::{GroupStorage, LOCK_POISONED, LogDir};
+use super::{GroupStorage, LogDir};
 use crate::column_families::ColumnFamily;
 use crate::error::Error;
 use crate::group_log::TailVersion;
@@ -57,7 +57,7 @@ impl LogDir {
     }
 
     pub(super) fn relocated_log_bytes(&self) -> u64 {
-        self.relocated.lock().expect(LOCK_POISONED).values().sum()
+        self.relocated.lock().values().sum()
     }
 
     /// Relocates the tails of those of `ids` that start in the oldest segment. A busy group is left
@@ -93,7 +93,7 @@ impl LogDir {
                 Ok(Some((version, copies))) => copied.push((group, version, copies)),
                 Ok(None) | Err(Error::Log(log::Error::Full { .. })) => {}
                 Err(error) if error.is_corruption() => {
-                    group.sealed.lock().expect(LOCK_POISONED).unreadable = Some(error.clone());
+                    group.sealed.lock().unreadable = Some(error.clone());
                     report.corrupt.push((group.log.id(), error));
                 }
                 Err(error) => return Err(error),
@@ -121,14 +121,7 @@ impl LogDir {
     /// has since been deleted or rebuilt has none.
     pub fn has_unreadable_tail(&self, id: GroupId) -> bool {
         let group = self.group(id);
-        group.is_ok_and(|group| {
-            group
-                .sealed
-                .lock()
-                .expect(LOCK_POISONED)
-                .unreadable
-                .is_some()
-        })
+        group.is_ok_and(|group| group.sealed.lock().unreadable.is_some())
     }
 
     /// Durably raises the directory's format version before its first relocated entry is written.
@@ -152,7 +145,7 @@ impl LogDir {
         // Waiting is harmless until new writes need the space.
         let is_needed = self.written_bytes() >= self.options.log.segment_bytes / 4
             || self.budgeted_log_bytes() > self.options.log_limit_bytes;
-        let log = self.log.lock().expect(LOCK_POISONED);
+        let log = self.log.lock();
         let oldest = log.oldest_segment();
         let is_needed = is_needed || log.is_being_erased(oldest);
         (is_needed && oldest < log.active_segment()).then_some(oldest)
@@ -165,7 +158,7 @@ impl LogDir {
         has_space: bool,
         throttle: &mut dyn FnMut(u64),
     ) -> Result<Option<(TailVersion, Vec<RecordLocation>)>, Error> {
-        let sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let sealed = group.sealed.lock();
         if sealed.row.is_quarantined() {
             return Ok(None);
         }
@@ -186,8 +179,8 @@ impl LogDir {
             let entries = group.log.read_written(next, chunk_bytes)?;
             // Check under the log's lock, so that any write that replaces these entries, and any
             // later group with this ID, comes after the copies.
-            let mut log = self.log.lock().expect(LOCK_POISONED);
-            let sealed = group.sealed.lock().expect(LOCK_POISONED);
+            let mut log = self.log.lock();
+            let sealed = group.sealed.lock();
             if sealed.deleted || sealed.frozen || group.log.tail_version() != version {
                 return Ok(None);
             }
@@ -203,7 +196,7 @@ impl LogDir {
             // This includes the unused end of a segment that the chunk did not fit in.
             let used = (end.segment - start.segment) * segment_bytes + u64::from(end.offset)
                 - u64::from(start.offset);
-            let mut relocated = self.relocated.lock().expect(LOCK_POISONED);
+            let mut relocated = self.relocated.lock();
             *relocated.entry(end.segment).or_default() += used;
             drop((relocated, log));
             self.counters.relocated(used);
@@ -214,7 +207,7 @@ impl LogDir {
 
 impl GroupStorage {
     fn stored_checkpoint(&self) -> Checkpoint {
-        let row = &self.sealed.lock().expect(LOCK_POISONED).row;
+        let row = &self.sealed.lock().row;
         Checkpoint {
             group: self.log.id(),
             applied: row.applied,

@@ -1,8 +1,8 @@
 //! Offline changes to a group that bypass raft, for recovery tools. They are needed after a
 //! majority of replicas is lost. No broker may be running on the directory.
 
+use super::LogDir;
 use super::group::initial_row;
-use super::{LOCK_POISONED, LogDir};
 use crate::error::Error;
 use crate::keys;
 use crate::rows::GroupRow;
@@ -30,7 +30,7 @@ impl LogDir {
     /// Applies all `changes` in one durable update. The in-memory state is not updated, so the
     /// directory must be reopened afterward.
     pub fn rewrite(&self, changes: &[GroupRewrite]) -> Result<(), Error> {
-        let position = self.log.lock().expect(LOCK_POISONED).position();
+        let position = self.log.lock().position();
         let _rows = self.lock_rows()?;
         let mut rows = Vec::with_capacity(changes.len());
         for change in changes {
@@ -57,7 +57,7 @@ impl LogDir {
                 conf_state: change.conf_state.clone(),
                 applied,
                 state_machine: change.state_machine.clone(),
-                ..group.sealed.lock().expect(LOCK_POISONED).row.clone()
+                ..group.sealed.lock().row.clone()
             };
             if change.discard_entries {
                 row.next_offset = group.log.next_offset_at(last);
@@ -78,9 +78,9 @@ impl LogDir {
     /// group has sealed runs. The directory must be reopened afterward.
     pub fn reset(&self, id: GroupId) -> Result<(), Error> {
         let group = self.group(id)?;
-        let position = self.log.lock().expect(LOCK_POISONED).position();
+        let position = self.log.lock().position();
         let _rows = self.lock_rows()?;
-        if !group.sealed.lock().expect(LOCK_POISONED).runs.is_empty() {
+        if !group.sealed.lock().runs.is_empty() {
             return Err(Error::Group {
                 group: id,
                 reason: "cannot be reset because it holds records".to_owned(),
@@ -101,10 +101,10 @@ impl LogDir {
         conf_state: ConfState,
         state_machine: Bytes,
     ) -> Result<(), Error> {
-        if self.groups.read().expect(LOCK_POISONED).contains_key(&id) || self.is_corrupt(id) {
+        if self.groups.read().contains_key(&id) || self.is_corrupt(id) {
             return Err(Error::GroupExists(id));
         }
-        let position = self.log.lock().expect(LOCK_POISONED).position();
+        let position = self.log.lock().position();
         let row = GroupRow {
             hard_state: HardState {
                 term,

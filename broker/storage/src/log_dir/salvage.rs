@@ -4,7 +4,7 @@
 //! The readable record batches are concatenated in `group-<id>.salvaged` next to the segments,
 //! which is the format of a Kafka log segment. The file is removed together with the group.
 
-use super::{LOCK_POISONED, LogDir};
+use super::LogDir;
 use crate::error::Error;
 use crate::keys;
 use crate::log::{self, RecordLocation};
@@ -28,7 +28,7 @@ impl LogDir {
         let group = self.group(id)?;
         self.salvage(id, &group.log.locations())?;
         let mut rows = self.lock_rows()?;
-        let mut sealed = group.sealed.lock().expect(LOCK_POISONED);
+        let mut sealed = group.sealed.lock();
         if sealed.deleted {
             return self.remove_salvaged(id);
         }

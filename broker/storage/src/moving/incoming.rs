@@ -4,7 +4,7 @@
 use crate::column_families::{ColumnFamily, RowChange};
 use crate::error::Error;
 use crate::keys;
-use crate::log_dir::{GroupStorage, LOCK_POISONED, LogDir, finish_deletion};
+use crate::log_dir::{GroupStorage, LogDir, finish_deletion};
 use crate::rows::{MoveId, SealedRun};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
@@ -51,7 +51,7 @@ impl LogDir {
     /// Starts an incoming copy of a group, and drops any leftovers of an earlier one.
     pub fn begin_incoming(&self, id: GroupId, move_id: MoveId) -> Result<(), Error> {
         let mut rows = self.lock_rows()?;
-        let exists = self.groups.read().expect(LOCK_POISONED).contains_key(&id);
+        let exists = self.groups.read().contains_key(&id);
         if exists || self.is_corrupt(id) || self.copy_progress(id).is_some() {
             return Err(Error::GroupExists(id));
         }
@@ -72,16 +72,13 @@ impl LogDir {
             swept: true,
             group: None,
         };
-        self.incoming
-            .lock()
-            .expect(LOCK_POISONED)
-            .insert(id, arrival);
+        self.incoming.lock().insert(id, arrival);
         Ok(())
     }
 
     /// Returns the progress of a group's incoming copy, or `None` if there is none.
     pub fn copy_progress(&self, id: GroupId) -> Option<CopyProgress> {
-        let incoming = self.incoming.lock().expect(LOCK_POISONED);
+        let incoming = self.incoming.lock();
         incoming.get(&id).map(|arrival| CopyProgress {
             bytes: arrival.runs.iter().map(|run| run.bytes).sum(),
             next_offset: arrival.runs.last().map_or(Offset(0), |run| run.next_offset),
@@ -89,7 +86,7 @@ impl LogDir {
     }
 
     pub(crate) fn incoming_groups(&self) -> Vec<Arc<GroupStorage>> {
-        let incoming = self.incoming.lock().expect(LOCK_POISONED);
+        let incoming = self.incoming.lock();
         let groups = incoming
             .values()
             .filter_map(|arrival| arrival.group.clone());
@@ -175,7 +172,7 @@ impl LogDir {
         aborted: &[AbortedTransaction],
         throttle: &mut dyn FnMut(u64),
     ) -> Result<(), Error> {
-        let _placement = self.placement_lock.read().expect(LOCK_POISONED);
+        let _placement = self.placement_lock.read();
         self.sweep_incoming(id)?;
         let excluded = self.with_incoming(id, |arrival| {
             arrival.swept = false;
@@ -262,7 +259,7 @@ impl LogDir {
         id: GroupId,
         access: impl FnOnce(&mut IncomingCopy) -> T,
     ) -> Result<T, Error> {
-        let mut incoming = self.incoming.lock().expect(LOCK_POISONED);
+        let mut incoming = self.incoming.lock();
         let arrival = incoming.get_mut(&id).ok_or(Error::UnknownGroup(id))?;
         Ok(access(arrival))
     }
@@ -281,11 +278,11 @@ impl LogDir {
         ]);
         self.commit_rows(&mut rows, &changes)?;
         self.cache_label(id, None);
-        let group = self.groups.write().expect(LOCK_POISONED).remove(&id);
+        let group = self.groups.write().remove(&id);
         if let Some(group) = group {
-            group.sealed.lock().expect(LOCK_POISONED).deleted = true;
+            group.sealed.lock().deleted = true;
         }
-        self.incoming.lock().expect(LOCK_POISONED).remove(&id);
+        self.incoming.lock().remove(&id);
         finish_deletion(&*self.column_families, id)
     }
 

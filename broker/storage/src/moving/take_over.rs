@@ -6,7 +6,7 @@ use crate::column_families;
 use crate::error::Error;
 use crate::group_log::GroupLog;
 use crate::keys;
-use crate::log_dir::{GroupStartState, GroupStorage, LOCK_POISONED, LogDir, ReplicaLabel};
+use crate::log_dir::{GroupStartState, GroupStorage, LogDir, ReplicaLabel};
 use crate::rows::{GroupRow, MoveId, SealedRun};
 use crate::seal::Checkpoint;
 use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
@@ -53,7 +53,7 @@ impl LogDir {
         let result = freeze_source(from, &source, checkpoint, &copied_runs)
             .and_then(|transfer| self.receive(from, &source, checkpoint, transfer, move_id));
         if let Err(TakeOverError::CopyOutdated | TakeOverError::Aborted(_)) = &result {
-            source.sealed.lock().expect(LOCK_POISONED).frozen = false;
+            source.sealed.lock().frozen = false;
             let _ = self.with_incoming(id, |arrival| arrival.group = None);
         }
         result
@@ -69,7 +69,7 @@ impl LogDir {
     ) -> Result<GroupStartState, TakeOverError> {
         let id = checkpoint.group;
         let (row, group, batch) = {
-            let mut log = self.log.lock().expect(LOCK_POISONED);
+            let mut log = self.log.lock();
             let position = log.position();
             let row = GroupRow {
                 hard_state_from: position,
@@ -103,8 +103,8 @@ impl LogDir {
             applied: row.applied,
             state_machine: row.state_machine,
         };
-        self.groups.write().expect(LOCK_POISONED).insert(id, group);
-        self.incoming.lock().expect(LOCK_POISONED).remove(&id);
+        self.groups.write().insert(id, group);
+        self.incoming.lock().remove(&id);
         self.cache_entries(&batch);
         self.erasure.inherit(&from.erasure);
         Ok(start)
@@ -165,7 +165,7 @@ fn freeze_source(
     copied_runs: &[SealedRun],
 ) -> Result<TransferState, TakeOverError> {
     let _rows = from.lock_rows().map_err(TakeOverError::Aborted)?;
-    let mut sealed = source.sealed.lock().expect(LOCK_POISONED);
+    let mut sealed = source.sealed.lock();
     if sealed.deleted {
         return Err(TakeOverError::Aborted(Error::UnknownGroup(source.log.id())));
     }

@@ -309,14 +309,7 @@ fn records_are_resealed_after_a_failed_row_flush() {
 fn partly_recycled_overwritten_entries_are_not_corruption() {
     let harness = Harness::new();
     harness.create(&[1]);
-    let oldest = |harness: &Harness| {
-        harness
-            .log_dir
-            .log
-            .lock()
-            .expect("lock poisoned")
-            .oldest_segment()
-    };
+    let oldest = |harness: &Harness| harness.log_dir.log.lock().oldest_segment();
     let first = oldest(&harness);
     // Entries 2 and 3 fill a segment, so entry 4 is in the next one. Then a new leader overwrites
     // everything after entry 1.

@@ -1,8 +1,8 @@
 //! Group-commit linger: decides whether a small commit group waits for more writes before it is
 //! written.
 
-use super::{LOCK_POISONED, Queue, Shared};
-use std::sync::MutexGuard;
+use super::{Queue, Shared};
+use parking_lot::MutexGuard;
 use std::time::{Duration, Instant};
 
 /// From this size on, write time grows with the size of a commit group, so lingering gains nothing.
@@ -54,10 +54,7 @@ impl Linger {
             if left.is_zero() {
                 break;
             }
-            (queue, _) = shared
-                .changed
-                .wait_timeout(queue, left)
-                .expect(LOCK_POISONED);
+            shared.changed.wait_for(&mut queue, left);
         }
         queue.awaited_bytes = 0;
         let was_productive = (queue.bytes() - before) * 2 >= expected - before;

@@ -19,10 +19,11 @@ use super::log;
 use super::log_dir::LogDir;
 use millrace_common::injected;
 use millrace_common::ports::{GroupId, GroupWrite, LogStore};
+use parking_lot::{Condvar, Mutex};
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::mpsc::channel;
-use std::sync::{Arc, Condvar, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
@@ -191,7 +192,7 @@ impl LogThread {
     /// Returns how long the current write has been in progress. This is the only sign of a hung
     /// disk.
     pub fn current_write_duration(&self) -> Duration {
-        let since = self.shared.in_flight.lock().expect(LOCK_POISONED).since;
+        let since = self.shared.in_flight.lock().since;
         since.map_or(Duration::ZERO, |since| since.elapsed())
     }
 
@@ -206,7 +207,7 @@ impl LogThread {
                 let _ = done.send(());
             }),
         };
-        let mut queue = self.shared.queue.lock().expect(LOCK_POISONED);
+        let mut queue = self.shared.queue.lock();
         queue.batches.push_back(batch);
         drop(queue);
         self.shared.changed.notify_all();
@@ -223,12 +224,12 @@ impl LogThread {
 
 impl Drop for LogThread {
     fn drop(&mut self) {
-        self.shared.queue.lock().expect(LOCK_POISONED).stopping = true;
+        self.shared.queue.lock().stopping = true;
         self.shared.changed.notify_all();
         if let Some(thread) = self.writes.take() {
             let _ = thread.join();
         }
-        self.shared.queue.lock().expect(LOCK_POISONED).writer_exited = true;
+        self.shared.queue.lock().writer_exited = true;
         self.shared.written.notify_all();
         if let Some(thread) = self.syncs.take() {
             let _ = thread.join();
@@ -248,7 +249,7 @@ impl LogStore for Submitter {
             bytes,
             completion: self.completion.clone(),
         };
-        let mut queue = self.shared.queue.lock().expect(LOCK_POISONED);
+        let mut queue = self.shared.queue.lock();
         queue.batches.push_back(batch);
         let should_wake = queue.should_write() && queue.bytes() >= queue.awaited_bytes;
         drop(queue);
@@ -257,8 +258,6 @@ impl LogStore for Submitter {
         }
     }
 }
-
-const LOCK_POISONED: &str = "lock poisoned";
 
 /// The main loop of the log thread.
 fn write_queued(shared: &Shared) {
@@ -275,9 +274,9 @@ fn write_queued(shared: &Shared) {
         if group.bytes < LARGE_GROUP_BYTES {
             finish(shared, group);
         } else {
-            let mut queue = shared.queue.lock().expect(LOCK_POISONED);
+            let mut queue = shared.queue.lock();
             while queue.written.is_some() {
-                queue = shared.changed.wait(queue).expect(LOCK_POISONED);
+                shared.changed.wait(&mut queue);
             }
             queue.written = Some(group);
             drop(queue);
@@ -289,14 +288,14 @@ fn write_queued(shared: &Shared) {
 
 /// The main loop of the sync thread, which syncs the large commit groups and the end marker.
 fn sync_written(shared: &Shared) {
-    let mut queue = shared.queue.lock().expect(LOCK_POISONED);
+    let mut queue = shared.queue.lock();
     loop {
         if let Some(group) = queue.written.take() {
             queue.is_syncing = true;
             drop(queue);
             shared.changed.notify_all();
             finish(shared, group);
-            queue = shared.queue.lock().expect(LOCK_POISONED);
+            queue = shared.queue.lock();
             queue.is_syncing = false;
             shared.changed.notify_all();
         } else if queue.writer_exited {
@@ -304,15 +303,11 @@ fn sync_written(shared: &Shared) {
             sync_end_marker(shared);
             return;
         } else {
-            let (guard, timeout) = shared
-                .written
-                .wait_timeout(queue, END_MARKER_SYNC_DELAY)
-                .expect(LOCK_POISONED);
-            queue = guard;
+            let timeout = shared.written.wait_for(&mut queue, END_MARKER_SYNC_DELAY);
             if timeout.timed_out() && queue.written.is_none() {
                 drop(queue);
                 sync_end_marker(shared);
-                queue = shared.queue.lock().expect(LOCK_POISONED);
+                queue = shared.queue.lock();
             }
         }
     }
@@ -357,13 +352,13 @@ fn sync(log_dir: &LogDir) -> Result<(), Error> {
 
 impl Shared {
     fn begin(&self) {
-        let mut in_flight = self.in_flight.lock().expect(LOCK_POISONED);
+        let mut in_flight = self.in_flight.lock();
         in_flight.groups += 1;
         in_flight.since.get_or_insert_with(Instant::now);
     }
 
     fn end(&self) {
-        let mut in_flight = self.in_flight.lock().expect(LOCK_POISONED);
+        let mut in_flight = self.in_flight.lock();
         in_flight.groups -= 1;
         in_flight.since = (in_flight.groups > 0).then(Instant::now);
     }
@@ -373,7 +368,7 @@ impl Shared {
             return;
         }
         tracing::error!(%error, "log directory failed, its partitions go offline");
-        let on_failure = self.on_failure.lock().expect(LOCK_POISONED).take();
+        let on_failure = self.on_failure.lock().take();
         if let Some(on_failure) = on_failure {
             on_failure(error);
         }
@@ -397,21 +392,19 @@ impl Queue {
 /// Waits for queued batches and takes up to [`MAX_COMMIT_GROUP_BYTES`] of them. Returns `None` when
 /// stopping with an empty queue.
 fn next_group(shared: &Shared, linger: &mut Linger) -> Option<CommitGroup> {
-    let mut queue = shared.queue.lock().expect(LOCK_POISONED);
+    let mut queue = shared.queue.lock();
     let (since, expected) = (Instant::now(), linger.last_group_bytes + queue.bytes());
     while !queue.should_write() {
         if queue.stopping && queue.batches.is_empty() {
             return None;
         }
-        let (guard, timeout) = shared
+        let timeout = shared
             .changed
-            .wait_timeout(queue, FREE_SPACE_CHECK_INTERVAL)
-            .expect(LOCK_POISONED);
-        queue = guard;
+            .wait_for(&mut queue, FREE_SPACE_CHECK_INTERVAL);
         if timeout.timed_out() && queue.batches.is_empty() {
             drop(queue);
             shared.log_dir.refresh_free_space();
-            queue = shared.queue.lock().expect(LOCK_POISONED);
+            queue = shared.queue.lock();
         }
     }
     queue = linger.wait_for_more(shared, queue, expected, since);
@@ -438,7 +431,7 @@ fn write(shared: &Shared, writes: &[(GroupId, GroupWrite)]) -> Result<(), Error>
             // Nothing was written. Retry until space is available, and acknowledge nothing in the
             // meantime.
             Err(Error::Log(error @ log::Error::Full { .. })) => {
-                if shared.queue.lock().expect(LOCK_POISONED).stopping {
+                if shared.queue.lock().stopping {
                     return Err(Error::Log(error));
                 }
                 shared.log_dir.ensure_space_for_segment();
@@ -463,10 +456,7 @@ fn stall(shared: &Shared, bytes: usize) {
         return;
     }
     let started = Instant::now();
-    while must_wait()
-        && started.elapsed() < MAX_STALL
-        && !shared.queue.lock().expect(LOCK_POISONED).stopping
-    {
+    while must_wait() && started.elapsed() < MAX_STALL && !shared.queue.lock().stopping {
         std::thread::sleep(STALL_POLL_INTERVAL);
     }
     log_dir.counters.stalled(started.elapsed());

@@ -5,9 +5,10 @@ use crate::address::Address;
 use crate::{ClientConfig, Error};
 use bytes::{Buf, Bytes, BytesMut};
 use millrace_wire::{ApiKey, FrameParts, frame};
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::VecDeque;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::{Notify, mpsc, oneshot};
@@ -50,7 +51,7 @@ struct InFlightQueue {
 
 impl InFlightQueue {
     fn queue(&self) -> MutexGuard<'_, VecDeque<InFlightRequest>> {
-        self.queue.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queue.lock()
     }
 }
 

@@ -27,9 +27,10 @@ use crate::{Client, Error, Metadata, TopicPartition};
 use bytes::Bytes;
 use foldhash::HashMap;
 use millrace_wire::record::{Headers, Record};
+use parking_lot::{Mutex, MutexGuard};
 use partitioner::StickyPartitioner;
 use queue::{PartitionQueue, PushResult};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
@@ -184,7 +185,7 @@ struct Queues {
 
 impl Shared {
     fn queues(&self) -> MutexGuard<'_, Queues> {
-        self.queues.lock().unwrap_or_else(PoisonError::into_inner)
+        self.queues.lock()
     }
 }
 

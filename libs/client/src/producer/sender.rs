@@ -60,7 +60,7 @@ struct Sender {
     identity: Option<ProducerIdentity>,
     brokers: HashMap<i32, mpsc::Sender<ProduceJob>>,
     /// The number of in-flight requests per broker.
-    in_flight: Arc<std::sync::Mutex<HashMap<i32, usize>>>,
+    in_flight: Arc<parking_lot::Mutex<HashMap<i32, usize>>>,
     refresh_at: Instant,
     /// The number of consecutive failed attempts to add partitions to the transaction.
     add_failures: u32,
@@ -197,10 +197,7 @@ impl Sender {
         }
         // Oldest first, so that no partition starves when requests are full.
         ready.sort_by_key(|(since, _)| *since);
-        let mut in_flight = self
-            .in_flight
-            .lock()
-            .unwrap_or_else(|poisoned| poisoned.into_inner());
+        let mut in_flight = self.in_flight.lock();
         let mut request_bytes: HashMap<i32, usize> = HashMap::new();
         for (_, partition) in ready {
             let Some(leader) = metadata.leader(&partition.topic, partition.partition) else {
@@ -390,7 +387,7 @@ fn spawn_refresh(shared: &Arc<Shared>, topics: BTreeSet<Arc<str>>) {
 struct BrokerSender {
     broker: i32,
     shared: Arc<Shared>,
-    in_flight: Arc<std::sync::Mutex<HashMap<i32, usize>>>,
+    in_flight: Arc<parking_lot::Mutex<HashMap<i32, usize>>>,
 }
 
 /// A sent batch, with its encoded bytes kept for a retry.
@@ -528,10 +525,7 @@ impl BrokerSender {
 
     fn finish(&self, sent: Vec<SentBatch>, response: Result<Option<ProduceResponse>, Error>) {
         {
-            let mut in_flight = self
-                .in_flight
-                .lock()
-                .unwrap_or_else(|poisoned| poisoned.into_inner());
+            let mut in_flight = self.in_flight.lock();
             if let Some(count) = in_flight.get_mut(&self.broker) {
                 *count = count.saturating_sub(1);
             }

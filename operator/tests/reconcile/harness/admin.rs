@@ -2,9 +2,10 @@
 
 use millrace_operator::clients::AdminResponse;
 use millrace_operator::http::Error;
+use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The response for each path. At first the partitions are healthy, and all other requests fail.
 #[derive(Clone)]
@@ -21,7 +22,7 @@ impl Default for FakeAdmin {
 impl FakeAdmin {
     /// Sets the body, or the HTTP status of an error.
     pub fn set(&self, path: &'static str, response: Result<Value, u16>) {
-        self.0.lock().expect("no panic").insert(path, response);
+        self.0.lock().insert(path, response);
     }
 
     /// Puts partitions of `orders` in one list of `/cluster-health`, and empties the rest.
@@ -40,13 +41,7 @@ impl FakeAdmin {
 
     pub fn get(&self, target: &str) -> AdminResponse {
         let path = target.split('?').next().unwrap_or_default();
-        let response = self
-            .0
-            .lock()
-            .expect("no panic")
-            .get(path)
-            .cloned()
-            .unwrap_or(Err(503));
+        let response = self.0.lock().get(path).cloned().unwrap_or(Err(503));
         let body = "starting: waiting for the quorum".to_owned();
         Box::pin(async move { response.map_err(|status| Error::Status { status, body }) })
     }

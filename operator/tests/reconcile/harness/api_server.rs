@@ -5,10 +5,11 @@ use super::store::{ApiResult, Key, NAMESPACE, Store};
 use axum::body::Body;
 use axum::http::{Method, Request, Response, StatusCode, header};
 use futures_util::stream;
+use parking_lot::{Mutex, MutexGuard};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use tokio::sync::watch;
 
 #[derive(Clone, Copy, Debug)]
@@ -60,7 +61,7 @@ impl FakeApiServer {
     }
 
     pub fn lock(&self) -> MutexGuard<'_, ServerState> {
-        self.0.lock().expect("the server has not panicked")
+        self.0.lock()
     }
 
     /// Calls `choose_fault` for every request from now on.

@@ -8,12 +8,12 @@ use super::settings::{RegistrySettings, SchemaChoice};
 use super::{ConvertError, avro, json_schema, protobuf};
 use crate::data::{Data, Schema};
 use crate::error::Error;
-use crate::task::lock;
 use bytes::Bytes;
 use millrace_schema::{Format, framing};
+use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::hash::Hash;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// A cache is emptied when it exceeds one of these. The size is that of the schemas' texts.
 const MAX_CACHED_SCHEMAS: usize = 256;
@@ -134,11 +134,11 @@ impl RegistryConverter {
             if self.of_batch.contains_key(&id) {
                 continue;
             }
-            let cached = lock(&self.by_id).schemas.get(&id).cloned();
+            let cached = self.by_id.lock().schemas.get(&id).cloned();
             let schema = match cached {
                 Some(schema) => Ok(schema),
                 None => match self.client()?.by_id(id).await {
-                    Ok(registered) => lock(&self.by_id).load(id, self.format, registered),
+                    Ok(registered) => self.by_id.lock().load(id, self.format, registered),
                     Err(ConvertError::Record(why) | ConvertError::NotFound(why)) => Err(why),
                     Err(ConvertError::Task(error)) => return Err(error),
                 },

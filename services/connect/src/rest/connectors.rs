@@ -3,7 +3,6 @@
 use super::{Api, ApiError, Body, Reply, Shared, VERSION};
 use crate::files::{self, NewConnector};
 use crate::settings::RawConfig;
-use crate::task::lock;
 use crate::worker::{Connector, Editor, MAX_CONNECTORS, TargetState, Task};
 use axum::Json;
 use axum::extract::{Path, Query, State};
@@ -230,12 +229,12 @@ pub async fn restart_task(
 }
 
 pub async fn topics(State(api): Shared, Path(name): Path<String>) -> Reply {
-    let topics = lock(&api.find(&name)?.topics).clone();
+    let topics = api.find(&name)?.topics.lock().clone();
     Ok(Json(json!({ name: { "topics": topics } })))
 }
 
 pub async fn reset_topics(State(api): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
-    lock(&api.find(&name)?.topics).clear();
+    api.find(&name)?.topics.lock().clear();
     Ok(StatusCode::ACCEPTED)
 }
 

@@ -5,7 +5,6 @@ use millrace_connect::converter::{ConvertError, Converter};
 use millrace_connect::data::{Data, Type, Value};
 use millrace_connect::error::Error;
 use millrace_connect::settings::RawConfig;
-use millrace_connect::task::lock;
 use millrace_schema::framing;
 
 fn one(id: i32) -> Bytes {
@@ -33,7 +32,7 @@ async fn only_the_registrys_verdict_makes_a_record_bad() {
         (404, r#"{"error_code":40403}"#, "bad record", "fail"),
         (409, r#"{"error_code":409}"#, "bad record", "bad record"),
     ] {
-        lock(&registry.state).failure = Some((status, body));
+        registry.state.lock().failure = Some((status, body));
         let mut converter = registry.converter(AVRO, "");
         let outcome = match converter.prepare([one(0)].iter()).await {
             Err(Error::Retriable(_)) => "retry",
@@ -98,7 +97,7 @@ async fn known_ids_outlive_a_reconnection_and_unknown_ids_are_looked_up_again() 
     assert!(decode(&mut converter, one(0)).await.is_err());
     registry.add("t", "AVRO", "'int'", &[]);
     assert_eq!(decode(&mut converter, one(0)).await, Ok(number()));
-    lock(&registry.state).failure = Some((503, ""));
+    registry.state.lock().failure = Some((503, ""));
     assert_eq!(decode(&mut converter.clone(), one(0)).await, Ok(number()));
 }
 
@@ -116,10 +115,10 @@ async fn batch_may_have_more_schemas_than_the_cache() {
             .iter()
             .all(|it| converter.decode(Some(it)) == Ok(number()))
     );
-    assert_eq!(lock(&registry.state).requests.len(), 300);
+    assert_eq!(registry.state.lock().requests.len(), 300);
     decode(&mut converter, one(0)).await.expect("valid");
     assert_eq!(
-        lock(&registry.state).requests.len(),
+        registry.state.lock().requests.len(),
         301,
         "the first one has been evicted"
     );
@@ -128,7 +127,7 @@ async fn batch_may_have_more_schemas_than_the_cache() {
 #[tokio::test]
 async fn next_url_is_tried_and_credentials_are_sent() {
     let (down, registry) = (FakeRegistry::start().await, FakeRegistry::start().await);
-    lock(&down.state).failure = Some((503, ""));
+    down.state.lock().failure = Some((503, ""));
     registry.add("t", "AVRO", "'int'", &[]);
     let with_login = registry.url.replace("//", "//a:b%3Ac@");
     for (settings, expected) in [
@@ -147,7 +146,7 @@ async fn next_url_is_tried_and_credentials_are_sent() {
             .await
             .expect("valid");
         assert_eq!(
-            lock(&registry.state).requests.pop().as_deref(),
+            registry.state.lock().requests.pop().as_deref(),
             Some(expected)
         );
     }
@@ -171,7 +170,7 @@ async fn workers_login_is_used_only_with_the_workers_url() {
             .await
             .expect("valid");
         assert_eq!(
-            lock(&registry.state).requests.pop().as_deref(),
+            registry.state.lock().requests.pop().as_deref(),
             Some(expected)
         );
     }

@@ -4,9 +4,9 @@ use axum::extract::State;
 use axum::http::{HeaderMap, Method, StatusCode, Uri};
 use millrace_connect::converter::Converter;
 use millrace_connect::settings::RawConfig;
-use millrace_connect::task::lock;
+use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 #[derive(Default)]
 pub struct FakeState {
@@ -43,7 +43,7 @@ impl FakeRegistry {
         let references = Vec::from_iter(references.iter().map(reference));
         let text = text.replace('\'', "\"");
         let body = json!({"schemaType": format, "schema": text, "references": references});
-        let schemas = &mut lock(&self.state).schemas;
+        let schemas = &mut self.state.lock().schemas;
         schemas.push((subject.to_owned(), body));
         schemas.len() as i32 - 1
     }
@@ -70,7 +70,7 @@ async fn respond(
     headers: HeaderMap,
     body: String,
 ) -> (StatusCode, String) {
-    let mut state = lock(&state);
+    let mut state = state.lock();
     let authorization = headers.get("authorization").and_then(|it| it.to_str().ok());
     state
         .requests

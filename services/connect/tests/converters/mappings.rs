@@ -1,7 +1,6 @@
 use crate::fake_registry::FakeRegistry;
 use crate::{AVRO, JSON_SCHEMA, PROTOBUF, decode, parse, readable};
 use millrace_connect::data::{Data, Schema, Type, Value};
-use millrace_connect::task::lock;
 use millrace_schema::{Dependency, framing};
 
 const LATEST: &str = "auto.register.schemas=false use.latest.version=true";
@@ -314,8 +313,8 @@ async fn struct_survives_a_round_trip_in_every_format() {
         let mut converter = registry.converter(class, "");
         let bytes = converter.encode("orders", &data).await.expect(class);
         assert_eq!(converter.encode("orders", &data).await.expect(class), bytes);
-        assert_eq!(lock(&registry.state).requests.len(), 1);
-        assert_eq!(lock(&registry.state).schemas[0].0, "orders-value");
+        assert_eq!(registry.state.lock().requests.len(), 1);
+        assert_eq!(registry.state.lock().schemas[0].0, "orders-value");
         let read = decode(&mut converter, bytes.expect("not null"))
             .await
             .expect(class);

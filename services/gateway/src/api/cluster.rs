@@ -5,7 +5,6 @@ use crate::auth::Caller;
 use crate::error::{Result, unless_denied};
 use crate::history::Sample;
 use crate::http::Routes;
-use crate::lock;
 use axum::Json;
 use futures_util::{StreamExt as _, stream};
 use millrace_client::admin::{AclOperation, BalancerDescription, BrokerState, LogDir};
@@ -235,7 +234,7 @@ async fn describe_rebalancing(
 
 async fn metrics(caller: Caller) -> Result<Json<MetricsHistory>> {
     caller.require_on_cluster(AclOperation::Describe).await?;
-    let (config, history) = (&caller.gateway.config, lock(&caller.gateway.history));
+    let (config, history) = (&caller.gateway.config, caller.gateway.history.lock());
     Ok(Json(MetricsHistory {
         is_configured: !config.scrape_urls.is_empty(),
         interval_ms: config.scrape_interval.as_millis() as u64,

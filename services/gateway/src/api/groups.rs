@@ -6,7 +6,6 @@ use crate::error::{ApiError, Result};
 use crate::groups::{PartitionLag, find_group, lags, total_lag};
 use crate::history::LagSample;
 use crate::http::{Body, Name, NoContent, PathParams, Routes};
-use crate::lock;
 use crate::records::{find_partition, find_topic, list_all_offsets};
 use axum::Json;
 use futures_util::{StreamExt as _, stream};
@@ -192,7 +191,7 @@ async fn lag_history(caller: Caller, path: PathParams) -> Result<Json<LagHistory
         let partition = metadata.partition(&tp.topic, tp.partition);
         partition.is_some_and(|it| it.replicas.contains(&group.coordinator.broker))
     });
-    let mut history = lock(&caller.gateway.history);
+    let mut history = caller.gateway.history.lock();
     let lag = lags.iter().filter_map(PartitionLag::lag).sum();
     Ok(Json(LagHistory {
         is_configured: !config.scrape_urls.is_empty(),

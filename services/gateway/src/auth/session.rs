@@ -7,14 +7,15 @@
 use super::Credentials;
 use crate::config::Config;
 use crate::error::{ApiError, Result};
-use crate::{lock, now_ms};
+use crate::now_ms;
 use axum::http::StatusCode;
 use millrace_client::admin::{AclOperation, AuthorizedOperations};
 use millrace_client::producer::{Producer, ProducerConfig};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicSelection};
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
@@ -102,7 +103,7 @@ impl Sessions {
     }
 
     fn slot(&self, fingerprint: String) -> Arc<Slot> {
-        let mut slots = lock(&self.slots);
+        let mut slots = self.slots.lock();
         if slots.len() >= MAX_SESSIONS && !slots.contains_key(&fingerprint) {
             // Slots without a session go first, so that failed logins do not close valid sessions.
             let has_session = |slot: &Slot| slot.try_lock().is_ok_and(|slot| slot.is_some());
@@ -144,14 +145,14 @@ impl Sessions {
 
     /// Closes idle sessions, and forgets failed logins.
     pub fn sweep(&self) {
-        lock(&self.slots).retain(|_, (used_at, slot)| {
+        self.slots.lock().retain(|_, (used_at, slot)| {
             let has_session = slot.try_lock().is_ok_and(|slot| slot.is_some());
             Arc::strong_count(slot) > 1 || (has_session && used_at.elapsed() < IDLE_TIMEOUT)
         });
     }
 
     pub fn count(&self) -> usize {
-        lock(&self.slots).len()
+        self.slots.lock().len()
     }
 }
 
@@ -165,7 +166,7 @@ impl Session {
     }
 
     pub fn producer(&self) -> Result<Arc<Producer>> {
-        let mut slot = lock(&self.producer);
+        let mut slot = self.producer.lock();
         if let Some(producer) = &*slot {
             return Ok(producer.clone());
         }
@@ -187,17 +188,19 @@ impl Session {
 
     /// Makes later requests use a new producer, because some errors leave one unusable.
     pub fn discard_producer(&self, failed: &Arc<Producer>) {
-        lock(&self.producer).take_if(|current| Arc::ptr_eq(current, failed));
+        self.producer
+            .lock()
+            .take_if(|current| Arc::ptr_eq(current, failed));
     }
 
     /// Returns a client whose connections no other request uses.
     pub fn take_fetch_client(&self) -> Client {
-        let idle = lock(&self.idle_fetch_clients).pop();
+        let idle = self.idle_fetch_clients.lock().pop();
         idle.unwrap_or_else(|| Client::new(self.admin.config().clone()))
     }
 
     pub fn return_fetch_client(&self, client: Client) {
-        let mut idle = lock(&self.idle_fetch_clients);
+        let mut idle = self.idle_fetch_clients.lock();
         if idle.len() < MAX_IDLE_FETCH_CLIENTS {
             idle.push(client);
         }
@@ -237,12 +240,12 @@ impl Session {
     }
 
     fn cached(&self, topic: Option<&str>) -> Option<Option<AuthorizedOperations>> {
-        let (at, operations) = *lock(&self.permissions).get(&topic.map(str::to_owned))?;
+        let (at, operations) = *self.permissions.lock().get(&topic.map(str::to_owned))?;
         (at.elapsed() < PERMISSION_LIFETIME).then_some(operations)
     }
 
     fn remember(&self, topic: Option<&str>, operations: Option<AuthorizedOperations>) {
-        let mut permissions = lock(&self.permissions);
+        let mut permissions = self.permissions.lock();
         if permissions.len() >= MAX_CACHED_PERMISSIONS {
             permissions.clear();
         }

@@ -5,17 +5,18 @@
 //! inside the user's network. Browsers label such requests with `Sec-Fetch-Site` or `Origin`. With
 //! DNS rebinding they appear to be same-origin, but their `Host` is the attacker's name.
 
+use crate::Gateway;
 use crate::config::Config;
 use crate::error::{ApiError, Result};
-use crate::{Gateway, lock};
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::header::{self, AsHeaderName};
 use axum::http::{Extensions, HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
+use parking_lot::Mutex;
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
 
@@ -49,7 +50,9 @@ impl RequestContext {
     pub fn set_cookie(&self, cookie: String) {
         let is_https = self.base_url.starts_with("https:");
         let secure = if is_https { "; Secure" } else { "" };
-        lock(&self.cookies).push(format!("{cookie}; Path=/; HttpOnly{secure}"));
+        self.cookies
+            .lock()
+            .push(format!("{cookie}; Path=/; HttpOnly{secure}"));
     }
 }
 
@@ -98,7 +101,7 @@ async fn handle(
         let challenge = HeaderValue::from_static("Basic realm=\"Millrace\", charset=\"UTF-8\"");
         headers.insert(header::WWW_AUTHENTICATE, challenge);
     }
-    let cookies = std::mem::take(&mut *lock(&context.cookies));
+    let cookies = std::mem::take(&mut *context.cookies.lock());
     for cookie in cookies.into_iter().filter_map(|it| it.try_into().ok()) {
         headers.append(header::SET_COOKIE, cookie);
     }

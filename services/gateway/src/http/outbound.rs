@@ -1,12 +1,12 @@
 //! HTTP requests to other servers. Their URLs come from the configuration, never from a caller.
 
-use crate::lock;
 use anyhow::{Context as _, ensure};
 use millrace_tls::ClientTlsSettings;
+use parking_lot::Mutex;
 use reqwest::{Client, ClientBuilder, Method, RequestBuilder, Url};
 use std::collections::HashMap;
 use std::net::SocketAddr;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -60,7 +60,7 @@ impl Outbound {
         // A dual-stack server has two addresses, and must be counted once.
         let is_ipv4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
         let servers = addresses.iter().filter(|it| it.is_ipv4() == is_ipv4);
-        let mut pinned = lock(&self.pinned);
+        let mut pinned = self.pinned.lock();
         if pinned.len() > MAX_CLIENTS {
             pinned.clear();
         }

@@ -18,7 +18,7 @@ pub(crate) use local::LocalHistory;
 
 use super::Quorum;
 use crate::connections::dispatcher::{ANNOUNCE_HISTORY, encode};
-use crate::context::{Context, lock};
+use crate::context::Context;
 use local::ReplicaContents;
 use millrace_common::clock;
 use millrace_common::ports::PeerId;
@@ -89,7 +89,7 @@ fn is_registered(image: &MetadataImage, replica: PeerId) -> bool {
 impl Context {
     /// Returns the ID of this broker's history, which it learns before it receives any metadata.
     pub(crate) fn history_id(&self) -> u64 {
-        let history = lock(&self.history).history;
+        let history = self.history.lock().history;
         history.unwrap_or(History::UNRECORDED).id
     }
 }
@@ -116,12 +116,12 @@ impl Quorum {
                 ReplicaContents::Used
             }
         });
-        lock(&self.context.history).load(contents)
+        self.context.history.lock().load(contents)
     }
 
     /// Starts a history. Returns false if this broker has met an existing cluster and must join it.
     pub(super) fn bootstrap_history(&self) -> Result<bool, HistoryError> {
-        let may_bootstrap = lock(&self.context.history).bootstrap(clock::now_ms())?;
+        let may_bootstrap = self.context.history.lock().bootstrap(clock::now_ms())?;
         self.announce_history();
         Ok(may_bootstrap)
     }
@@ -129,7 +129,7 @@ impl Quorum {
     /// Returns this broker's claim, or `None` if it belongs to no history yet.
     pub(crate) fn history_claim(&self) -> Option<HistoryClaim> {
         let image = self.context.metadata.get()?.image();
-        let local = lock(&self.context.history);
+        let local = self.context.history.lock();
         let history = local.history?;
         let mut fenced_replicas = Vec::new();
         if history.bootstrapped_at_ms.is_none() {
@@ -152,7 +152,7 @@ impl Quorum {
         broker: BrokerId,
         claim: &HistoryClaim,
     ) -> Result<(), String> {
-        let accepted = lock(&self.context.history).accept(claim);
+        let accepted = self.context.history.lock().accept(claim);
         let replica = self.context.metadata_replica;
         if accepted.is_err() && claim.fenced_replicas.contains(&replica) {
             self.on_fenced_notice(broker, replica);
@@ -190,7 +190,7 @@ impl Quorum {
     /// Stops this broker if its cluster was bootstrapped by mistake. The broker must have
     /// registered, so that `image` is up to date.
     pub(super) fn stop_if_bootstrapped_twice(&self, image: &MetadataImage) {
-        let Some(older) = lock(&self.context.history).older_claim.take() else {
+        let Some(older) = self.context.history.lock().older_claim.take() else {
             return;
         };
         // A current or former member that has lost its history file is not another cluster.
@@ -199,7 +199,7 @@ impl Quorum {
         if is_member || !must_stop(image.brokers.len(), older.brokers) {
             return;
         }
-        if let Err(error) = lock(&self.context.history).reject() {
+        if let Err(error) = self.context.history.lock().reject() {
             tracing::warn!(%error, "cannot record that the cluster was bootstrapped twice");
         }
         if let Some(engine) = self.context.engine() {

@@ -15,10 +15,11 @@ use millrace_replica::{
     Engine, EngineOptions, Network, PartitionHandle, RaftTransport, ReplicaSpec, SharedNetwork,
 };
 use millrace_rpc::RpcError;
+use parking_lot::Mutex;
 use raft::eraftpb::Message;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 use tempfile::TempDir;
 use tokio::runtime::Runtime;
@@ -28,7 +29,6 @@ use tokio_util::task::TaskTracker;
 
 pub const BROKERS: [BrokerId; 3] = [0, 1, 2];
 pub const GROUP: GroupId = GroupId(1);
-const LOCK: &str = "the lock is not poisoned";
 
 /// A fault injected into a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,29 +73,29 @@ pub struct TestNetwork {
 
 impl TestNetwork {
     fn node(&self, broker: BrokerId) -> Option<Node> {
-        self.nodes.lock().expect(LOCK).get(&broker).cloned()
+        self.nodes.lock().get(&broker).cloned()
     }
 
     pub fn set_mode(&self, mode: SnapshotMode) {
-        *self.mode.lock().expect(LOCK) = mode;
+        *self.mode.lock() = mode;
     }
 
     pub fn inject(&self, fault: impl FnMut(&Chunk) -> ChunkFault + Send + 'static) {
-        *self.fault.lock().expect(LOCK) = Box::new(fault);
+        *self.fault.lock() = Box::new(fault);
     }
 
     /// Returns the chunks that received a response, in order.
     pub fn chunks(&self) -> Vec<(Chunk, TransferResponse)> {
-        self.chunks.lock().expect(LOCK).clone()
+        self.chunks.lock().clone()
     }
 
     pub fn held(&self) -> usize {
-        self.held.lock().expect(LOCK).len()
+        self.held.lock().len()
     }
 
     /// Returns the sender of the first held chunk, which may no longer be the leader.
     pub fn held_sender(&self) -> BrokerId {
-        self.held.lock().expect(LOCK)[0]
+        self.held.lock()[0]
     }
 
     pub fn release(&self) {
@@ -114,7 +114,7 @@ impl TestNetwork {
     ) -> Result<Bytes, RpcError> {
         let (decoded, _) = TransferRequest::decode(request.clone()).expect("the request decodes");
         if let TransferRequest::Chunk(chunk) = &decoded {
-            let fault = (self.fault.lock().expect(LOCK))(chunk);
+            let fault = (self.fault.lock())(chunk);
             match fault {
                 ChunkFault::None => {}
                 ChunkFault::Lost => return Err(RpcError::ConnectionLost),
@@ -124,7 +124,7 @@ impl TestNetwork {
                     request = changed.into();
                 }
                 ChunkFault::Held => {
-                    self.held.lock().expect(LOCK).push(from);
+                    self.held.lock().push(from);
                     let _ = self.released.acquire().await;
                 }
             }
@@ -133,7 +133,7 @@ impl TestNetwork {
         let response = node.snapshot_transfer.handle_request(from, request).await;
         if let TransferRequest::Chunk(chunk) = decoded {
             let reply = TransferResponse::decode(&response).expect("a reply");
-            self.chunks.lock().expect(LOCK).push((chunk, reply));
+            self.chunks.lock().push((chunk, reply));
         }
         Ok(response)
     }
@@ -141,7 +141,7 @@ impl TestNetwork {
     /// Delivers a snapshot immediately and reports the result to the sender.
     fn post(&self, from: BrokerId, to: BrokerId, group: GroupId, message: Message) {
         let peer = message.to;
-        let mode = *self.mode.lock().expect(LOCK);
+        let mode = *self.mode.lock();
         let node = self.node(to);
         let is_delivered = node.is_some();
         match node {
@@ -197,7 +197,7 @@ impl Transport for InProcessRaftTransport {
                 }
                 continue;
             }
-            let mode = *self.net.mode.lock().expect(LOCK);
+            let mode = *self.net.mode.lock();
             match mode {
                 SnapshotMode::Transfer => {
                     if let Some(node) = self.net.node(self.me) {
@@ -364,7 +364,7 @@ impl Harness {
             snapshot_transfer,
             stop,
         };
-        self.net.nodes.lock().expect(LOCK).insert(broker, node);
+        self.net.nodes.lock().insert(broker, node);
         self.engines.insert(broker, engine.clone());
         engine
     }
@@ -381,7 +381,7 @@ impl Harness {
     }
 
     pub fn stop(&mut self, broker: BrokerId) {
-        let node = self.net.nodes.lock().expect(LOCK).remove(&broker);
+        let node = self.net.nodes.lock().remove(&broker);
         if let Some(node) = node {
             node.stop.cancel();
         }

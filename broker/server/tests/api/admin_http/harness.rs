@@ -18,9 +18,10 @@ use millrace_wire::messages::{
     StrBytes, TopicName,
 };
 use millrace_wire::{ApiKey, BatchBuilder, BatchSettings, decode_response, encode_request};
+use parking_lot::Mutex;
 use std::io::Write;
 use std::net::SocketAddr;
-use std::sync::{Mutex, OnceLock, PoisonError};
+use std::sync::OnceLock;
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -125,10 +126,7 @@ struct CaptureWriter;
 
 impl Write for CaptureWriter {
     fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        CAPTURED_LOG
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .extend_from_slice(bytes);
+        CAPTURED_LOG.lock().extend_from_slice(bytes);
         Ok(bytes.len())
     }
 
@@ -156,10 +154,7 @@ fn log_filter() -> LogFilter {
 }
 
 pub fn captured_log() -> String {
-    let lines = CAPTURED_LOG
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .clone();
+    let lines = CAPTURED_LOG.lock().clone();
     String::from_utf8(lines).expect("log is UTF-8")
 }
 

@@ -18,13 +18,14 @@ use millrace_client::producer::{Producer, ProducerConfig, ProducerRecord};
 use millrace_client::{Client, ClientConfig, TopicPartition};
 use millrace_wire::meta_properties::{MetaProperties, random_replica_id};
 use millrace_wire::uuid;
+use parking_lot::Mutex;
 use ports::free_port;
 use rand::rngs::StdRng;
 use rand::{Rng as _, SeedableRng as _};
 use server::ServerProcess;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 use tempfile::TempDir;
 
@@ -179,7 +180,7 @@ async fn produce(client: Client, acknowledged: Acknowledged, stop: Arc<AtomicBoo
             let metadata = delivery.wait().await;
             let metadata = metadata
                 .unwrap_or_else(|error| panic!("delivery of record {number} failed: {error}"));
-            let mut acknowledged = acknowledged.lock().expect("lock is not poisoned");
+            let mut acknowledged = acknowledged.lock();
             acknowledged.insert((metadata.partition.partition, metadata.offset), number);
         });
         number += 1;
@@ -284,9 +285,9 @@ async fn acknowledged_records_survive_broker_failures_exactly_once_and_in_order(
     for round in 0..rounds {
         let victim = random.random_range(0..BROKERS);
         let wait_for_progress = async |phase: &str| {
-            let before = acknowledged.lock().expect("lock is not poisoned").len();
+            let before = acknowledged.lock().len();
             let deadline = Instant::now() + TIMEOUT;
-            while acknowledged.lock().expect("lock is not poisoned").len() < before + 50 {
+            while acknowledged.lock().len() < before + 50 {
                 assert!(
                     Instant::now() < deadline,
                     "round {round}: no progress {phase} broker {victim}"
@@ -332,7 +333,7 @@ async fn acknowledged_records_survive_broker_failures_exactly_once_and_in_order(
             "partition {at}: no records are lost, duplicated or reordered"
         );
     }
-    for ((partition, offset), number) in acknowledged.lock().expect("lock is not poisoned").iter() {
+    for ((partition, offset), number) in acknowledged.lock().iter() {
         let actual = found[*partition as usize].get(*offset as usize);
         assert_eq!(
             actual,

@@ -14,13 +14,13 @@ use crate::support::wait;
 use child::Event;
 use millrace_replica::Engine;
 use model::Model;
+use parking_lot::Mutex;
 use rand::rngs::SmallRng;
 use rand::{Rng, SeedableRng};
 use std::hash::{BuildHasher, Hasher, RandomState};
 use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::{Receiver, channel};
 use std::time::{Duration, Instant};
@@ -66,15 +66,15 @@ fn cleanly_stopped_engine_keeps_acknowledged_writes() {
     let dir = tempfile::tempdir().expect("create a temp directory");
     let model = Mutex::new(Model::new());
     let (stop, events) = (AtomicBool::new(false), AtomicU64::new(0));
-    let next = model.lock().expect("lock poisoned").next.clone();
+    let next = model.lock().next.clone();
     child::run(dir.path(), 0, &next, &stop, &|event| {
-        model.lock().expect("lock poisoned").apply(event);
+        model.lock().apply(event);
         if events.fetch_add(1, Ordering::Relaxed) > 2_000 {
             stop.store(true, Ordering::Relaxed);
         }
     });
     let engine = open(dir.path());
-    model.into_inner().expect("lock poisoned").check(&engine);
+    model.into_inner().check(&engine);
 }
 
 #[test]

@@ -4,8 +4,9 @@ use bytes::Bytes;
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage::column_families::{ColumnFamilies, ColumnFamily, Error, RowChange};
 use millrace_storage::disk::{Disk, DiskFile, OsDisk};
+use parking_lot::Mutex;
 use std::io;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// Counts the operations that modify the disk, and aborts at the chosen one.
 #[derive(Clone, Default)]
@@ -29,13 +30,13 @@ impl CrashInjector {
     }
 
     pub fn operations(&self) -> Vec<&'static str> {
-        self.0.lock().expect("lock poisoned").operations.clone()
+        self.0.lock().operations.clone()
     }
 
     /// Records an operation, or aborts if it is the crash point. For a torn crash, runs `half`
     /// first.
     fn tearable_operation(&self, operation: &'static str, half: impl FnOnce() -> io::Result<()>) {
-        let mut state = self.0.lock().expect("lock poisoned");
+        let mut state = self.0.lock();
         if state.crash_at == Some(state.operations.len()) {
             if state.torn {
                 half().expect("the partial write succeeds");

@@ -7,8 +7,9 @@ use crate::state_machine::{self, Command as SimCommand, into_metadata_result};
 use millrace_common::ports::Ack;
 use millrace_metadata::{GROUP, MetadataCommand, MetadataOutput, MetadataRejection, features};
 use millrace_raft::{RaftError, RaftRole, Reply};
+use parking_lot::Mutex;
 use rand::Rng;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use uuid::Uuid;
 
 /// The requesting broker, the request ID, the controller that handled it, and the result.
@@ -43,7 +44,7 @@ impl ControllerRequests {
         self.last_id += 1;
         let (id, responses) = (self.last_id, self.responses.clone());
         let reply = Reply::new(move |response| {
-            let mut responses = responses.lock().expect("lock is not poisoned");
+            let mut responses = responses.lock();
             responses.push((broker, id, leader, into_metadata_result(response)));
         });
         (id, reply)
@@ -126,7 +127,7 @@ impl World {
 
     pub fn process_controller_responses(&mut self) -> CheckResult {
         let responses = self.controller_requests.responses.clone();
-        let responses = std::mem::take(&mut *responses.lock().expect("lock is not poisoned"));
+        let responses = std::mem::take(&mut *responses.lock());
         for (broker, id, leader, response) in responses {
             let version = self.image(leader).map(|image| image.version);
             let Some(running) = self.brokers[broker].running.as_mut() else {

@@ -23,9 +23,10 @@ use millrace_partition::verification::PendingVerification;
 use millrace_partition::{Append, AppendOrigin, TopicConfig, TransactionGuard};
 use millrace_raft::Reply;
 use millrace_transaction::{Marker, Name, Partitions, ProducerEpoch, Protocol};
+use parking_lot::Mutex;
 use rand::Rng;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The group that holds `__transaction_state`. The following groups hold the output.
 const STATE_GROUP: GroupId = GroupId(1);
@@ -145,7 +146,7 @@ impl Workload<'_> {
 
     fn advance(&mut self) -> CheckResult {
         self.round += 1;
-        let appended = std::mem::take(&mut *self.appended.lock().unwrap());
+        let appended = std::mem::take(&mut *self.appended.lock());
         for (continuation, response) in appended {
             match continuation {
                 Continuation::Step(number, message, prepared) => {
@@ -208,7 +209,7 @@ impl Workload<'_> {
         let appended = self.appended.clone();
         let reply = Reply::new(move |response| {
             let response = into_partition_result(response);
-            appended.lock().unwrap().push((continuation, response));
+            appended.lock().push((continuation, response));
         });
         let worker = &mut self.world.running(broker).worker;
         worker.command(

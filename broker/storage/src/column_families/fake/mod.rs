@@ -10,9 +10,10 @@ mod tests;
 
 use super::{ColumnFamilies, ColumnFamily, Error, PACKED_FAMILIES, RECORD_FAMILIES, RowChange};
 use bytes::Bytes;
+use parking_lot::{Mutex, MutexGuard};
 use state::{Change, DroppedRange, State, io_error, remove_range, size};
 use std::ops::Bound::{Excluded, Included};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 /// A handle to fake column families. Clones share the same state. After
 /// [`FakeColumnFamilies::crash`], only the returned handle works.
@@ -42,7 +43,7 @@ impl FakeColumnFamilies {
     ///
     /// Existing handles fail from now on. Injected faults are cleared, but corruption remains.
     pub fn crash(&self, pick: &mut dyn FnMut(usize) -> usize) -> FakeColumnFamilies {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let kept = pick(state.unflushed.len() + 1);
         let mut rows = std::mem::take(&mut state.flushed);
         for change in state.unflushed.drain(..).take(kept) {
@@ -68,7 +69,7 @@ impl FakeColumnFamilies {
 
     /// Returns an independent copy in which all contents are durable and no faults are injected.
     pub fn fork(&self) -> FakeColumnFamilies {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let fork = State {
             tables: state.tables.clone(),
             flushed: state.table(ColumnFamily::Rows).cloned().unwrap_or_default(),
@@ -83,28 +84,28 @@ impl FakeColumnFamilies {
 
     /// Returns the number of mutating operations since the last crash, including failed ones.
     pub fn ops(&self) -> u64 {
-        lock(&self.state).ops
+        self.state.lock().ops
     }
 
     /// Fails every operation, including reads, once more than `ops` mutations have been attempted
     /// since the last crash. The first failing operation has no effect.
     pub fn fail_after_ops(&self, ops: u64) {
-        lock(&self.state).fail_after_ops = Some(ops);
+        self.state.lock().fail_after_ops = Some(ops);
     }
 
     /// Makes only the next flush fail.
     pub fn fail_next_flush(&self) {
-        lock(&self.state).fails_flush = true;
+        self.state.lock().fails_flush = true;
     }
 
     /// Limits the total size of all column families.
     pub fn set_capacity(&self, bytes: Option<u64>) {
-        lock(&self.state).capacity = bytes;
+        self.state.lock().capacity = bytes;
     }
 
     /// Returns the column family and key of every record, excluding metadata rows.
     pub fn records(&self) -> Vec<(ColumnFamily, Vec<u8>)> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let tables = state.tables.iter();
         let record_tables = tables.filter(|(family, _)| **family != ColumnFamily::Rows);
         record_tables
@@ -113,13 +114,13 @@ impl FakeColumnFamilies {
     }
 
     pub fn has_corruption(&self) -> bool {
-        !lock(&self.state).corrupt.is_empty()
+        !self.state.lock().corrupt.is_empty()
     }
 
     /// Corrupts a row in place, so that reading it fails. Panics if the row does not exist, which
     /// is a bug in the test.
     pub fn corrupt(&self, family: ColumnFamily, key: &[u8]) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let table = state.tables.get(&family);
         assert!(
             table.is_some_and(|table| table.contains_key(key)),
@@ -130,13 +131,13 @@ impl FakeColumnFamilies {
 
     /// Quarantines a packed column family, as if compaction had found corruption in it.
     pub fn quarantine(&self, family: ColumnFamily) {
-        lock(&self.state).quarantined.insert(family);
+        self.state.lock().quarantined.insert(family);
     }
 
     /// Flips a bit in a flushed metadata row without failing reads, as if RocksDB had computed its
     /// checksum over already corrupt bytes.
     pub fn flip_bit(&self, key: &[u8]) {
-        let mut state = lock(&self.state);
+        let mut state = self.state.lock();
         let State {
             tables, flushed, ..
         } = &mut *state;
@@ -149,7 +150,7 @@ impl FakeColumnFamilies {
     }
 
     fn lock_if_running(&self, family: ColumnFamily) -> Result<MutexGuard<'_, State>, Error> {
-        let state = lock(&self.state);
+        let state = self.state.lock();
         let exists = match family {
             ColumnFamily::Records(n) => n < RECORD_FAMILIES,
             ColumnFamily::Packed(n) => n < PACKED_FAMILIES,
@@ -328,7 +329,7 @@ impl ColumnFamilies for FakeColumnFamilies {
     }
 
     fn accepts_runs(&self, family: ColumnFamily) -> bool {
-        family != ColumnFamily::Rows && !lock(&self.state).quarantined.contains(&family)
+        family != ColumnFamily::Rows && !self.state.lock().quarantined.contains(&family)
     }
 
     fn reset(&self, family: ColumnFamily) -> Result<(), Error> {
@@ -348,8 +349,4 @@ impl ColumnFamilies for FakeColumnFamilies {
 
 fn power_failure() -> Error {
     io_error("simulated power failure")
-}
-
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -29,8 +29,9 @@ use crate::coordinator::CoordinatorConnection;
 use crate::{Client, Error, TopicPartition};
 use join::{JoinOutcome, JoinTask, partition_counts};
 use millrace_wire::ErrorCode;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep, sleep_until, timeout, timeout_at};
@@ -75,7 +76,7 @@ impl HeartbeatState {
     }
 
     fn inner(&self) -> MutexGuard<'_, HeartbeatStateInner> {
-        self.inner.lock().unwrap_or_else(PoisonError::into_inner)
+        self.inner.lock()
     }
 
     fn polled_at(&self) -> Instant {

@@ -20,8 +20,8 @@ use crate::wire::messages::{
 };
 use crate::{Error, TopicPartition};
 use millrace_wire::ErrorCode;
+use parking_lot::{Mutex, MutexGuard};
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// Later versions of AddPartitionsToTxn are for requests between brokers.
@@ -49,7 +49,7 @@ impl TransactionManager {
     }
 
     pub fn state(&self) -> MutexGuard<'_, TransactionState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     pub fn identity(&self) -> ProducerIdentity {

@@ -1,6 +1,7 @@
 //! An HTTP server that stands in for an identity provider.
 
-use std::sync::{Arc, Mutex};
+use parking_lot::Mutex;
+use std::sync::Arc;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
@@ -37,11 +38,11 @@ impl Provider {
     }
 
     pub fn respond(&self, status: u16, body: &str) {
-        self.state.lock().expect("lock").response = (status, body.to_owned());
+        self.state.lock().response = (status, body.to_owned());
     }
 
     pub fn requests(&self) -> Vec<String> {
-        self.state.lock().expect("lock").requests.clone()
+        self.state.lock().requests.clone()
     }
 
     async fn serve(&self, stream: TcpStream) -> std::io::Result<()> {
@@ -57,7 +58,7 @@ impl Provider {
             .read_to_string(&mut request)
             .await?;
         let (status, body) = {
-            let mut state = self.state.lock().expect("lock");
+            let mut state = self.state.lock();
             state.requests.push(request);
             state.response.clone()
         };

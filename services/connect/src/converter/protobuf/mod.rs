@@ -9,10 +9,10 @@ pub use write::to_schema_text;
 use super::mapping::Input;
 use super::registry::Codec;
 use crate::data::{Data, Schema};
-use crate::task::lock;
 use millrace_schema::protobuf::ProtobufSchema;
+use parking_lot::Mutex;
 use prost_reflect::{MessageDescriptor, ReflectMessage};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 const MAX_CACHED_MESSAGE_TYPES: usize = 32;
 
@@ -28,7 +28,7 @@ impl ProtobufCodec {
     }
 
     fn schema(&self, message: MessageDescriptor) -> Arc<Schema> {
-        let mut schemas = lock(&self.schemas);
+        let mut schemas = self.schemas.lock();
         if let Some((_, schema)) = schemas.iter().find(|it| it.0 == message) {
             return schema.clone();
         }

@@ -2,10 +2,10 @@
 
 use super::{Definition, Reference, State, SubjectVersion, VersionRef};
 use crate::error::{ApiError, Result};
-use crate::lock;
 use millrace_schema::{Dependency, MAX_DEPENDENCIES, MAX_DEPENDENCY_BYTES, Schema};
+use parking_lot::Mutex;
 use std::collections::{HashMap, HashSet};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 /// The cache is cleared when its schemas' source reaches this size. A parsed schema takes some tens
 /// of times as much.
@@ -27,7 +27,7 @@ struct Cache {
 impl Compiler {
     pub fn stored(&self, state: &State, version: &SubjectVersion) -> Result<Arc<Schema>> {
         let key = (state.topic_id, version.offset);
-        if let Some(schema) = lock(&self.0).schemas.get(&key) {
+        if let Some(schema) = self.0.lock().schemas.get(&key) {
             return schema.clone();
         }
         let (definition, dependencies) = (
@@ -37,7 +37,7 @@ impl Compiler {
         let schema = parse_with(definition, &dependencies).map(Arc::new);
         let bytes =
             dependencies.iter().map(|it| it.text.len()).sum::<usize>() + definition.text.len();
-        let mut cache = lock(&self.0);
+        let mut cache = self.0.lock();
         if cache.bytes > MAX_CACHED_BYTES {
             *cache = Cache::default();
         }

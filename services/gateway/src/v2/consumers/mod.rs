@@ -9,10 +9,10 @@ mod routing;
 
 use crate::error::{ApiError, Result};
 use crate::http::Routes;
-use crate::lock;
 use instance::Instance;
+use parking_lot::Mutex;
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 pub fn add_routes(routes: &mut Routes) {
@@ -70,22 +70,22 @@ pub struct Instances(Mutex<HashMap<String, (Instant, SharedInstance)>>);
 
 impl Instances {
     pub fn count(&self) -> usize {
-        lock(&self.0).len()
+        self.0.lock().len()
     }
 
     pub fn contains(&self, key: &str) -> bool {
-        lock(&self.0).contains_key(key)
+        self.0.lock().contains_key(key)
     }
 
     fn get(&self, key: &str) -> Option<SharedInstance> {
-        let mut instances = lock(&self.0);
+        let mut instances = self.0.lock();
         let (used_at, instance) = instances.get_mut(key)?;
         *used_at = Instant::now();
         Some(instance.clone())
     }
 
     fn insert(&self, key: String, instance: Instance, limit: usize) -> Result<()> {
-        let mut instances = lock(&self.0);
+        let mut instances = self.0.lock();
         if instances.contains_key(&key) {
             return Err(name_is_taken());
         }
@@ -98,12 +98,12 @@ impl Instances {
     }
 
     fn remove(&self, key: &str) {
-        lock(&self.0).remove(key);
+        self.0.lock().remove(key);
     }
 
     /// Closes the instances that have been idle for `timeout`.
     pub fn sweep(&self, timeout: Duration) {
-        lock(&self.0).retain(|_, (used_at, instance)| {
+        self.0.lock().retain(|_, (used_at, instance)| {
             if Arc::strong_count(instance) > 1 {
                 *used_at = Instant::now();
             }
@@ -116,7 +116,7 @@ impl Instances {
     }
 
     pub async fn close_all(&self) {
-        let instances = std::mem::take(&mut *lock(&self.0)).into_values();
+        let instances = std::mem::take(&mut *self.0.lock()).into_values();
         futures_util::future::join_all(instances.map(|(_, instance)| close(instance))).await;
     }
 }
