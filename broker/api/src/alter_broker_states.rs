@@ -23,7 +23,6 @@ pub async fn handle(
 
 async fn alter(ctx: &RequestContext, request: &AlterBrokerStatesRequest) -> Result<(), ApiError> {
     let broker = &ctx.broker;
-    broker.check_balancer_supported()?;
     let state = BrokerState::from_code(request.state.into()).ok_or_else(|| {
         let reason = format!(
             "State {} is unknown; use 0 (active), 1 (cordoned) or 2 (draining).",

@@ -18,7 +18,6 @@ pub async fn handle(
 }
 
 async fn alter(ctx: &RequestContext, request: &AlterTopicPinRequest) -> Result<(), ApiError> {
-    ctx.broker.check_balancer_supported()?;
     let image = ctx.broker.metadata.image();
     let id = image
         .topic(&request.topic)

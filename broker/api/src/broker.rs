@@ -229,22 +229,6 @@ impl Broker {
         }
     }
 
-    /// Checks that the cluster's feature level enables balancing and draining.
-    pub(super) fn check_balancer_supported(&self) -> Result<(), ApiError> {
-        let feature = metadata::features::MILLRACE_VERSION.name;
-        let needed = metadata::features::MillraceVersion::Elasticity as i16;
-        match self.metadata.image().level(feature) {
-            level if level < needed => {
-                let reason = format!(
-                    "The balancer requires feature {feature} at level {needed}, but it is at level \
-                     {level}; upgrade it with kafka-features.sh."
-                );
-                Err(ApiError::new(ErrorCode::UnsupportedVersion, reason))
-            }
-            _ => Ok(()),
-        }
-    }
-
     /// Returns the effective config, including dynamic overrides.
     pub fn config(&self) -> Arc<BrokerConfig> {
         let image = self.metadata.image();

@@ -27,7 +27,6 @@ async fn describe(
     ctx: &RequestContext,
     include_plan: bool,
 ) -> Result<DescribeBalancerResponse, ApiError> {
-    ctx.broker.check_balancer_supported()?;
     let balancer = ctx.broker.replicas.cluster().balancer();
     let report = balancer.describe(include_plan, ctx.deadline(0)).await?;
     let image = ctx.broker.metadata.image();

@@ -125,10 +125,7 @@ async fn find(
     validate_key(key_type, key, ctx.version)?;
     let name = match key_type {
         KEY_TYPE_GROUP => OFFSETS_TOPIC,
-        KEY_TYPE_TRANSACTION => {
-            ctx.broker.check_transactions_enabled()?;
-            TRANSACTION_STATE_TOPIC
-        }
+        KEY_TYPE_TRANSACTION => TRANSACTION_STATE_TOPIC,
         // Use a fatal error, because clients would retry COORDINATOR_NOT_AVAILABLE forever.
         _ => {
             return Err(ApiError::new(

@@ -99,7 +99,6 @@ async fn init(
         let id = broker.producer_ids.allocate(broker).await?;
         return Ok(ProducerEpoch { id, epoch: 0 });
     };
-    broker.check_transactions_enabled()?;
     let expected = transactions::producer(request.producer_id, request.producer_epoch);
     let expected = (expected.id != NO_PRODUCER_ID).then_some(expected);
     let first_reusable_producer_id = broker.metadata.image().last_rewind.producer_id;

@@ -1,8 +1,6 @@
 //! Helpers shared by the transaction API handlers.
 
-use super::api_error::ApiError;
 use super::broker::Broker;
-use millrace_metadata::features::{MILLRACE_VERSION, MillraceVersion};
 use millrace_transaction::{ProducerEpoch, Rejection, Step, TransactionStateMachine};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::ProducerId;
@@ -23,20 +21,6 @@ pub fn error(rejection: Rejection, knows_producer_fenced: bool) -> ErrorCode {
 }
 
 impl Broker {
-    /// Checks that every broker has a release with transactions.
-    pub(super) fn check_transactions_enabled(&self) -> Result<(), ApiError> {
-        let (name, required) = (MILLRACE_VERSION.name, MillraceVersion::Transactions.level());
-        match self.metadata.image().level(name) {
-            level if level >= required => Ok(()),
-            level => Err(ApiError::new(
-                ErrorCode::UnsupportedVersion,
-                format!(
-                    "Transactions require feature {name} at level {required}, but it is at level {level}."
-                ),
-            )),
-        }
-    }
-
     /// Runs a coordinator step that may need a new producer ID.
     pub(super) async fn transaction_step<T>(
         &self,

@@ -82,9 +82,6 @@ async fn commit(
     partitions: Vec<CommitPartition>,
 ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
     let (broker, group) = (&ctx.broker, require_group_id(&request.group_id)?);
-    broker
-        .check_transactions_enabled()
-        .map_err(|error| error.code)?;
     let coordinator = broker.groups.coordinator_for(group).await?;
     let bytes = offset_commit::admit(ctx, &coordinator, group, &partitions).await?;
     broker.groups.admit_pending_offsets(bytes)?;

@@ -33,9 +33,6 @@ pub async fn handle(
             for index in topic.partition_indexes {
                 let write = async {
                     access?;
-                    broker
-                        .check_transactions_enabled()
-                        .map_err(|error| error.code)?;
                     let epoch = requested.coordinator_epoch;
                     broker
                         .transactions

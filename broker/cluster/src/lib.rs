@@ -274,9 +274,6 @@ impl Cluster {
         self.leadership().spawn_leader_announcer();
         self.components.isr.spawn_isr_monitor();
         self.components.quorum.spawn_quorum_maintenance();
-        self.components
-            .quorum
-            .spawn_feature_registration(metadata.clone());
         self.leadership().spawn_disk_monitor();
         self.components.isr.spawn_corruption_monitor();
     }

@@ -4,7 +4,6 @@
 //! the configured replication factor, so the missing replicas are added once enough brokers are up.
 
 use millrace_cluster::reconcile::Replicas;
-use millrace_metadata::features::{MILLRACE_VERSION, MillraceVersion};
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
 use millrace_raft::RaftRole;
 use std::collections::BTreeMap;
@@ -75,7 +74,6 @@ fn plan_missing_replicas(
 ) -> Option<(Uuid, Vec<(u32, Vec<BrokerId>)>)> {
     let topic = image.topic(topic)?;
     let is_up = |id| is_up(id) && image.accepts_replicas(id);
-    let has_pins = image.level(MILLRACE_VERSION.name) >= MillraceVersion::Elasticity as i16;
     let up = image.brokers.keys().copied().filter(|id| is_up(*id));
     let mut replica_counts: BTreeMap<BrokerId, usize> = up.map(|id| (id, 0)).collect();
     let partitions = || (0..).zip(&topic.partitions);
@@ -87,7 +85,7 @@ fn plan_missing_replicas(
     for (index, partition) in partitions() {
         // The replica count is deliberate once an administrator has reassigned partitions.
         let was_reassigned = partition.last_peer as usize != partition.replicas.len();
-        let is_deliberate = was_reassigned && (topic.is_pinned || !has_pins);
+        let is_deliberate = was_reassigned && topic.is_pinned;
         if is_deliberate || partition.is_reassigning() || !partition.can_be_reassigned() {
             continue;
         }

@@ -5,7 +5,6 @@
 //! until their strays are adopted too, so that no producer restarts them at offset 0.
 
 use super::change::{ChangeKind, PartitionReassigned, PartitionsAdded, TopicRecord};
-use super::features::{MILLRACE_VERSION, MillraceVersion};
 use super::rewind::IDS_PER_INDEX;
 use super::{BrokerId, MetadataImage, MetadataRejection, Partition, is_internal, unclean_election};
 use millrace_common::ports::{GroupId, PeerId};
@@ -38,14 +37,6 @@ pub(super) fn decide(
     image: &MetadataImage,
     adoption: &Adoption,
 ) -> Result<Option<ChangeKind>, MetadataRejection> {
-    let required = MillraceVersion::DataSafety.level();
-    let finalized = image.level(MILLRACE_VERSION.name);
-    if finalized < required {
-        return Err(MetadataRejection::FeatureNotFinalized {
-            required,
-            finalized,
-        });
-    }
     let broker = image.brokers.get(&adoption.broker);
     if broker.is_none_or(|broker| broker.is_dedicated_controller) {
         return Err(MetadataRejection::UnknownBroker(adoption.broker));

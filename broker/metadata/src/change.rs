@@ -18,7 +18,7 @@ use std::collections::BTreeMap;
 pub struct MetadataChange {
     #[prost(
         oneof = "ChangeKind",
-        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 20, 21, 22, 23, 24, 25, 26, 27"
+        tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27"
     )]
     pub kind: Option<ChangeKind>,
 }
@@ -45,6 +45,10 @@ pub enum ChangeKind {
     /// A partition reassignment started, was cancelled or completed.
     #[prost(message, tag = "9")]
     PartitionReassigned(PartitionReassigned),
+    #[prost(message, tag = "10")]
+    VotingExclusionChanged(VotingExclusionChanged),
+    #[prost(message, tag = "11")]
+    ProgressRecorded(ProgressRecorded),
     #[prost(message, tag = "20")]
     QuotasChanged(QuotasChanged),
     #[prost(message, tag = "21")]
@@ -67,8 +71,12 @@ pub enum ChangeKind {
 impl ChangeKind {
     /// Returns the `millrace.version` that must be finalized before this record is written. A new
     /// record needs a new level, and so does a new field that an older release must not ignore.
-    pub fn required_version(&self) -> MillraceVersion {
+    pub fn required_level(&self) -> i16 {
         match self {
+            #[cfg(test)]
+            ChangeKind::TopicCreated(topic) if topic.name == crate::features::TEST_LEVEL_TOPIC => {
+                crate::features::TEST_LEVEL
+            }
             ChangeKind::ConfigsChanged(record) => match record.resource {
                 Some(
                     ResourceRecord::Topic(_)
@@ -77,14 +85,8 @@ impl ChangeKind {
                     | ResourceRecord::Group(_)
                     | ResourceRecord::ClientMetrics(_),
                 )
-                | None => MillraceVersion::Base,
+                | None => MillraceVersion::Base.level(),
             },
-            ChangeKind::BrokerRegistered(BrokerRecord {
-                is_dedicated_controller: true,
-                ..
-            })
-            | ChangeKind::BrokerStatesChanged(_)
-            | ChangeKind::TopicPinChanged(_) => MillraceVersion::Elasticity,
             ChangeKind::BrokerRegistered(_)
             | ChangeKind::TopicCreated(_)
             | ChangeKind::TopicDeleted(_)
@@ -95,9 +97,14 @@ impl ChangeKind {
             | ChangeKind::PartitionReassigned(_)
             | ChangeKind::QuotasChanged(_)
             | ChangeKind::FeaturesChanged(_)
-            | ChangeKind::BrokerUnregistered(_) => MillraceVersion::Base,
-            ChangeKind::UncleanLeaderElected(_) => MillraceVersion::UncleanElection,
-            ChangeKind::AclsChanged(_) | ChangeKind::ScramChanged(_) => MillraceVersion::Security,
+            | ChangeKind::BrokerUnregistered(_)
+            | ChangeKind::VotingExclusionChanged(_)
+            | ChangeKind::ProgressRecorded(_)
+            | ChangeKind::UncleanLeaderElected(_)
+            | ChangeKind::AclsChanged(_)
+            | ChangeKind::ScramChanged(_)
+            | ChangeKind::BrokerStatesChanged(_)
+            | ChangeKind::TopicPinChanged(_) => MillraceVersion::Base.level(),
         }
     }
 }
@@ -147,26 +154,32 @@ pub struct BrokerRecord {
     /// The raft peer ID of the broker's metadata replica.
     #[prost(uint64, tag = "5")]
     pub metadata_replica: u64,
-    /// The 16-byte ID of the log directory that holds the metadata replica. Empty if written by an
-    /// older release.
+    /// The 16-byte ID of the log directory that holds the metadata replica.
     #[prost(bytes = "vec", tag = "6")]
     pub metadata_directory: Vec<u8>,
-    /// Whether the broker only becomes a metadata voter when an operator requests it. `None` keeps
-    /// the current value, so that re-registration and records from an older controller do not reset
-    /// it.
-    #[prost(bool, optional, tag = "7")]
-    pub is_excluded_from_voting: Option<bool>,
-    /// The progress of metadata replicas, as observed by this broker while it is the active
-    /// controller. It is piggybacked on a record type that older releases understand.
-    #[prost(message, repeated, tag = "8")]
-    pub replica_progress: Vec<ObservedProgress>,
-    /// The feature levels that the broker supports. Empty if written by an older release.
+    /// The feature levels that the broker supports.
     #[prost(btree_map = "string, message", tag = "9")]
     pub features: BTreeMap<String, LevelRange>,
     #[prost(bool, tag = "10")]
     pub is_dedicated_controller: bool,
     #[prost(bool, tag = "11")]
     pub is_cordoned: bool,
+}
+
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct VotingExclusionChanged {
+    #[prost(int32, tag = "1")]
+    pub broker: BrokerId,
+    /// Whether the broker only becomes a metadata voter when an operator requests it.
+    #[prost(bool, tag = "2")]
+    pub is_excluded: bool,
+}
+
+/// The progress of metadata replicas, as observed by the active controller.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct ProgressRecorded {
+    #[prost(message, repeated, tag = "1")]
+    pub progress: Vec<ObservedProgress>,
 }
 
 /// How much of the metadata log a replica was observed to have on disk.
@@ -176,7 +189,6 @@ pub struct ObservedProgress {
     pub replica: PeerId,
     /// The random incarnation ID of the broker process that was observed.
     #[prost(uint64, tag = "2")]
-    #[serde(rename = "run")]
     pub incarnation: u64,
     /// The index of the last committed entry that the replica had.
     #[prost(uint64, tag = "3")]
@@ -218,8 +230,7 @@ pub struct PartitionRecord {
     pub replicas: Vec<BrokerId>,
     #[prost(int32, repeated, tag = "3")]
     pub created: Vec<BrokerId>,
-    /// The raft peer ID of each of `replicas`. Empty if written by an older release, in which case
-    /// they are numbered from 1.
+    /// The raft peer ID of each of `replicas`.
     #[prost(uint64, repeated, tag = "4")]
     pub peers: Vec<u64>,
     /// The highest peer ID ever assigned in this partition.
@@ -371,5 +382,5 @@ pub struct MetadataSnapshot {
 }
 
 impl MetadataSnapshot {
-    pub const FORMAT: u32 = 1;
+    pub const FORMAT: u32 = 2;
 }

@@ -2,7 +2,7 @@
 
 use super::acls::{Acl, AclFilter};
 use super::change::ObservedProgress;
-use super::features::{FeatureUpdate, SupportedFeatures};
+use super::features::FeatureUpdate;
 use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
 use super::scram::ScramChanged;
@@ -29,33 +29,16 @@ pub enum MetadataCommand {
         is_cordoned: bool,
     },
     /// Sets whether a broker only becomes a metadata voter when an operator requests it.
-    #[serde(rename = "KeepFromVoting")]
     ExcludeFromVoting {
         broker: BrokerId,
-        #[serde(rename = "is_kept")]
         is_excluded: bool,
     },
     /// Records how much of the log the active controller has seen each metadata replica persist.
     /// Recorded progress never decreases.
-    #[serde(rename = "NoteHeld")]
-    RecordProgress {
-        #[serde(rename = "by")]
-        controller: BrokerId,
-        #[serde(rename = "held")]
-        progress: Vec<ObservedProgress>,
-    },
-    /// Records the initial feature levels if there are none: these for a new cluster, and the
-    /// legacy levels for an existing one. It must precede all other commands, because a cluster is
-    /// recognized as new by having no brokers.
+    RecordProgress(Vec<ObservedProgress>),
+    /// Records the initial feature levels if there are none. Every broker submits it before it
+    /// registers.
     BootstrapFeatures(BTreeMap<String, i32>),
-    /// Records the legacy feature levels if there are none. Only older releases send this.
-    #[serde(rename = "BeginFeatures")]
-    InitFeatures,
-    /// Records the feature levels that an already registered broker supports.
-    RegisterFeatures {
-        broker: BrokerId,
-        features: SupportedFeatures,
-    },
     UpdateFeatures {
         /// The broker to name in error messages.
         controller: BrokerId,
@@ -76,7 +59,6 @@ pub enum MetadataCommand {
     },
     /// Records that a broker has created its replicas of these partitions, by topic. From then on,
     /// a missing replica is treated as lost rather than new.
-    #[serde(rename = "MarkMade")]
     MarkCreated {
         broker: BrokerId,
         topics: BTreeMap<Uuid, Vec<u32>>,
@@ -113,9 +95,8 @@ pub enum MetadataCommand {
         partition: u32,
         peers: Vec<PeerId>,
         /// The partition's `last_peer` as its leader saw it. A delayed command thus has no effect
-        /// after the target has changed, even if it has changed back. Older releases omit it.
-        #[serde(default)]
-        last_peer: Option<PeerId>,
+        /// after the target has changed, even if it has changed back.
+        last_peer: PeerId,
     },
     /// Makes the replica on `survivor` the partition's only voter from `term` on, and replaces all
     /// other replicas. Rejected unless the partition is still as it was `surveyed`.
@@ -148,7 +129,7 @@ impl MetadataCommand {
             id,
             partition,
             peers: current.target_members().map(|(peer, _)| peer).collect(),
-            last_peer: Some(current.last_peer),
+            last_peer: current.last_peer,
         }
     }
 }
@@ -173,8 +154,6 @@ pub enum Placement {
         seed: u64,
         /// Brokers that are down. They only get a replica if there are too few other brokers, and
         /// are never the preferred leader.
-        #[serde(default)]
-        #[serde(rename = "away")]
         down: BTreeSet<BrokerId>,
     },
     /// The caller lists the replicas of each partition, preferred leader first.
@@ -221,7 +200,6 @@ pub enum MetadataRejection {
     /// Replicas created after a reassignment wait to be filled by the existing ones, so a majority
     /// must exist first.
     #[error("the partition has not been created on a majority of its brokers yet: {0:?}")]
-    #[serde(rename = "NotMade")]
     NotCreated(Vec<BrokerId>),
     #[error("{0}")]
     InvalidPartitions(String),
@@ -252,7 +230,6 @@ pub enum MetadataRejection {
     )]
     FeatureNotFinalized { required: i16, finalized: i16 },
     #[error("the active controller runs an older release: upgrade it first")]
-    #[serde(rename = "Later")]
     ControllerTooOld,
     #[error("all producer IDs have been allocated")]
     ProducerIdsExhausted,

@@ -16,6 +16,15 @@ pub use millrace_wire::features::{
     TRANSACTION_VERSION,
 };
 
+/// A level of `millrace.version` that exists only in this crate's unit tests, so that they can test
+/// an upgrade however many real levels there are.
+#[cfg(test)]
+pub(crate) const TEST_LEVEL: i16 = MILLRACE_VERSION.max + 1;
+
+/// The record that creates a topic of this name requires [`TEST_LEVEL`].
+#[cfg(test)]
+pub(crate) const TEST_LEVEL_TOPIC: &str = "requires-test-level";
+
 /// The levels of one feature that a broker supports.
 #[derive(Clone, Copy, PartialEq, Eq, prost::Message, Serialize, Deserialize)]
 pub struct LevelRange {
@@ -25,7 +34,7 @@ pub struct LevelRange {
     pub max: i32,
 }
 
-/// A broker's supported levels by feature name. Empty for a release that does not register them.
+/// A broker's supported levels by feature name.
 pub type SupportedFeatures = BTreeMap<String, LevelRange>;
 
 impl LevelRange {
@@ -52,17 +61,22 @@ impl fmt::Display for LevelRange {
 
 /// Returns the levels that this release supports.
 pub fn supported() -> SupportedFeatures {
-    let range = |feature: Feature| LevelRange::new(feature.min, feature.max);
+    let range = |feature: Feature| {
+        #[cfg(test)]
+        if feature == MILLRACE_VERSION {
+            return LevelRange::new(feature.min, TEST_LEVEL);
+        }
+        LevelRange::new(feature.min, feature.max)
+    };
     SUPPORTED
         .map(|feature| (feature.name.to_owned(), range(feature)))
         .into()
 }
 
-/// Returns the levels of a feature in `supported`. A feature that is not listed is supported up to
-/// its legacy level, which is 0 for all features that were added after ranges were introduced.
+/// Returns the levels of a feature in `supported`. A release that does not know a feature supports
+/// only level 0, which disables it.
 fn range_of(supported: &SupportedFeatures, name: &str) -> LevelRange {
-    let listed = supported.get(name).copied();
-    listed.unwrap_or_else(|| LevelRange::new(0, legacy_level(name)))
+    supported.get(name).copied().unwrap_or_default()
 }
 
 /// Checks that this release supports the finalized `levels`.
@@ -73,7 +87,8 @@ pub(super) fn check_release(levels: &BTreeMap<String, i32>) -> Result<(), String
 
 /// Checks that `broker` supports the cluster's finalized levels.
 pub(super) fn check_broker(image: &MetadataImage, broker: &Broker) -> Result<(), String> {
-    let levels = SUPPORTED.map(|feature| (feature.name, image.level(feature.name).into()));
+    let levels = image.features.iter();
+    let levels = levels.map(|(name, level)| (name.as_str(), (*level).into()));
     check(&format!("broker {}", broker.id), &broker.features, levels)
 }
 
@@ -113,20 +128,8 @@ pub enum Direction {
 /// Returns the levels for a new cluster: those given to `format`, and otherwise the highest.
 pub fn bootstrap_levels(formatted: &BTreeMap<String, i16>) -> BTreeMap<String, i32> {
     let highest = SUPPORTED.map(|feature| (feature.name.to_owned(), feature.max));
-    // A cluster that is formatted for a release without transactions must accept its brokers.
-    let level = formatted.get(MILLRACE_VERSION.name);
-    let implied = level
-        .is_some_and(|level| *level < MillraceVersion::Transactions.level())
-        .then(|| (TRANSACTION_VERSION.name.to_owned(), 0));
-    let levels = highest.into_iter().chain(implied).chain(formatted.clone());
+    let levels = highest.into_iter().chain(formatted.clone());
     levels.map(|(name, level)| (name, level.into())).collect()
-}
-
-/// Returns the levels of a cluster that was created by a release that did not choose them.
-pub(super) fn legacy_levels() -> BTreeMap<String, i32> {
-    SUPPORTED
-        .map(|feature| (feature.name.to_owned(), feature.legacy_level.into()))
-        .into()
 }
 
 /// Validates the updates and returns the levels that change. The first invalid update fails all of
@@ -151,12 +154,11 @@ pub(super) fn update(
         if *level < 0 {
             return reject("Feature levels must not be negative.");
         }
-        let Some(Feature { min, max, .. }) = find(feature) else {
+        let Some(range) = supported().remove(feature) else {
             return reject(&format!(
                 "This feature is unknown to controller {controller}."
             ));
         };
-        let range = LevelRange::new(min, max);
         if !range.contains((*level).into()) {
             return reject(&format!(
                 "The levels supported by controller {controller} are {range}."
@@ -199,8 +201,8 @@ pub(super) fn update(
 }
 
 /// Returns a feature's level in a cluster that has not recorded one.
-pub(super) fn legacy_level(name: &str) -> i16 {
-    find(name).map_or(0, |feature| feature.legacy_level)
+pub(super) fn lowest_level(name: &str) -> i16 {
+    find(name).map_or(0, |feature| feature.min)
 }
 
 #[cfg(test)]
@@ -214,7 +216,9 @@ mod tests {
             level,
             direction,
         };
-        match update(&MetadataImage::default(), 7, &[one]) {
+        let mut image = MetadataImage::default();
+        image.features.insert(GROUP_VERSION.name.to_owned(), 1);
+        match update(&image, 7, &[one]) {
             Ok(changed) => format!("{changed:?}"),
             Err(reason) => reason.split(". ").skip(1).collect::<Vec<_>>().join(". "),
         }

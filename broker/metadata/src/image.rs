@@ -32,7 +32,7 @@ pub struct MetadataImage {
     /// Configs of all resources except topics, whose configs are in `Topic`.
     configs: BTreeMap<ConfigResource, Arc<BTreeMap<String, String>>>,
     /// The recorded feature levels. See [`MetadataImage::level`].
-    features: BTreeMap<String, i16>,
+    pub(super) features: BTreeMap<String, i16>,
     pub next_producer_id: i64,
     pub next_group: u64,
     /// Quotas of users, client IDs and IP addresses.
@@ -64,17 +64,13 @@ pub struct Broker {
     /// The raft peer ID of the broker's metadata replica.
     pub metadata_replica: PeerId,
     /// The ID of the log directory that holds the metadata replica, by which Kafka's tools identify
-    /// it. Nil if an older release registered the broker or formatted the directory.
-    #[serde(default)]
+    /// it.
     pub metadata_directory: Uuid,
     /// The feature levels that the broker supports.
-    #[serde(default)]
     pub features: SupportedFeatures,
     /// The node has only the controller role, and so holds no partitions.
-    #[serde(default)]
     pub is_dedicated_controller: bool,
     /// All of the broker's log directories are in `cordoned.log.dirs`.
-    #[serde(default)]
     pub is_cordoned: bool,
 }
 
@@ -96,7 +92,6 @@ pub struct Topic {
     pub configs: BTreeMap<String, String>,
     /// An administrator has placed replicas of this topic, so the balancer moves them only off
     /// draining and dead brokers.
-    #[serde(default)]
     pub is_pinned: bool,
 }
 
@@ -118,9 +113,7 @@ pub struct Partition {
     /// replica knows the voters. Otherwise it learns them from the leader.
     pub is_original: bool,
     /// The brokers that have created their replica.
-    #[serde(rename = "made")]
     pub created: Vec<BrokerId>,
-    #[serde(default)]
     pub unclean_election: Option<UncleanElection>,
 }
 
@@ -217,11 +210,7 @@ impl MetadataImage {
     /// Returns a feature's current level.
     pub fn level(&self, feature: &str) -> i16 {
         let recorded = self.features.get(feature).copied();
-        recorded.unwrap_or_else(|| features::legacy_level(feature))
-    }
-
-    pub(super) fn has_features(&self) -> bool {
-        !self.features.is_empty()
+        recorded.unwrap_or_else(|| features::lowest_level(feature))
     }
 
     /// Fails if this release does not support a level. The broker then stops here, before it
@@ -259,13 +248,15 @@ impl MetadataImage {
                 {
                     self.replica_progress.remove(&before.metadata_replica);
                 }
-                self.record_progress(&record.replica_progress);
-                match record.is_excluded_from_voting {
-                    Some(true) => self.excluded_from_voting.insert(record.id),
-                    Some(false) => self.excluded_from_voting.remove(&record.id),
-                    None => false,
-                };
             }
+            ChangeKind::VotingExclusionChanged(record) => {
+                if record.is_excluded {
+                    self.excluded_from_voting.insert(record.broker);
+                } else {
+                    self.excluded_from_voting.remove(&record.broker);
+                }
+            }
+            ChangeKind::ProgressRecorded(record) => self.record_progress(&record.progress),
             ChangeKind::TopicCreated(record) => self.insert(index, Topic::from_record(record)?),
             ChangeKind::TopicDeleted(record) => {
                 if let Some(topic) = self.topics.remove(index, &id(&record.id)?, &mut self.usage) {
@@ -273,10 +264,10 @@ impl MetadataImage {
                 }
             }
             ChangeKind::PartitionsAdded(record) => {
+                let added = record.partitions.iter().map(Partition::from_record);
+                let added = added.collect::<Result<Vec<_>, _>>()?;
                 self.change_topic(index, &id(&record.id)?, |topic| {
-                    topic
-                        .partitions
-                        .extend(record.partitions.iter().map(Partition::from_record));
+                    topic.partitions.extend(added);
                     topic.is_pinned |= record.is_manual;
                 })
             }
@@ -387,10 +378,11 @@ impl MetadataImage {
         record: &PartitionReassigned,
         carry_over: fn(&Partition, &mut Partition),
     ) -> Result<(), MetadataFault> {
+        let next = record.assignment.as_ref().map(Partition::from_record);
+        let next = next.transpose()?;
         self.change_topic(index, &id(&record.id)?, |topic| {
             let partition = topic.partitions.get_mut(record.partition as usize);
-            if let (Some(partition), Some(assignment)) = (partition, &record.assignment) {
-                let mut next = Partition::from_record(assignment);
+            if let (Some(partition), Some(mut next)) = (partition, next) {
                 carry_over(partition, &mut next);
                 *partition = next;
             }
@@ -571,10 +563,7 @@ impl Broker {
                 .map(Endpoint::from_record)
                 .transpose()?,
             metadata_replica: record.metadata_replica,
-            metadata_directory: match &record.metadata_directory[..] {
-                [] => Uuid::nil(),
-                bytes => id(bytes)?,
-            },
+            metadata_directory: id(&record.metadata_directory)?,
             features: record.features.clone(),
             is_dedicated_controller: record.is_dedicated_controller,
             is_cordoned: record.is_cordoned,
@@ -588,12 +577,7 @@ impl Broker {
             rack: self.rack.clone(),
             peer: self.peer.as_ref().map(Endpoint::record),
             metadata_replica: self.metadata_replica,
-            metadata_directory: match self.metadata_directory.is_nil() {
-                true => Vec::new(),
-                false => self.metadata_directory.as_bytes().to_vec(),
-            },
-            is_excluded_from_voting: None,
-            replica_progress: Vec::new(),
+            metadata_directory: self.metadata_directory.as_bytes().to_vec(),
             features: self.features.clone(),
             is_dedicated_controller: self.is_dedicated_controller,
             is_cordoned: self.is_cordoned,
@@ -639,7 +623,7 @@ impl Topic {
                 .partitions
                 .iter()
                 .map(Partition::from_record)
-                .collect(),
+                .collect::<Result<_, _>>()?,
             configs: record.configs.clone(),
             is_pinned: record.is_pinned,
         })
@@ -671,24 +655,24 @@ pub fn is_internal(name: &str) -> bool {
 }
 
 impl Partition {
-    fn from_record(record: &PartitionRecord) -> Partition {
-        let peers = match record.peers.len() == record.replicas.len() {
-            true => record.peers.clone(),
-            // Older releases did not record peer IDs.
-            false => (1..=record.replicas.len() as PeerId).collect(),
-        };
-        let largest = peers.iter().copied().max().unwrap_or(0);
-        Partition {
+    fn from_record(record: &PartitionRecord) -> Result<Partition, MetadataFault> {
+        if record.peers.len() != record.replicas.len() {
+            return Err(MetadataFault(format!(
+                "group {} does not have one peer ID for each replica",
+                record.group
+            )));
+        }
+        Ok(Partition {
             group: GroupId(record.group),
             replicas: record.replicas.clone(),
-            peers,
-            last_peer: record.last_peer.max(largest),
+            peers: record.peers.clone(),
+            last_peer: record.last_peer,
             adding: record.adding.clone(),
             removing: record.removing.clone(),
             is_original: record.is_original,
             created: record.created.clone(),
             unclean_election: record.unclean_election,
-        }
+        })
     }
 
     /// Returns the raft peer ID and broker of each replica.

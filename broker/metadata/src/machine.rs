@@ -3,8 +3,9 @@
 
 use super::change::{
     ChangeKind, ConfigsChanged, FeaturesChanged, MetadataChange, MetadataSnapshot,
-    PartitionReassigned, PartitionRecord, PartitionsAdded, ProducerIdsAllocated, ReplicasCreated,
-    TopicDeleted, TopicPinChanged, TopicRecord, TopicReplicas,
+    PartitionReassigned, PartitionRecord, PartitionsAdded, ProducerIdsAllocated, ProgressRecorded,
+    ReplicasCreated, TopicDeleted, TopicPinChanged, TopicRecord, TopicReplicas,
+    VotingExclusionChanged,
 };
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection, NewTopic, Placement};
 use super::features::{self, MILLRACE_VERSION};
@@ -124,7 +125,7 @@ fn decide(
 ) -> Result<(Option<ChangeKind>, MetadataOutput), MetadataRejection> {
     let (change, output) = change_for(image, command)?;
     if let Some(change) = &change {
-        let required = change.required_version().level();
+        let required = change.required_level();
         let finalized = image.level(MILLRACE_VERSION.name);
         if required > finalized {
             return Err(MetadataRejection::FeatureNotFinalized {
@@ -184,61 +185,33 @@ fn change_for(
             broker,
             is_excluded,
         } => {
-            let known = image.brokers.get(&broker);
-            let mut record = known
-                .ok_or(MetadataRejection::UnknownBroker(broker))?
-                .record();
-            record.is_excluded_from_voting = Some(is_excluded);
+            if !image.brokers.contains_key(&broker) {
+                return Err(MetadataRejection::UnknownBroker(broker));
+            }
+            let record = VotingExclusionChanged {
+                broker,
+                is_excluded,
+            };
             let is_change = image.excluded_from_voting.contains(&broker) != is_excluded;
-            let change = is_change.then_some(ChangeKind::BrokerRegistered(record));
+            let change = is_change.then_some(ChangeKind::VotingExclusionChanged(record));
             Ok((change, MetadataOutput::Done))
         }
-        MetadataCommand::RecordProgress {
-            controller,
-            mut progress,
-        } => {
-            let known = image.brokers.get(&controller);
-            let mut record = known
-                .ok_or(MetadataRejection::UnknownBroker(controller))?
-                .record();
+        MetadataCommand::RecordProgress(mut progress) => {
             for entry in &mut progress {
                 let before = image.replica_progress.get(&entry.replica);
                 entry.index = entry.index.max(before.map_or(0, |before| before.index));
             }
             progress.retain(|entry| image.replica_progress.get(&entry.replica) != Some(entry));
             let is_change = !progress.is_empty();
-            record.replica_progress = progress;
-            Ok((
-                is_change.then_some(ChangeKind::BrokerRegistered(record)),
-                MetadataOutput::Done,
-            ))
+            let change = ChangeKind::ProgressRecorded(ProgressRecorded { progress });
+            Ok((is_change.then_some(change), MetadataOutput::Done))
         }
-        MetadataCommand::BootstrapFeatures(_) | MetadataCommand::InitFeatures
-            if image.has_features() =>
-        {
+        MetadataCommand::BootstrapFeatures(_) if !image.features.is_empty() => {
             Ok((None, MetadataOutput::Done))
         }
-        MetadataCommand::BootstrapFeatures(levels) if image.brokers.is_empty() => {
+        MetadataCommand::BootstrapFeatures(levels) => {
             features::check_release(&levels).map_err(MetadataRejection::Feature)?;
             let change = ChangeKind::FeaturesChanged(FeaturesChanged { levels });
-            Ok((Some(change), MetadataOutput::Done))
-        }
-        MetadataCommand::BootstrapFeatures(_) | MetadataCommand::InitFeatures => {
-            let levels = features::legacy_levels();
-            let change = ChangeKind::FeaturesChanged(FeaturesChanged { levels });
-            Ok((Some(change), MetadataOutput::Done))
-        }
-        MetadataCommand::RegisterFeatures { broker, features } => {
-            let known = image.brokers.get(&broker);
-            let known = known.ok_or(MetadataRejection::UnknownBroker(broker))?;
-            let broker = Broker {
-                features,
-                ..Broker::clone(known)
-            };
-            features::check_broker(image, &broker).map_err(MetadataRejection::Feature)?;
-            // Write the record even if this image has the ranges, because another broker's image
-            // may come from a snapshot of an older release, which drops them.
-            let change = ChangeKind::BrokerRegistered(broker.record());
             Ok((Some(change), MetadataOutput::Done))
         }
         MetadataCommand::UpdateFeatures {
@@ -379,9 +352,8 @@ fn change_for(
             let current = partition_of(image, &id, partition)?;
             let next = current.with_reassignment_completed();
             // The target may have changed again in the meantime.
-            let is_target = current.is_reassigning()
-                && next.peers == peers
-                && last_peer.is_none_or(|seen| seen == current.last_peer);
+            let is_target =
+                current.is_reassigning() && next.peers == peers && last_peer == current.last_peer;
             Ok((
                 is_target.then(|| reassignment_change(id, partition, &next)),
                 MetadataOutput::Done,
@@ -395,12 +367,7 @@ fn change_for(
             term,
         } => {
             let current = partition_of(image, &id, partition)?;
-            let has_labels =
-                image.level(MILLRACE_VERSION.name) >= features::MillraceVersion::DataSafety.level();
-            let peer = surveyed
-                .peer_of(survivor)
-                .filter(|_| has_labels)
-                .unwrap_or(0);
+            let peer = surveyed.peer_of(survivor).unwrap_or(0);
             let next = unclean_election::decide(current, &surveyed, survivor, peer, term)?;
             let record = next.map(|next| assignment_record(id, partition, &next));
             Ok((

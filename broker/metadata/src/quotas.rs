@@ -13,7 +13,6 @@ use std::sync::Arc;
 pub enum QuotaName {
     /// Applies to every user, client ID or address that has no quota of its own.
     Default,
-    #[serde(rename = "Of")]
     Named(String),
 }
 

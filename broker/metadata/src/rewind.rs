@@ -6,7 +6,6 @@
 //! that one backup is restored. See `docs/design/disaster-recovery.md`.
 
 use super::{BrokerId, MetadataImage, PRODUCER_ID_BLOCK, Partition};
-use crate::features::{MILLRACE_VERSION, MillraceVersion};
 use millrace_common::ports::{GroupId, PeerId};
 
 /// 2025-01-01 in Unix time. Log indexes count the milliseconds since then, and terms the seconds.
@@ -87,16 +86,13 @@ impl MetadataImage {
         self.fenced_replicas.remove(&survivor);
         self.replica_progress.clear();
 
-        let has_labels = self.level(MILLRACE_VERSION.name) >= MillraceVersion::DataSafety.level();
         let mut next_group = self.next_group;
         self.amend_partitions(|partition| match mode {
             RewindMode::KeepRecords => {
                 partition.last_peer = skip_ids(partition.last_peer);
                 // Any replica may have been created and may have voted since, so a missing replica
-                // is lost. Without labels, only `created` tells a replica from its predecessor.
-                if has_labels || partition.is_original {
-                    partition.created.clone_from(&partition.replicas);
-                }
+                // is lost.
+                partition.created.clone_from(&partition.replicas);
             }
             RewindMode::RecreateEmpty => {
                 recreate(partition, GroupId(next_group));

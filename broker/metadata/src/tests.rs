@@ -129,6 +129,7 @@ fn broker(id: BrokerId) -> Broker {
         peer: None,
         metadata_replica: 1,
         metadata_directory: Uuid::nil(),
+        features: features::supported(),
         ..Default::default()
     }
 }
@@ -136,7 +137,6 @@ fn broker(id: BrokerId) -> Broker {
 fn upgraded_broker(id: BrokerId) -> Broker {
     Broker {
         metadata_replica: id as PeerId + 1,
-        features: features::supported(),
         ..broker(id)
     }
 }
@@ -326,12 +326,12 @@ fn partition_without_created_replicas_cannot_be_reassigned() {
 #[test]
 fn feature_levels_are_initialized_once_and_persist() {
     let mut controller = TestController::new();
-    // No levels are recorded yet, as in a cluster from an older release.
+    let bootstrap =
+        MetadataCommand::BootstrapFeatures(features::bootstrap_levels(&BTreeMap::new()));
+    controller.submit(bootstrap.clone()).unwrap();
     assert_eq!(controller.image().level("group.version"), 1);
-    assert_eq!(controller.image().level("transaction.version"), 0);
-    controller.submit(MetadataCommand::InitFeatures).unwrap();
     let entries = controller.log.len();
-    controller.submit(MetadataCommand::InitFeatures).unwrap();
+    controller.submit(bootstrap).unwrap();
     assert_eq!(
         controller.log.len(),
         entries,
@@ -484,12 +484,9 @@ fn recorded_replica_progress_never_decreases() {
         index,
     };
     let mut record = |incarnation, index| {
-        let (by, progress) = (0, vec![progress(incarnation, index)]);
+        let progress = vec![progress(incarnation, index)];
         controller
-            .submit(MetadataCommand::RecordProgress {
-                controller: by,
-                progress,
-            })
+            .submit(MetadataCommand::RecordProgress(progress))
             .unwrap();
         controller.image().replica_progress.get(&1).cloned()
     };

@@ -21,9 +21,8 @@ pub struct UncleanElection {
     #[prost(uint64, tag = "2")]
     pub term: u64,
     /// The survivor's peer ID before the election, which distinguishes it from other copies that its
-    /// broker may have. It is 0 if unknown, as it is below `millrace.version` 5.
+    /// broker may have. It is 0 for an adopted stray that had no label.
     #[prost(uint64, tag = "3")]
-    #[serde(default)]
     pub previous_peer: PeerId,
 }
 

@@ -16,14 +16,14 @@ pub enum Command {
 impl Command {
     /// Returns the `millrace.version` that must be finalized before this command is proposed. A
     /// command whose entry an older release would reject or apply differently needs a new level.
-    pub fn required_version(&self) -> MillraceVersion {
+    pub fn required_level(&self) -> i16 {
         match self {
             Command::Append(append) => match append.origin {
                 AppendOrigin::Client
                 | AppendOrigin::Coordinator { .. }
-                | AppendOrigin::TransactionMarkers { .. } => MillraceVersion::Base,
+                | AppendOrigin::TransactionMarkers { .. } => MillraceVersion::Base.level(),
             },
-            Command::SetLogStart(_) => MillraceVersion::Base,
+            Command::SetLogStart(_) => MillraceVersion::Base.level(),
         }
     }
 }

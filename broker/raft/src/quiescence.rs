@@ -22,7 +22,7 @@ pub(super) const QUIESCED_TICK_DIVISOR: usize = 32;
 /// Marks a heartbeat as a request to quiesce. It uses the context field, which otherwise carries
 /// read index requests; none is pending while a group is quiesced. A peer that does not know the
 /// marker just echoes it in its response.
-const QUIESCE_MARKER: &[u8] = b"doze";
+const QUIESCE_MARKER: &[u8] = b"quiesce";
 
 #[derive(Debug, Default)]
 pub(super) struct Quiescence {

@@ -10,7 +10,6 @@ use millrace_common::ports::PeerId;
 pub enum RaftError<R> {
     /// The state machine rejected the command. Nothing was proposed.
     #[error("{0}")]
-    #[serde(rename = "Refused")]
     Rejected(R),
     /// This replica is not the leader. If it lost leadership after proposing, the outcome is
     /// unknown, because the next leader may still commit the entry. `leader` is 0 if the leader is

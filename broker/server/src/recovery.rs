@@ -37,7 +37,6 @@ pub struct Recovery {
     pub at_s: u64,
     pub lost: BTreeSet<BrokerId>,
     pub stage: RecoveryStage,
-    #[serde(rename = "orders")]
     pub steps: Vec<RecoveryStep>,
 }
 
@@ -45,13 +44,10 @@ pub struct Recovery {
 #[serde(rename_all = "snake_case")]
 pub enum RecoveryStage {
     /// Some of the steps may have been applied.
-    #[serde(rename = "begun")]
     Started,
     /// All steps were applied, but the lost replicas are not yet recorded in the metadata.
-    #[serde(rename = "done")]
     Applied,
     /// The lost replicas are recorded in the metadata.
-    #[serde(rename = "told")]
     Recorded,
 }
 
@@ -61,7 +57,6 @@ pub struct RecoveryStep {
     pub group: u64,
     /// A human-readable name: the partition, or the metadata.
     pub name: String,
-    #[serde(rename = "what")]
     pub action: RecoveryAction,
 }
 
@@ -69,7 +64,6 @@ pub struct RecoveryStep {
 #[serde(rename_all = "snake_case")]
 pub enum RecoveryAction {
     /// The replica becomes the sole voter in this term, and its whole log counts as committed.
-    #[serde(rename = "decide")]
     ForceSoleVoter {
         peer: PeerId,
         term: u64,
@@ -81,13 +75,11 @@ pub enum RecoveryAction {
         /// The raft peer ID and broker of each lost replica.
         lost: BTreeMap<PeerId, BrokerId>,
         /// For the metadata group only: the replicas that may never rejoin.
-        #[serde(rename = "given_up")]
         fenced_replicas: BTreeSet<PeerId>,
     },
     /// Another survivor's replica was chosen. This one is deleted, and the broker recreates it.
     Delete,
     /// Like `Delete`, but for the metadata replica, which rejoins with this new peer ID.
-    #[serde(rename = "join_anew")]
     Rejoin { metadata_replica: PeerId },
 }
 

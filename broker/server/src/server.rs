@@ -631,13 +631,7 @@ async fn register(
     broker: metadata::Broker,
 ) -> Result<(), ServerError> {
     let levels = features::bootstrap_levels(&identity.initial_features);
-    match submit_with_retry(metadata, MetadataCommand::BootstrapFeatures(levels)).await {
-        // An older controller records the legacy levels when it starts.
-        Err(ServerError::Register(millrace_raft::RaftError::Rejected(
-            MetadataRejection::ControllerTooOld,
-        ))) => {}
-        result => result?,
-    }
+    submit_with_retry(metadata, MetadataCommand::BootstrapFeatures(levels)).await?;
     let users = initial_users(&config.log_dirs[0])?;
     if !users.is_empty() {
         let change = metadata::ScramChanged {

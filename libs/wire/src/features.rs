@@ -6,32 +6,19 @@ pub struct Feature {
     pub name: &'static str,
     pub min: i16,
     pub max: i16,
-    /// The level of a cluster that has not recorded one, and the highest level of a broker that has
-    /// not registered its ranges. It must never change.
-    pub legacy_level: i16,
 }
 
-/// The levels of `millrace.version`. A new metadata record or partition command needs a new level,
-/// and is only written once the cluster has finalized that level. A released level never changes.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// The levels of `millrace.version`. Each feature that adds a metadata record or a partition
+/// command adds a level, and writes it only once the cluster has finalized that level. The meaning
+/// of an existing level never changes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum MillraceVersion {
-    /// What the releases without this feature can read.
-    #[default]
-    Base = 0,
-    /// Adds the metadata record of an unclean leader election.
-    UncleanElection = 1,
-    /// Adds transactions: their inter-broker requests and the stored index of aborted transactions.
-    Transactions = 2,
-    /// Adds the metadata records of ACLs and SCRAM credentials.
-    Security = 3,
-    /// Adds balancing, cordoned and draining brokers, and dedicated controllers.
-    Elasticity = 4,
-    /// Adds replica labels, the adoption of strays, and append times for batches without timestamps.
-    DataSafety = 5,
+    /// The records and commands that every release can read.
+    Base = 1,
 }
 
 impl MillraceVersion {
-    pub const LATEST: MillraceVersion = MillraceVersion::DataSafety;
+    pub const LATEST: MillraceVersion = MillraceVersion::Base;
 
     pub const fn level(self) -> i16 {
         self as i16
@@ -43,7 +30,6 @@ pub const MILLRACE_VERSION: Feature = Feature {
     name: "millrace.version",
     min: MillraceVersion::Base.level(),
     max: MillraceVersion::LATEST.level(),
-    legacy_level: MillraceVersion::Base.level(),
 };
 
 /// Kafka's `metadata.version`, which tells clients and tools which Kafka release the cluster
@@ -53,7 +39,6 @@ pub const METADATA_VERSION: Feature = Feature {
     // 4.3-IV0
     min: 30,
     max: 30,
-    legacy_level: 30,
 };
 
 /// Level 1 enables the consumer group protocol (KIP-848), and level 0 disables it.
@@ -61,7 +46,6 @@ pub const GROUP_VERSION: Feature = Feature {
     name: "group.version",
     min: 0,
     max: 1,
-    legacy_level: 1,
 };
 
 /// Level 2 tells clients to use the second transaction protocol (KIP-890). The broker itself picks
@@ -70,7 +54,6 @@ pub const TRANSACTION_VERSION: Feature = Feature {
     name: "transaction.version",
     min: 0,
     max: 2,
-    legacy_level: 0,
 };
 
 pub const SUPPORTED: [Feature; 4] = [

@@ -245,7 +245,6 @@ async fn start_append(
         Ok(batch) => match producer {
             None => append(leader_replica, batch, ack, params, TransactionGuard::None),
             Some(producer) => transactional.add(
-                &ctx.broker,
                 producer,
                 TransactionalBatch {
                     leader_replica,

@@ -7,8 +7,8 @@
 
 use super::rejection::ProduceRejection;
 use super::{AppendParams, AppendState, append};
+use crate::RequestContext;
 use crate::topics::LocalReplica;
-use crate::{Broker, RequestContext};
 use bytes::Bytes;
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::Ack;
@@ -75,12 +75,7 @@ impl TransactionalAppends {
         }
     }
 
-    pub fn add(
-        &mut self,
-        broker: &Broker,
-        producer: ProducerEpoch,
-        mut batch: TransactionalBatch,
-    ) -> AppendState {
+    pub fn add(&mut self, producer: ProducerEpoch, mut batch: TransactionalBatch) -> AppendState {
         if self.transactional_id.is_none() {
             return rejected(ErrorCode::TransactionalIdAuthorizationFailed.into());
         }
@@ -94,9 +89,6 @@ impl TransactionalAppends {
             let reason =
                 "The transactional batches of a request must have one producer ID and epoch.";
             return rejected(with_reason(ErrorCode::InvalidProducerIdMapping, reason));
-        }
-        if let Err(error) = broker.check_transactions_enabled() {
-            return rejected(with_reason(error.code, &error.message));
         }
         let (sender, state) = oneshot::channel();
         self.batches.push((batch, sender));

@@ -15,7 +15,6 @@ use millrace_balancer::{
 };
 use millrace_common::ports::GroupId;
 use millrace_config::BrokerConfig;
-use millrace_metadata::features::{MILLRACE_VERSION, MillraceVersion};
 use millrace_metadata::{
     BrokerId, BrokerState, MetadataCommand, MetadataHandle, MetadataImage, MetadataRejection,
 };
@@ -126,10 +125,8 @@ impl Executor {
                 request = requests.recv() => request,
             };
             let image = self.metadata.image();
-            let is_supported =
-                image.level(MILLRACE_VERSION.name) >= MillraceVersion::Elasticity as i16;
             // A single node has nothing to balance.
-            let is_needed = is_supported && (request.is_some() || image.brokers.len() > 1);
+            let is_needed = request.is_some() || image.brokers.len() > 1;
             let status = if is_needed {
                 self.metadata.status().await
             } else {

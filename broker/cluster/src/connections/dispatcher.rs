@@ -52,11 +52,9 @@ pub(crate) struct BrokerInfo {
     pub knows_a_cluster: bool,
     /// A random id chosen when the broker's process started.
     #[serde(default)]
-    #[serde(rename = "run")]
     pub incarnation: Option<u64>,
     /// The last log index of the metadata replica when the process started.
     #[serde(default)]
-    #[serde(rename = "log_end")]
     pub startup_last_index: Option<u64>,
     /// `None` if the broker belongs to no history yet, or runs an older release.
     #[serde(default)]

@@ -17,7 +17,6 @@ pub struct BrokerReport {
     pub(super) version: u64,
     pub(super) led: Vec<GroupReport>,
     /// The groups whose local replica is missing, offline, or on a stalled or full disk.
-    #[serde(rename = "unable")]
     pub(super) unhealthy: Vec<GroupId>,
     /// The groups whose local replica was lost, and has not been replaced by a voter yet.
     #[serde(default)]
@@ -64,7 +63,6 @@ pub(super) struct GroupReport {
     pub lost: usize,
     /// The voters whose brokers are down.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(rename = "away")]
     pub down: Vec<BrokerId>,
     /// The voters that are up but lack committed entries.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]

@@ -3,7 +3,6 @@
 //! bootstrapped separately.
 
 mod bootstrap;
-mod features;
 mod forward;
 pub(crate) mod history;
 mod maintenance;

@@ -159,14 +159,8 @@ impl Quorum {
             return;
         }
         *last_recorded = Instant::now();
-        let by = self.context.me;
-        if let Err(error) = metadata
-            .submit_local(MetadataCommand::RecordProgress {
-                controller: by,
-                progress: positions,
-            })
-            .await
-        {
+        let command = MetadataCommand::RecordProgress(positions);
+        if let Err(error) = metadata.submit_local(command).await {
             tracing::debug!(%error, "cannot record the log positions of the metadata replicas");
         }
     }

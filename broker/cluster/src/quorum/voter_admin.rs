@@ -53,7 +53,6 @@ pub enum VoterChangeError {
     Invalid(String),
     /// A temporary failure. The change may succeed later.
     #[error("{0}")]
-    #[serde(rename = "NotNow")]
     Retriable(String),
     #[error("no active controller, or it is unreachable")]
     NotLeader,

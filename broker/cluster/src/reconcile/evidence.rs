@@ -8,7 +8,6 @@
 //! another [history](crate::quorum::history), which uses the same indexes and IDs.
 
 use super::action::{LocalReplicas, ReplicaAction, replica_action};
-use super::labeling;
 use millrace_common::ports::GroupId;
 use millrace_metadata::{BrokerId, MetadataImage, Topic};
 use millrace_replica::Engine;
@@ -97,7 +96,7 @@ pub(crate) fn is_stray(
     let is_known = !image.was_rewound() && group.0 < image.next_group;
     // A cluster that records its history has normally had labels from the start, so there the
     // replica probably belongs to an earlier bootstrap.
-    let expects_label = history_id != 0 && labeling::is_enabled(image);
+    let expects_label = history_id != 0;
     let lacks_evidence = match action() {
         ReplicaAction::NotAssigned => !is_known || expects_label,
         ReplicaAction::DeleteStale => !is_known,

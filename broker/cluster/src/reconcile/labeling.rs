@@ -4,17 +4,10 @@ use super::changes::UpdatedTopic;
 use super::directory_jobs::DirectoryJobs;
 use super::evidence::{group_ranges, is_in_history};
 use millrace_common::ports::GroupId;
-use millrace_metadata::features::{MILLRACE_VERSION, MillraceVersion};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_replica::Engine;
 use millrace_storage::log_dir::ReplicaLabel;
 use std::collections::BTreeSet;
-
-/// Returns whether labels are written. An older release would not keep them up to date, so they
-/// start once the cluster can no longer be downgraded.
-pub fn is_enabled(image: &MetadataImage) -> bool {
-    image.was_rewound() || image.level(MILLRACE_VERSION.name) >= MillraceVersion::DataSafety.level()
-}
 
 /// Returns new labels for the replicas in `changed` that may run and have no current label.
 pub fn assigned_labels(

@@ -11,7 +11,7 @@ use millrace_common::injected::{self, InjectedBug};
 use millrace_common::metrics::Metrics;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_config::{self as config, BrokerConfig, ThrottledReplicas};
-use millrace_metadata::features::{MILLRACE_VERSION, MillraceVersion};
+use millrace_metadata::features::MILLRACE_VERSION;
 use millrace_metadata::{self as metadata, BrokerId, MetadataCommand, MetadataImage};
 use millrace_partition::{Role, TopicConfig};
 use millrace_replica::{self as replica, Engine, ReplicaSpec};
@@ -188,9 +188,6 @@ impl Reconciler {
     /// Labels the strays, and the replicas that are about to run. Returns false if this must be
     /// retried.
     fn write_labels(&mut self, image: &MetadataImage, changed: &[UpdatedTopic]) -> bool {
-        if !labeling::is_enabled(image) {
-            return true;
-        }
         let may_run = |partition: &metadata::Partition| self.action(partition).may_run(true);
         let history_id = self.cluster.context().history_id();
         let mut labels = labeling::assigned_labels(
@@ -216,7 +213,6 @@ impl Reconciler {
             .get(&broker)
             .is_none_or(|it| it.is_cordoned == is_cordoned);
         is_recorded
-            || self.millrace_version < MillraceVersion::Elasticity as i16
             || self.submit_command(
                 MetadataCommand::SetLogDirsCordoned {
                     broker,

@@ -34,7 +34,6 @@ pub(super) enum TransferRequest {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Begin {
     /// A random id that distinguishes this transfer from earlier attempts.
-    #[serde(rename = "shipment")]
     pub transfer_id: u64,
     pub group: GroupId,
     pub from: PeerId,
@@ -51,14 +50,12 @@ pub(super) struct Begin {
 /// The header of a contiguous piece of a transfer batch. The data follows it.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Chunk {
-    #[serde(rename = "shipment")]
     pub transfer_id: u64,
     pub group: GroupId,
     /// The offset range of the transfer batch.
     pub base: i64,
     pub next: i64,
     /// The total size of the transfer batch.
-    #[serde(rename = "parcel_bytes")]
     pub batch_bytes: u64,
     /// The byte position of this chunk in the transfer batch.
     pub at: u64,
@@ -77,7 +74,6 @@ pub(super) enum TransferResponse {
     More,
     /// Too many transfers are in progress. Retry later.
     Busy,
-    #[serde(rename = "Refused")]
     Rejected(String),
     /// The follower's replication throttle delayed `response`.
     Throttled {

@@ -73,20 +73,6 @@ fn unknown_broker_fails_the_whole_state_change() {
 }
 
 #[test]
-fn new_records_are_not_written_before_their_level_is_finalized() {
-    let mut controller = TestController::new();
-    let id = controller.create_placed("a", 1, on(&[0]));
-    let is_pinned = false;
-    for command in [
-        set_states(&[0], Cordoned),
-        register_controller(1),
-        MetadataCommand::SetTopicPin { id, is_pinned },
-    ] {
-        assert_rejected(&mut controller, command, "needs millrace.version level 4");
-    }
-}
-
-#[test]
 fn only_active_brokers_get_new_replicas() {
     for (command, reason) in [
         (set_states(&[2], Cordoned), "broker 2 is cordoned"),
@@ -147,7 +133,7 @@ fn broker_with_replicas_is_neither_unregistered_nor_made_a_dedicated_controller(
         assert_eq!(converted.unwrap_err(), expected);
     }
     let end = MetadataCommand::EndReassignment {
-        last_peer: None,
+        last_peer: 2,
         id,
         partition: 0,
         peers: vec![2],

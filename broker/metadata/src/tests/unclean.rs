@@ -1,18 +1,13 @@
 //! The metadata of unclean leader elections.
 
-use super::feature_levels::{register_upgraded, set_level};
 use super::*;
 use crate::UncleanElection;
-use crate::features::Direction;
 
 const TOPIC: Uuid = Uuid::from_u128(1);
 
-/// Returns a cluster at level 0 with one partition, created on brokers 0, 1 and 2.
+/// Returns a cluster with one partition, created on brokers 0, 1 and 2.
 fn cluster() -> TestController {
-    let mut controller = TestController::new();
-    for broker in 0..3 {
-        controller.submit(register_upgraded(broker)).unwrap();
-    }
+    let mut controller = TestController::upgraded(3);
     let topic = NewTopic {
         name: "t".to_owned(),
         id: TOPIC,
@@ -47,20 +42,8 @@ fn elect(controller: &TestController, survivor: BrokerId) -> MetadataCommand {
 }
 
 #[test]
-fn unclean_election_is_not_written_before_its_level_is_finalized() {
-    let mut controller = cluster();
-    let rejection = controller.submit(elect(&controller, 1)).unwrap_err();
-    let expected = MetadataRejection::FeatureNotFinalized {
-        required: 1,
-        finalized: 0,
-    };
-    assert_eq!(rejection, expected);
-}
-
-#[test]
 fn unclean_election_renumbers_every_replica_once() {
     let mut controller = cluster();
-    controller.submit(set_level(1, Direction::Up)).unwrap();
     let (command, rival) = (elect(&controller, 1), elect(&controller, 2));
     controller.submit(command.clone()).unwrap();
     let entries = controller.log.len();
@@ -88,7 +71,7 @@ fn unclean_election_renumbers_every_replica_once() {
         Some(UncleanElection {
             peer: 4,
             term: 500,
-            previous_peer: 0
+            previous_peer: 2
         })
     );
 }
@@ -96,7 +79,6 @@ fn unclean_election_renumbers_every_replica_once() {
 #[test]
 fn unclean_election_is_rejected_if_a_replica_changed_since_the_survey() {
     let mut controller = cluster();
-    controller.submit(set_level(1, Direction::Up)).unwrap();
     let command = elect(&controller, 1);
     let topics = [(TOPIC, vec![0])].into();
     controller

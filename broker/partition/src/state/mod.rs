@@ -169,7 +169,7 @@ impl Partition {
 
     /// Rejects a command that a replica on an older release might be unable to apply.
     fn check_version(&self, command: &Command) -> Result<(), PartitionRejection> {
-        let required = command.required_version().level();
+        let required = command.required_level();
         let finalized = self.config.millrace_version;
         match required <= finalized {
             true => Ok(()),

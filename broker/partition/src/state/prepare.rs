@@ -14,7 +14,6 @@ use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ids::Offset;
 use millrace_common::ports::PreparedCommand;
-use millrace_wire::features::MillraceVersion;
 
 /// An append that has been positioned at `header.base_offset`.
 pub(super) struct PlacedAppend {
@@ -70,9 +69,7 @@ impl Partition {
         let fits = base_offset.0.checked_add(append.records).is_some();
         let offsets = u32::try_from(append.records).ok().filter(|_| fits);
         let log_append_time_ms = self.log_append_time_ms(append);
-        let needs_append_time = append.lacks_timestamp
-            && log_append_time_ms.is_none()
-            && self.config.millrace_version >= MillraceVersion::DataSafety.level();
+        let needs_append_time = append.lacks_timestamp && log_append_time_ms.is_none();
         let header = EntryHeader {
             kind: EntryKind::Batches,
             base_offset,

@@ -174,7 +174,13 @@ async fn only_supported_features_are_advertised() {
         feature("transaction.version", 2),
     ];
     let (supported, finalized, epoch) = features(&mut client, 3).await;
-    assert_eq!(supported, [("metadata.version".to_owned(), 30, 30)]);
+    assert_eq!(
+        supported,
+        [
+            ("metadata.version".to_owned(), 30, 30),
+            ("millrace.version".to_owned(), 1, latest)
+        ]
+    );
     assert_eq!(finalized, all);
     assert!(epoch >= 0);
     let (supported, finalized, _) = features(&mut client, 4).await;
@@ -184,7 +190,7 @@ async fn only_supported_features_are_advertised() {
         [
             group_feature,
             ("metadata.version".to_owned(), 30, 30),
-            ("millrace.version".to_owned(), 0, latest),
+            ("millrace.version".to_owned(), 1, latest),
             ("transaction.version".to_owned(), 0, 2)
         ]
     );

@@ -323,7 +323,7 @@ async fn metadata_is_dumped_as_json() {
         .expect("the record is decoded");
     assert_eq!(
         json,
-        r#"{"data":{"configs":{},"name":"t","partitions":[{"adding":[],"group":1,"made":[],"peers":[1],"removing":[],"replicas":[1]},{"adding":[],"group":2,"made":[],"peers":[1],"removing":[],"replicas":[1]}],"topicId":"AAAAAAAAAAAAAAAAAAAABw"},"type":"TopicCreated"}"#
+        r#"{"data":{"configs":{},"name":"t","partitions":[{"adding":[],"created":[],"group":1,"peers":[1],"removing":[],"replicas":[1]},{"adding":[],"created":[],"group":2,"peers":[1],"removing":[],"replicas":[1]}],"topicId":"AAAAAAAAAAAAAAAAAAAABw"},"type":"TopicCreated"}"#
     );
     assert!(
         stdout

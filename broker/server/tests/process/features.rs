@@ -1,9 +1,7 @@
-//! Feature levels in running brokers: finalizing `millrace.version`, and rejecting older brokers.
+//! Feature levels in running brokers: rejecting the releases that lack a finalized level.
 
 use crate::support::multi_broker::{Brokers, TIMEOUT};
 use crate::support::wait::wait_until;
-use millrace_client::Client;
-use millrace_client::admin::UpgradeType;
 use millrace_common::entry::SnapshotHeader;
 use millrace_config::{BrokerConfig, ConfigSources};
 use millrace_metadata::change::{ConfigsChanged, MetadataSnapshot};
@@ -13,37 +11,15 @@ use millrace_rocksdb::RocksColumnFamilies;
 use millrace_server::server::Server;
 use millrace_storage::disk::OsDisk;
 use millrace_storage::log_dir::{LogDir, LogDirOptions};
-use millrace_wire::meta_properties::MetaProperties;
 use prost::Message as _;
 use raft::eraftpb::ConfState;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
 
 const NAME: &str = MILLRACE_VERSION.name;
 
-/// Changes the broker's directory as `kafka-storage format --feature millrace.version=0` would.
-pub fn format_at_base_level(brokers: &Brokers, n: usize) {
-    let meta = MetaProperties::read(&brokers.data(n)).expect("read meta.properties");
-    let mut meta = meta.expect("the directory is formatted");
-    meta.initial_features.insert(NAME.to_owned(), 0);
-    meta.write(&brokers.data(n)).expect("write meta.properties");
-}
-
-pub async fn finalize(client: &Client) -> Result<(), String> {
-    let levels = [(NAME.to_owned(), MILLRACE_VERSION.max)].into();
-    let results = client
-        .update_features(&levels, UpgradeType::Upgrade, false)
-        .await;
-    let result = results.expect("UpdateFeatures response").remove(NAME);
-    result
-        .expect("a result for the feature")
-        .map_err(|error| error.to_string())
-}
-
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn level_is_finalized_after_the_upgrade_and_then_excludes_older_brokers() {
+async fn broker_that_lacks_a_finalized_level_cannot_register() {
     let brokers = Brokers::new(2);
-    (0..2).for_each(|n| format_at_base_level(&brokers, n));
     // Broker 0 runs in this process, so that the test can submit what an older release would.
     let sources = ConfigSources {
         overrides: brokers.overrides(0),
@@ -55,38 +31,16 @@ async fn level_is_finalized_after_the_upgrade_and_then_excludes_older_brokers() 
     let server = started
         .expect("broker 0 starts in time")
         .expect("broker 0 starts");
-    let (metadata, client) = (&server.broker.metadata, brokers.client_for(&[0]));
+    let metadata = &server.broker.metadata;
     wait_until("broker 1 to serve", || other.log().contains("\"serving\""));
-    assert_eq!(metadata.image().level(NAME), 0);
+    assert_eq!(metadata.image().level(NAME), MILLRACE_VERSION.max);
 
-    let without_ranges = |id| {
-        MetadataCommand::RegisterBroker(Broker {
-            id,
-            features: Default::default(),
-            ..Broker::clone(&metadata.image().brokers[&0])
-        })
-    };
-    // An older controller drops the ranges from broker 0's registration. Broker 0 restores them
-    // when that controller restarts.
-    metadata
-        .submit(without_ranges(0))
-        .await
-        .expect("an older broker is accepted at level 0");
-    drop(other);
-    let _other = brokers.start(1);
-    let deadline = Instant::now() + TIMEOUT;
-    while let Err(reason) = finalize(&client).await {
-        assert!(
-            Instant::now() < deadline,
-            "the level was never finalized: {reason}"
-        );
-        tokio::time::sleep(Duration::from_millis(50)).await;
-    }
-    wait_until("broker 0 to see the level", || {
-        metadata.image().level(NAME) > 0
-    });
-
-    let rejection = metadata.submit(without_ranges(7)).await;
+    let mut older = Broker::clone(&metadata.image().brokers[&0]);
+    older.id = 7;
+    older.features.remove(NAME);
+    let rejection = metadata
+        .submit(MetadataCommand::RegisterBroker(older))
+        .await;
     let reason = rejection
         .expect_err("an older broker is rejected")
         .to_string();

@@ -1,6 +1,5 @@
 //! Unclean elections in a cluster of five, whose metadata quorum survives the loss of two brokers.
 
-use crate::features::{finalize, format_at_base_level};
 use crate::support::multi_broker::{
     Brokers, TIMEOUT, assert_contains_numbers, create_topic, produce, wait_in_sync,
 };
@@ -157,7 +156,6 @@ impl Cluster {
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn old_replicas_that_return_together_with_their_volumes_are_refilled() {
     let brokers = Brokers::new(5);
-    (0..5).for_each(|n| format_at_base_level(&brokers, n));
     let mut cluster = Cluster::start(brokers).await;
     cluster
         .elect(Some(ErrorCode::ElectionNotNeeded))
@@ -168,14 +166,6 @@ async fn old_replicas_that_return_together_with_their_volumes_are_refilled() {
     cluster.kill(&[1, 2]);
     cluster.restart(&[0]);
 
-    let rejection = cluster.elect(Some(ErrorCode::UnsupportedVersion)).await;
-    let reason = rejection
-        .expect_err("the level is not finalized")
-        .to_string();
-    assert!(reason.contains("millrace.version=1"), "{reason}");
-    finalize(&cluster.client())
-        .await
-        .expect("all brokers support the level");
     cluster.elect(None).await.expect("broker 0 is elected");
     assert!(
         cluster.logs().contains("\"log_end_offset\":20"),

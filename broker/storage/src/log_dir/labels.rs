@@ -50,12 +50,12 @@ impl ReplicaLabel {
         out.put_u32(self.partition);
         out.put_u64(self.peer);
         out.put_u64(self.assigned_at.unwrap_or(u64::MAX));
+        out.put_u64(self.history_id);
         out.put_u64(self.rewind_index);
         for (first, length) in &self.group_ranges {
             out.put_u64(*first);
             out.put_u32(*length);
         }
-        out.put_u64(self.history_id);
         rows::append_checksum(out)
     }
 
@@ -68,15 +68,13 @@ impl ReplicaLabel {
             partition: rows::get_u32(row)?,
             peer: rows::get_u64(row)?,
             assigned_at: Some(rows::get_u64(row)?).filter(|index| *index != u64::MAX),
+            history_id: rows::get_u64(row)?,
             rewind_index: rows::get_u64(row)?,
-            ..ReplicaLabel::default()
+            group_ranges: Vec::new(),
         };
-        while row.len() > size_of::<u64>() {
+        while !row.is_empty() {
             let range = (rows::get_u64(row)?, rows::get_u32(row)?);
             label.group_ranges.push(range);
-        }
-        if !row.is_empty() {
-            label.history_id = rows::get_u64(row)?;
         }
         Ok(label)
     }

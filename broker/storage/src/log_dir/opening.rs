@@ -10,20 +10,14 @@ use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
 
 /// The format version of the log directory as a whole.
-const FORMAT_VERSION: u8 = 2;
-
-/// The version of a directory whose log may contain relocated entries. A release that does not know
-/// about relocation would replay a partial copy as a truncation, so it must not open the directory.
-pub(super) const RELOCATION_FORMAT_VERSION: u8 = 3;
+const FORMAT_VERSION: u8 = 4;
 
 pub(super) fn check_format(column_families: &dyn ColumnFamilies) -> Result<(), Error> {
     match column_families.get(ColumnFamily::Rows, keys::FORMAT_VERSION_KEY)? {
-        Some(version) if matches!(version[..], [FORMAT_VERSION | RELOCATION_FORMAT_VERSION]) => {
-            Ok(())
-        }
+        Some(version) if version[..] == [FORMAT_VERSION] => Ok(()),
         Some(version) => Err(Error::Version {
             found: version.first().copied().unwrap_or(0),
-            supported: RELOCATION_FORMAT_VERSION,
+            supported: FORMAT_VERSION,
         }),
         None => {
             column_families.put(&[(

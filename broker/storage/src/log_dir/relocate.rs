@@ -16,12 +16,9 @@
 //! **Invariant:** copies do not count against the log's budget. A tail is therefore copied at most
 //! once for each budget of new writes, however large it is.
 
-use super::opening::RELOCATION_FORMAT_VERSION;
 use super::{GroupStorage, LogDir};
-use crate::column_families::ColumnFamily;
 use crate::error::Error;
 use crate::group_log::TailVersion;
-use crate::keys;
 use crate::log::{self, RecordLocation, RecordRef};
 use crate::seal::{Checkpoint, RowUpdate, SealReport};
 use millrace_common::ports::GroupId;
@@ -124,21 +121,6 @@ impl LogDir {
         group.is_ok_and(|group| group.sealed.lock().unreadable.is_some())
     }
 
-    /// Durably raises the directory's format version before its first relocated entry is written.
-    fn require_relocation_format(&self) -> Result<(), Error> {
-        let (key, version) = (keys::FORMAT_VERSION_KEY, [RELOCATION_FORMAT_VERSION]);
-        let mut rows = self.lock_rows()?;
-        if self
-            .column_families
-            .get(ColumnFamily::Rows, key)?
-            .as_deref()
-            != Some(&version)
-        {
-            self.commit_rows(&mut rows, &[(key.to_vec(), Some(version.to_vec()))])?;
-        }
-        Ok(())
-    }
-
     /// Returns the oldest segment, unless relocating its entries is useless or premature.
     fn segment_to_vacate(&self) -> Option<u64> {
         // At startup no replica is running or knows its commit index, so every tail looks stuck.
@@ -171,7 +153,6 @@ impl LogDir {
         let first = sealed.row.truncated_index + 1;
         drop(sealed);
         let segment_bytes = self.options.log.segment_bytes;
-        self.require_relocation_format()?;
         let (id, mut copies) = (group.log.id(), Vec::new());
         loop {
             let next = first + copies.len() as u64;

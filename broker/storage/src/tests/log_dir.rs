@@ -677,3 +677,18 @@ fn a_large_run_that_cannot_be_read_to_its_end_stays_in_the_log() {
     assert!(matches!(runs()[..], [run] if run.next_offset == Offset(800)));
     harness.check_contiguous(1, Offset(0), 1 << 20);
 }
+
+#[test]
+fn directory_of_another_format_version_is_rejected() {
+    for version in [2, 3, 5] {
+        let harness = Harness::new();
+        let row = (
+            crate::keys::FORMAT_VERSION_KEY.to_vec(),
+            Some(vec![version]),
+        );
+        harness.column_families.put(&[row]).expect("put");
+        harness.column_families.flush().expect("flush");
+        let reopened = harness.crash(1);
+        assert!(matches!(reopened, Err(Error::Version { found, .. }) if found == version));
+    }
+}

@@ -2,7 +2,6 @@
 
 use super::harness::{Harness, batch, group};
 use crate::Error;
-use crate::column_families::{ColumnFamilies as _, ColumnFamily};
 use crate::disk::Disk as _;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupLog as _, GroupWrite};
@@ -173,19 +172,6 @@ fn records_of_a_group_with_a_corrupt_row_outlive_their_segment() {
     let harness = harness.crash(2).expect("reopen");
     assert!(harness.disk.open("00000000000000000001.log").is_err());
     assert!(harness.disk.contents(SALVAGED) == Some(batches(0..3)));
-}
-
-#[test]
-fn first_relocation_raises_the_format_version() {
-    let version = |harness: &Harness| {
-        let families = &harness.column_families;
-        let stored = families.get(ColumnFamily::Rows, crate::keys::FORMAT_VERSION_KEY);
-        stored.expect("read").expect("a version")[0]
-    };
-    let harness = with_tail(1);
-    assert_eq!(version(&harness), 2);
-    produce(&harness, 30).expect("produce");
-    assert_eq!(version(&harness.crash(1).expect("reopen")), 3);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use crate::wire::messages::{
     AlterBrokerStatesRequest, AlterTopicPinRequest, DescribeBalancerRequest, StrBytes,
 };
 use millrace_wire::ErrorCode;
-use millrace_wire::features::{MILLRACE_VERSION, MillraceVersion};
+use millrace_wire::features::MILLRACE_VERSION;
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum BrokerState {
@@ -157,27 +157,19 @@ impl Client {
     }
 
     /// Sends a request of one of Millrace's own APIs. ApiVersions does not list them, and a broker
-    /// that lacks them would close the connection, so the feature level is checked first.
+    /// that lacks them would close the connection, so the features are checked first.
     async fn send_extension<R: Request>(
         &self,
         operation: &'static str,
         request: &R,
         check: impl Fn(&R::Response) -> Result<(), Error>,
     ) -> Result<R::Response, Error> {
-        let (name, needed) = (MILLRACE_VERSION.name, MillraceVersion::Elasticity as i16);
         let features = self.describe_features().await?;
-        if features
-            .by_name
-            .get(name)
-            .and_then(|feature| feature.finalized)
-            < Some(needed)
-        {
-            let reason = format!(
-                "The balancer requires a Millrace cluster with feature {name} at level {needed} or above."
-            );
+        if !features.by_name.contains_key(MILLRACE_VERSION.name) {
+            let reason = "The balancer requires a Millrace cluster.";
             return Err(Error::from_code(
                 ErrorCode::UnsupportedVersion,
-                Some(&reason),
+                Some(reason),
             ));
         }
         self.retry(operation, || async {

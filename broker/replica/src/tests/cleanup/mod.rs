@@ -7,7 +7,6 @@ mod replica;
 use millrace_common::ids::Offset;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy::{self, Compact, CompactAndDelete, Delete};
-use millrace_wire::features::MillraceVersion;
 use replica::FakeReplica;
 
 const RUN_BYTES: u64 = 1 << 20;
@@ -15,7 +14,6 @@ const RUN_BYTES: u64 = 1 << 20;
 fn config(cleanup_policy: CleanupPolicy) -> TopicConfig {
     TopicConfig {
         cleanup_policy,
-        millrace_version: MillraceVersion::DataSafety.level(),
         ..TopicConfig::default()
     }
 }
@@ -52,24 +50,6 @@ fn records_without_a_timestamp_age_from_their_append_across_restarts() {
         replica.run_retention();
         assert_eq!(replica.offsets().len(), expected_records);
     }
-}
-
-#[test]
-fn below_the_feature_level_records_without_a_timestamp_age_with_the_next_record() {
-    let mut config = config(CompactAndDelete);
-    config.millrace_version -= 1;
-    config.min_compaction_lag_ms = 1;
-    config.retention_ms = Some(1);
-    let mut replica = FakeReplica::new(config, RUN_BYTES);
-    replica.append(-1, &[(0, Some(1)), (0, Some(1))]);
-    replica.now_ms += 10_000;
-    replica.run_compaction();
-    replica.run_retention();
-    assert_eq!(replica.offsets(), [0, 1]);
-    tick(&mut replica, 1);
-    replica.now_ms += 2;
-    replica.run_retention();
-    assert!(replica.offsets().is_empty());
 }
 
 #[test]

@@ -107,7 +107,7 @@ async fn last_of_three_brokers_recovers_and_rebuilds_the_others() {
     // Simulate an interruption just before the recovery completed.
     let state_file = brokers.data(SURVIVOR).join("recovery.json");
     let text = std::fs::read_to_string(&state_file).expect("read recovery.json");
-    let interrupted = text.replace("\"stage\": \"done\"", "\"stage\": \"begun\"");
+    let interrupted = text.replace("\"stage\": \"applied\"", "\"stage\": \"started\"");
     assert_ne!(text, interrupted);
     std::fs::write(&state_file, interrupted).expect("write recovery.json");
     let early = brokers.spawn(SURVIVOR);

@@ -50,7 +50,7 @@ pub fn to_json(change: &MetadataChange) -> Value {
             json!({ "nextProducerId": record.next }),
         ),
         ChangeKind::ReplicasCreated(record) => (
-            "ReplicasMade",
+            "ReplicasCreated",
             json!({
                 "brokerId": record.broker,
                 "topics": record.topics.iter().map(topic_replicas).collect::<Vec<_>>(),
@@ -68,7 +68,7 @@ pub fn to_json(change: &MetadataChange) -> Value {
             json!({
                 "topicId": id(&record.id),
                 "partition": record.partition,
-                "now": partitions(record.assignment.as_slice()),
+                "assignment": partitions(record.assignment.as_slice()),
             }),
         ),
         ChangeKind::UncleanLeaderElected(record) => (
@@ -77,7 +77,7 @@ pub fn to_json(change: &MetadataChange) -> Value {
                 "topicId": id(&record.id),
                 "partition": record.partition,
                 "term": election_term(record),
-                "now": partitions(record.assignment.as_slice()),
+                "assignment": partitions(record.assignment.as_slice()),
             }),
         ),
         ChangeKind::QuotasChanged(record) => (
@@ -109,6 +109,13 @@ pub fn to_json(change: &MetadataChange) -> Value {
             "TopicPinChanged",
             json!({ "topicId": id(&record.id), "isPinned": record.is_pinned }),
         ),
+        ChangeKind::VotingExclusionChanged(record) => (
+            "VotingExclusionChanged",
+            json!({ "brokerId": record.broker, "isExcluded": record.is_excluded }),
+        ),
+        ChangeKind::ProgressRecorded(record) => {
+            ("ProgressRecorded", json!({ "progress": record.progress }))
+        }
         ChangeKind::BrokerUnregistered(record) => {
             ("BrokerUnregistered", json!({ "brokerId": record.id }))
         }
@@ -133,7 +140,16 @@ fn broker(record: &BrokerRecord) -> Value {
 }
 
 fn partitions(records: &[PartitionRecord]) -> Vec<Value> {
-    let partition = |record: &PartitionRecord| json!({ "group": record.group, "replicas": record.replicas, "peers": record.peers, "adding": record.adding, "removing": record.removing, "made": record.created });
+    let partition = |record: &PartitionRecord| {
+        json!({
+            "group": record.group,
+            "replicas": record.replicas,
+            "peers": record.peers,
+            "adding": record.adding,
+            "removing": record.removing,
+            "created": record.created,
+        })
+    };
     records.iter().map(partition).collect()
 }
 
