@@ -1,5 +1,6 @@
 //! Logging to standard error in the layout of Kafka's tools: `[time] LEVEL message (source)`.
 
+use millrace_process::{InvalidLogVariable, Logging};
 use std::fmt;
 use tracing::{Event, Subscriber};
 use tracing_subscriber::fmt::FmtContext;
@@ -29,14 +30,10 @@ where
 }
 
 /// Installs the logger. It prints warnings and errors unless `MILLRACE_LOG` sets another filter.
-pub fn init() {
-    let filter = tracing_subscriber::EnvFilter::try_from_env("MILLRACE_LOG")
-        .unwrap_or_else(|_| tracing_subscriber::EnvFilter::new("warn"));
-    tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr)
-        .event_format(KafkaLayout)
-        .init();
+pub fn init() -> Result<(), InvalidLogVariable> {
+    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
+    Logging::new("warn").install_with(lines.event_format(KafkaLayout))?;
+    Ok(())
 }
 
 fn now() -> String {

@@ -11,7 +11,6 @@ mod api_versions;
 mod args;
 mod balancer;
 mod client_metrics;
-mod clock;
 mod cluster_tool;
 mod configs;
 mod connect;
@@ -42,12 +41,13 @@ mod verifiable;
 mod zookeeper;
 
 use failure::Failure;
+use millrace_process::PanicPolicy;
 use std::future::Future;
 use std::io::{self, BufWriter, Stdout, Write};
 use std::path::Path;
 use std::pin::Pin;
 use std::process::ExitCode;
-use tokio::runtime::{Builder, Runtime};
+use tokio::runtime::Builder;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
@@ -115,7 +115,10 @@ fn tool_name(name: &str) -> &str {
 }
 
 fn main() -> ExitCode {
-    log::init();
+    if let Err(error) = log::init() {
+        return millrace_process::exit_code("millrace-tools", Err(error));
+    }
+    PanicPolicy::Unwind.install();
     let args: Vec<String> = std::env::args_os()
         .map(|arg| arg.to_string_lossy().into_owned())
         .collect();
@@ -137,17 +140,10 @@ fn main() -> ExitCode {
             None => print_tool_list(args.get(1).map(String::as_str)),
         };
     };
-    let runtime = match runtime(tool) {
-        Ok(runtime) => runtime,
-        Err(error) => {
-            eprintln!("cannot start the async runtime: {error}");
-            return ExitCode::FAILURE;
-        }
-    };
     let mut out: BufWriter<Stdout> = BufWriter::with_capacity(64 << 10, io::stdout());
-    let result = runtime.block_on((tool.run)(&args[args_start..], &mut out));
-    // Do not wait for the runtime's threads: one may still be blocked reading standard input.
-    runtime.shutdown_background();
+    let running = (tool.run)(&args[args_start..], &mut out);
+    let result = millrace_process::block_on(&mut runtime(tool), running)
+        .unwrap_or_else(|error| Err(error.into()));
     let failure = match result {
         Ok(()) => Failure::silent(0),
         Err(failure) => failure,
@@ -162,17 +158,16 @@ fn main() -> ExitCode {
     ExitCode::from(failure.exit_code)
 }
 
-/// Builds the runtime for a tool. The performance tests run on a single thread, because handing a
+/// Chooses the runtime for a tool. The performance tests run on a single thread, because handing a
 /// record to another thread costs more than processing it. The other tools get worker threads, so
 /// that heartbeats continue while output is blocked.
-fn runtime(tool: &Tool) -> io::Result<Runtime> {
-    match tool.name.ends_with("-perf-test") {
-        true => Builder::new_current_thread().enable_all().build(),
-        false => Builder::new_multi_thread()
-            .worker_threads(2)
-            .enable_all()
-            .build(),
+fn runtime(tool: &Tool) -> Builder {
+    if tool.name.ends_with("-perf-test") {
+        return Builder::new_current_thread();
     }
+    let mut builder = Builder::new_multi_thread();
+    builder.worker_threads(2);
+    builder
 }
 
 fn print_tool_list(name: Option<&str>) -> ExitCode {

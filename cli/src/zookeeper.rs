@@ -3,7 +3,7 @@
 
 use crate::Output;
 use crate::failure::Failure;
-use tokio::signal::unix::{SignalKind, signal};
+use millrace_process::Shutdown;
 
 /// Explains that ZooKeeper is not needed, then blocks like a real server would, unless `-daemon` is
 /// given.
@@ -23,11 +23,7 @@ pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
     }
     writeln!(out, "Press Ctrl-C to exit.")?;
     out.flush()?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    tokio::select! {
-        result = tokio::signal::ctrl_c() => result?,
-        _ = terminate.recv() => {}
-    }
+    Shutdown::listen()?.requested().await;
     Ok(())
 }
 

@@ -8,10 +8,9 @@ use axum::response::{IntoResponse, Response};
 use axum::routing::get;
 use millrace_http::HttpServer;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use tokio::net::TcpListener;
 use tokio::sync::Mutex;
 
 const OPEN_METRICS: &str = "application/openmetrics-text; version=1.0.0; charset=utf-8";
@@ -33,13 +32,7 @@ impl AdminServer {
 
     /// Serves requests until the result is dropped.
     pub async fn serve(self, address: SocketAddr) -> io::Result<HttpServer> {
-        let listener = match TcpListener::bind(address).await {
-            // A dual-stack socket is unavailable if IPv6 is disabled.
-            Err(_) if address.ip() == Ipv6Addr::UNSPECIFIED => {
-                TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port())).await?
-            }
-            bound => bound?,
-        };
+        let listener = millrace_process::net::listen(&address.to_string()).await?;
         tracing::info!(address = %listener.local_addr()?, "listening for probes and scrapes");
         HttpServer::spawn("probes", listener, self.router())
     }
@@ -88,6 +81,7 @@ mod tests {
     use super::*;
     use crate::settings::Settings;
     use clap::{Args as _, FromArgMatches as _};
+    use tokio::net::TcpListener;
     use tokio::net::TcpStream;
 
     #[tokio::test]

@@ -20,9 +20,9 @@ use kube::api::Api;
 use kube::runtime::reflector;
 use kube::{Client, Config};
 use millrace_client::uuid;
+use millrace_process::Shutdown;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -39,18 +39,7 @@ const CONNECT_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 /// Runs the operator until SIGTERM or Ctrl-C. Fails if another operator takes over the lease.
 pub async fn run(settings: Settings) -> anyhow::Result<()> {
     let admin = AdminServer::default();
-    let stop = CancellationToken::new();
-    let mut terminate = signal(SignalKind::terminate()).context("listen for signals")?;
-    let mut interrupt = signal(SignalKind::interrupt()).context("listen for signals")?;
-    let stop_on_signal = stop.clone();
-    tokio::spawn(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-        tracing::info!("shutting down");
-        stop_on_signal.cancel();
-    });
+    let stop = Shutdown::listen().context("listen for signals")?.token();
     let address = settings.admin_listener;
     let server = admin.clone().serve(address).await;
     let _server = server.with_context(|| format!("listen on {address}"))?;

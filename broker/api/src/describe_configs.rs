@@ -4,12 +4,12 @@
 use super::alter::{authorize_resource, resource};
 use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, loggers, text};
-use millrace_common::log_filter::LogFilter;
 use millrace_config::{
     BrokerConfig, ClientMetricsSettings, ConfigEntry, GroupSettings, TopicSettings, topic_name,
 };
 use millrace_metadata::acls::Operation;
 use millrace_metadata::{ConfigResource, MetadataImage};
+use millrace_process::log_filter::LogFilter;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
 use millrace_wire::messages::describe_configs_request::DescribeConfigsResource;

@@ -7,8 +7,8 @@
 
 use super::{Broker, Reply, RequestContext, code, text};
 use millrace_cluster::{QuorumDescription, QuorumReplica};
-use millrace_common::clock;
 use millrace_metadata::{self as metadata, MetadataImage};
+use millrace_process::clock;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_quorum_request as request;
 use millrace_wire::messages::describe_quorum_response::{

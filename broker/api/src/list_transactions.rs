@@ -3,9 +3,9 @@
 
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::try_join_all;
-use millrace_common::clock;
 use millrace_group::consumer::pattern;
 use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_process::clock;
 use millrace_transaction::{Transaction, TransactionState as State};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::list_transactions_response::TransactionState;

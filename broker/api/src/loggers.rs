@@ -6,8 +6,8 @@
 use super::alter::invalid_request;
 use super::api_error::ApiError;
 use super::{RequestContext, text};
-use millrace_common::log_filter::{LogFilter, ROOT};
 use millrace_config::ConfigChange;
+use millrace_process::log_filter::{LogFilter, ROOT};
 use millrace_security::AUDIT_TARGET;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::describe_configs_response::DescribeConfigsResourceResult;

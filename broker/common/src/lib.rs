@@ -6,12 +6,10 @@
 pub mod aborted;
 pub mod append_times;
 pub mod budget;
-pub mod clock;
 pub mod entry;
 pub mod ids;
 pub mod injected;
 pub mod liveness;
-pub mod log_filter;
 pub mod log_limiter;
 pub mod memory_plan;
 pub mod metrics;

@@ -3,11 +3,11 @@
 
 use super::log;
 use super::machine::CoordinatorMachine;
-use millrace_common::clock;
 use millrace_common::ports::Ack;
 use millrace_group::Now;
 use millrace_group::effects::{DeferredResponse, Ticket};
 use millrace_partition::{AppendOrigin, PartitionRejection, TransactionGuard};
+use millrace_process::clock;
 use millrace_raft::RaftError;
 use millrace_replica::{self as replica, AppendError};
 use millrace_wire::{BatchSettings, ErrorCode};

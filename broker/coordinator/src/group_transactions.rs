@@ -9,12 +9,12 @@ use crate::groups::GroupCoordinator;
 use crate::log;
 use crate::machine::CoordinatorMachine as _;
 use bytes::Bytes;
-use millrace_common::clock;
 use millrace_group::effects::Effects;
 use millrace_group::state_machine::{CommitParams, GroupStateMachine};
 use millrace_partition::{
     AppendInfo, AppendOrigin, PartitionRejection, ProducerRejection, TransactionGuard,
 };
+use millrace_process::clock;
 use millrace_raft::RaftError;
 use millrace_replica::AppendError;
 use millrace_transaction::{Marker, ProducerEpoch};

@@ -2,9 +2,10 @@
 //! replicas and RocksDB.
 
 use super::log_dir_host::LogDirHost;
-use super::maintenance::{now_ms, release_segments, seal, seal_slice};
+use super::maintenance::{release_segments, seal, seal_slice};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
+use millrace_process::clock::now_ms;
 use millrace_storage as storage;
 use millrace_storage::erase::{Eraser, ErasureHost};
 use millrace_storage::seal::{Checkpoint, SealScope};

@@ -105,7 +105,7 @@ impl LogDirHost {
             log_bytes: self.log_dir.log_bytes(),
             column_family_bytes: self.log_dir.column_family_bytes().ok(),
             trash_bytes: self.column_families.trash_bytes(),
-            erasure_pending_age: erasure.pending_age(super::maintenance::now_ms()),
+            erasure_pending_age: erasure.pending_age(millrace_process::clock::now_ms()),
             erasure_exempt_replicas: self.erasure_exempt_replicas() + erasure.importing_replicas,
             salvage_files: erasure.salvage_files,
             free_bytes: self.log_dir.free_bytes(),

@@ -18,6 +18,7 @@ use millrace_common::ports::{Ack, GroupId};
 use millrace_metadata as metadata;
 use millrace_partition::cleaner::LastProducerBatch;
 use millrace_partition::{Command, Positions, Role, SetLogStart};
+use millrace_process::clock::now_ms;
 use millrace_storage as storage;
 use millrace_storage::retention::Retention;
 use millrace_storage::seal::{Checkpoint, SealReport, SealScope};
@@ -26,7 +27,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
 use std::thread::JoinHandle;
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 /// The delay before sealing is retried after a failure. It limits a full disk to one log line per
 /// second.
@@ -253,12 +254,6 @@ fn due(last: &mut Instant, interval: Duration) -> bool {
         *last = Instant::now();
     }
     due
-}
-
-pub(super) fn now_ms() -> i64 {
-    SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .map_or(0, |since| since.as_millis() as i64)
 }
 
 /// Sealing failed (already logged) or freed nothing. It is retried after a backoff.

@@ -6,7 +6,6 @@
 pub mod admin;
 pub mod identity;
 mod memory;
-pub mod panic;
 mod peer_listener;
 mod peer_secrets;
 pub mod recovery;

@@ -3,8 +3,9 @@
 use crate::identity::BrokerIdentity;
 use crate::server::ServerError;
 use millrace_config::{BrokerConfig, Listener, SecurityProtocol, is_wildcard};
+use millrace_process::net::bind_with;
 use millrace_tls::ClientAuth;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::{IpAddr, SocketAddr};
 use tokio::net::TcpListener;
 
 pub struct PeerListener {
@@ -38,13 +39,7 @@ pub async fn bind(
         listener: listener.to_string(),
         error,
     };
-    let socket = match listener.host.as_str() {
-        "" => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, listener.port)).await {
-            Ok(bound) => Ok(bound),
-            Err(_) => TcpListener::bind((Ipv4Addr::UNSPECIFIED, listener.port)).await,
-        },
-        host => TcpListener::bind((host, listener.port)).await,
-    };
+    let socket = bind_with(&listener.host, listener.port, TcpListener::bind).await;
     let socket = socket.map_err(failed)?;
     let address = socket.local_addr().map_err(failed)?;
     Ok(Some(PeerListener {

@@ -12,12 +12,13 @@ use millrace_api::net::{self, ConnectionLimits, ReservedPort};
 use millrace_api::{self as api, Broker, BrokerParts};
 use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
 use millrace_cluster::{self as cluster, Cluster, InitialController};
-use millrace_common::log_filter::LogFilter;
 use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::{BrokerConfig, Listener};
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_metadata::{self as metadata, Endpoint, MetadataCommand, MetadataRejection, features};
+use millrace_process::log_filter::LogFilter;
+use millrace_process::net::bind_with;
 use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
 use millrace_rpc::{self as rpc, PeerAddress};
 use millrace_sasl::scram::bootstrap;
@@ -25,7 +26,7 @@ use millrace_security::{ListenerSecurity, SecurityLoadError};
 use millrace_tls::{Certificates, TlsSettings};
 use millrace_wire::uuid;
 use rustix::process::{Resource, getrlimit};
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -449,7 +450,10 @@ fn limits(config: &BrokerConfig) -> ConnectionLimits {
 async fn reserve_all(config: &BrokerConfig) -> Result<Vec<(Listener, ReservedPort)>, ServerError> {
     let mut reserved = Vec::new();
     for listener in &config.listeners {
-        let port = reserve(listener).await.map_err(listen_error(listener))?;
+        let reserve = |address| async move { ReservedPort::bind(address) };
+        let port = bind_with(&listener.host, listener.port, reserve)
+            .await
+            .map_err(listen_error(listener))?;
         reserved.push((listener.clone(), port));
     }
     Ok(reserved)
@@ -460,23 +464,6 @@ fn listen_error(listener: &Listener) -> impl FnOnce(std::io::Error) -> ServerErr
         listener: listener.to_string(),
         error,
     }
-}
-
-async fn reserve(listener: &Listener) -> std::io::Result<ReservedPort> {
-    let port = listener.port;
-    if listener.host.is_empty() {
-        // Bind all interfaces: dual-stack if IPv6 is available, and IPv4 otherwise.
-        return ReservedPort::bind((Ipv6Addr::UNSPECIFIED, port).into())
-            .or_else(|_| ReservedPort::bind((Ipv4Addr::UNSPECIFIED, port).into()));
-    }
-    let mut last = None;
-    for address in tokio::net::lookup_host((listener.host.as_str(), port)).await? {
-        match ReservedPort::bind(address) {
-            Ok(reserved) => return Ok(reserved),
-            Err(error) => last = Some(error),
-        }
-    }
-    Err(last.unwrap_or_else(|| std::io::Error::other("the host name resolved to no addresses")))
 }
 
 /// Starts inter-broker communication. Also returns the endpoint at which other brokers reach this

@@ -1,7 +1,6 @@
 //! `kafka-console-consumer`: prints records as lines on standard output.
 
 use super::formatter::Formatter;
-use super::{EXIT_SIGINT, EXIT_SIGTERM};
 use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::{Failure, describe_error};
 use crate::pattern::TopicPattern;
@@ -13,8 +12,8 @@ use millrace_client::consumer::{
 use millrace_client::properties::Properties;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, TopicPartition, TopicSelection};
+use millrace_process::Shutdown;
 use std::time::{Duration, Instant};
-use tokio::signal::unix::{SignalKind, signal};
 
 const LOGGER_NAME: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
@@ -338,8 +337,7 @@ async fn consume(
         .and_then(|ms| u64::try_from(ms).ok())
         .map(Duration::from_millis);
     let skip_on_error = args.has("skip-message-on-error");
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let shutdown = Shutdown::listen()?;
     let mut processed: i64 = 0;
     let mut last_received = Instant::now();
     let mut exit = Ok(());
@@ -348,12 +346,8 @@ async fn consume(
         let wait = remaining.unwrap_or(Duration::from_secs(5));
         let polled = tokio::select! {
             polled = consumer.poll(wait) => polled,
-            _ = interrupt.recv() => {
-                exit = Err(Failure::silent(EXIT_SIGINT));
-                break;
-            }
-            _ = terminate.recv() => {
-                exit = Err(Failure::silent(EXIT_SIGTERM));
+            signal = shutdown.requested() => {
+                exit = Err(Failure::silent(signal.exit_code()));
                 break;
             }
         };

@@ -1,7 +1,6 @@
 //! `kafka-console-producer`: sends each line of standard input as a record.
 
 use super::reader::LineReader;
-use super::{EXIT_SIGINT, EXIT_SIGTERM};
 use crate::Output;
 use crate::args::{Args, Arity, Opt, ToolSpec, flag, value};
 use crate::connect;
@@ -10,10 +9,10 @@ use crate::log;
 use millrace_client::producer::{Delivery, Producer, ProducerConfig};
 use millrace_client::properties::Properties;
 use millrace_client::{Client, Error};
+use millrace_process::Shutdown;
 use std::io::IsTerminal;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 
 const LOGGER_NAME: &str = "org.apache.kafka.clients.producer.internals.ErrorLoggingCallback";
@@ -242,7 +241,7 @@ async fn produce(
     let watcher = tokio::spawn(watch_deliveries(deliveries));
     let show_prompt = std::io::stdin().is_terminal();
     let mut input = BufReader::with_capacity(64 << 10, tokio::io::stdin());
-    let mut terminate = signal(SignalKind::terminate())?;
+    let shutdown = Shutdown::listen()?;
     let mut failed: Result<(), Error> = Ok(());
     let mut exit_code = 0;
     loop {
@@ -253,13 +252,8 @@ async fn produce(
         let line = tokio::select! {
             line = next_line(&mut input) => line?,
             // Records that were already read are still delivered when the producer is closed below.
-            result = tokio::signal::ctrl_c() => {
-                result?;
-                exit_code = EXIT_SIGINT;
-                None
-            }
-            _ = terminate.recv() => {
-                exit_code = EXIT_SIGTERM;
+            signal = shutdown.requested() => {
+                exit_code = signal.exit_code();
                 None
             }
         };

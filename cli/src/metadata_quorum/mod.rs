@@ -4,13 +4,13 @@
 mod controllers;
 
 use crate::args::{Args, ToolSpec, flag, value};
-use crate::clock::now_ms;
 use crate::failure::Failure;
 use crate::{Output, connect};
 use millrace_client::Client;
 use millrace_client::admin::{Quorum, QuorumReplica};
 use millrace_client::properties::Properties;
 use millrace_client::uuid;
+use millrace_process::clock::now_ms;
 use serde_json::json;
 
 const SPEC: ToolSpec = ToolSpec {

@@ -8,6 +8,7 @@ use crate::source::RecordSource;
 use crate::{Output, connect};
 use jiff::Zoned;
 use millrace_client::consumer::{ConsumerConfig, GroupConfig, OffsetReset, TopicSubscription};
+use millrace_process::Shutdown;
 use std::time::{Duration, Instant};
 
 const SPEC: ToolSpec = ToolSpec {
@@ -243,7 +244,7 @@ async fn consume(
     // Time taken to join the group.
     let mut joined_after: Option<Duration> = None;
     let mut window_join_time = None;
-    let interrupted = tokio::signal::ctrl_c();
+    let interrupted = Shutdown::listen()?.requested();
     tokio::pin!(interrupted);
     while read.records < max_records {
         let polled = tokio::select! {

@@ -6,9 +6,11 @@ use super::stats::Stats;
 use super::transactions::{self, TestProducer};
 use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::{Failure, describe_error};
-use crate::{Output, clock, connect};
+use crate::{Output, connect};
 use millrace_client::producer::{Delivery, ProducerConfig, ProducerRecord};
 use millrace_client::properties::Properties;
+use millrace_process::Shutdown;
+use millrace_process::clock;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
 use std::sync::Arc;
@@ -169,7 +171,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let send_task = tokio::spawn(send(workload, producer, pending));
     let is_interrupted = tokio::select! {
         biased;
-        _ = tokio::signal::ctrl_c() => true,
+        _ = Shutdown::listen()?.requested() => true,
         watched = results.watch(deliveries, out) => watched.map(|()| false)?,
     };
     results.print_summary(out)?;

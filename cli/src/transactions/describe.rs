@@ -3,9 +3,10 @@
 use super::{cannot, required_partition, required_text};
 use crate::args::Args;
 use crate::failure::Failure;
-use crate::{clock, table};
+use crate::table;
 use millrace_client::admin::{ActiveProducer, DescribedTransaction, TransactionFilter};
 use millrace_client::{Client, TopicPartition};
+use millrace_process::clock;
 use std::time::Duration;
 
 pub async fn list(client: &Client, args: &Args) -> Result<String, Failure> {

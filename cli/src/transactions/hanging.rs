@@ -5,10 +5,11 @@ use super::cannot;
 use super::describe::active_producers;
 use crate::args::Args;
 use crate::failure::Failure;
-use crate::{clock, table};
+use crate::table;
 use millrace_client::admin::{ActiveProducer, TransactionFilter};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicPartition, TopicSelection};
+use millrace_process::clock;
 use std::collections::BTreeSet;
 
 const MINUTE_MS: i64 = 60_000;

@@ -2,17 +2,16 @@
 
 use super::{bytes_to_json, json, load_properties, print_event};
 use crate::args::{Args, ToolSpec, flag, value};
-use crate::console::EXIT_SIGTERM;
 use crate::failure::{Failure, describe_error};
 use crate::{Output, connect};
 use millrace_client::TopicPartition;
 use millrace_client::consumer::{
     ConsumerConfig, ConsumerRecord, GroupConfig, GroupConsumer, TopicSubscription,
 };
+use millrace_process::{Shutdown, StopSignal};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -98,15 +97,13 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args = SPEC.parse(args)?;
     args.require(&["topic", "group-id", "bootstrap-server"])?;
     let mut reader = build_consumer(&args)?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let shutdown = Shutdown::listen()?;
     print_event(out, "startup_complete", &[])?;
     let mut was_signaled = false;
     while reader.remaining != Some(0) {
         let polled = tokio::select! {
             polled = reader.member.poll(POLL_TIMEOUT) => polled,
-            _ = interrupt.recv() => { was_signaled = true; break }
-            _ = terminate.recv() => { was_signaled = true; break }
+            _ = shutdown.requested() => { was_signaled = true; break }
         };
         reader.report_assignment(out)?;
         let records = polled.map_err(|error| Failure::on_stderr(describe_error(&error)))?;
@@ -127,7 +124,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     print_event(out, "shutdown_complete", &[])?;
     closed.map_err(|error| Failure::on_stderr(describe_error(&error)))?;
     match was_signaled {
-        true => Err(Failure::silent(EXIT_SIGTERM)),
+        true => Err(Failure::silent(StopSignal::Terminate.exit_code())),
         false => Ok(()),
     }
 }

@@ -6,11 +6,11 @@ pub mod producer;
 
 use crate::Output;
 use crate::args::Args;
-use crate::clock::now_ms;
 use crate::connect;
 use crate::failure::Failure;
 use bytes::Bytes;
 use millrace_client::properties::Properties;
+use millrace_process::clock::now_ms;
 use serde_json::Value;
 
 /// Prints one event in Kafka's field order: the timestamp, the name, then `fields`. The field

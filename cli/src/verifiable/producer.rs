@@ -2,14 +2,13 @@
 
 use super::{json, load_properties, print_event};
 use crate::args::{Args, ToolSpec, value};
-use crate::clock::now_ms;
-use crate::console::EXIT_SIGTERM;
 use crate::failure::{Failure, exception_class, message};
 use crate::{Output, connect};
 use bytes::Bytes;
 use millrace_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
+use millrace_process::clock::now_ms;
+use millrace_process::{Shutdown, StopSignal};
 use std::time::Duration;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
 
@@ -165,7 +164,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         ],
     )?;
     match was_signaled {
-        true => Err(Failure::silent(EXIT_SIGTERM)),
+        true => Err(Failure::silent(StopSignal::Terminate.exit_code())),
         false => Ok(()),
     }
 }
@@ -176,8 +175,7 @@ async fn produce(
     producer: &Producer,
     pending: mpsc::Sender<SentRecord>,
 ) -> Result<(u64, bool), Failure> {
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let mut terminate = signal(SignalKind::terminate())?;
+    let shutdown = Shutdown::listen()?;
     let start = Instant::now();
     let mut sent = 0;
     while workload.max_messages.is_none_or(|max| sent < max) {
@@ -208,8 +206,7 @@ async fn produce(
         };
         tokio::select! {
             () = send_next => {}
-            _ = interrupt.recv() => return Ok((sent, true)),
-            _ = terminate.recv() => return Ok((sent, true)),
+            _ = shutdown.requested() => return Ok((sent, true)),
         }
     }
     Ok((sent, false))

@@ -1,113 +1,86 @@
 //! The `millrace-connect` binary, which `bin/connect-standalone.sh` runs for native connectors.
 //! `MILLRACE_LOG` sets the log filter.
 
-use anyhow::{Context as _, anyhow, bail, ensure};
+use anyhow::{Context as _, anyhow, ensure};
+use clap::Parser;
 use millrace_connect::definition::find_jvm_class;
 use millrace_connect::settings::RawConfig;
 use millrace_connect::worker::{TargetState, Worker};
 use millrace_connect::worker_config::WorkerConfig;
 use millrace_connect::{files, rest};
 use millrace_http::HttpServer;
-use std::io::IsTerminal as _;
-use std::net::{Ipv4Addr, Ipv6Addr};
-use std::path::{Path, PathBuf};
+use millrace_process::{Logging, PanicPolicy, Shutdown, net};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::sync::Arc;
-use tokio::net::TcpListener;
-use tokio::signal::unix::{SignalKind, signal};
-use tracing_subscriber::EnvFilter;
+use tokio::runtime::Builder;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const HELP: &str = "\
-Run native connectors, with the settings and the REST API of Kafka Connect.
-usage: millrace-connect [options] WORKER.properties [CONNECTOR.properties | CONNECTOR.json]...
-
-  --command-config FILE  Read connection settings, such as TLS and SASL, from this file. The
-                         worker's own settings take precedence.
-  --find-jvm-class       Print the first class that is not native, if there is one, and exit.
-  --help                 Show this help.";
-
+/// Run native connectors, with the settings and the REST API of Kafka Connect
+#[derive(Parser)]
+#[command(name = "millrace-connect", version)]
 struct Arguments {
-    worker: RawConfig,
-    connectors: Vec<(PathBuf, RawConfig, TargetState)>,
-    finds_jvm_class: bool,
+    /// The worker's settings, as a .properties file
+    worker: PathBuf,
+    /// The settings of each connector, as a .properties or .json file
+    connectors: Vec<PathBuf>,
+    /// Read connection settings, such as TLS and SASL, from this file; the worker's own settings
+    /// take precedence
+    #[arg(long, value_name = "FILE")]
+    command_config: Vec<PathBuf>,
+    /// Print the first class that is not native, if there is one, and exit
+    #[arg(long)]
+    find_jvm_class: bool,
 }
 
 fn main() -> ExitCode {
-    if std::env::args().any(|it| it == "--help") {
-        println!("{HELP}");
-        return ExitCode::SUCCESS;
-    }
-    match parse_arguments().and_then(run) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    millrace_process::exit_code("millrace-connect", run(Arguments::parse()))
 }
 
-fn parse_arguments() -> anyhow::Result<Arguments> {
-    let (mut paths, mut worker, mut finds_jvm_class) = (Vec::new(), RawConfig::new(), false);
-    let mut arguments = std::env::args().skip(1);
-    while let Some(argument) = arguments.next() {
-        match argument.as_str() {
-            "--command-config" => {
-                let path = arguments.next().context("--command-config needs a file")?;
-                worker.extend(files::read_properties(Path::new(&path))?);
-            }
-            "--find-jvm-class" => finds_jvm_class = true,
-            option if option.starts_with('-') => bail!("unknown option {option}\n{HELP}"),
-            _ => paths.push(PathBuf::from(argument)),
-        }
+fn run(arguments: Arguments) -> anyhow::Result<()> {
+    let mut worker = RawConfig::new();
+    for path in arguments.command_config.iter().chain([&arguments.worker]) {
+        worker.extend(files::read_properties(path)?);
     }
-    ensure!(
-        !paths.is_empty(),
-        "the worker's settings are missing\n{HELP}"
-    );
-    worker.extend(files::read_properties(&paths.remove(0))?);
-    let connectors = paths.into_iter().map(|path| {
+    let mut connectors = Vec::new();
+    for path in arguments.connectors {
         let connector = files::read_connector(&path)?;
         let mut settings = files::from_json(connector.config);
         settings.extend(connector.name.map(|name| ("name".to_owned(), name)));
-        Ok((path, settings, connector.initial_state.unwrap_or_default()))
-    });
-    Ok(Arguments {
-        worker,
-        connectors: connectors.collect::<anyhow::Result<_>>()?,
-        finds_jvm_class,
-    })
-}
-
-#[tokio::main(flavor = "current_thread")]
-async fn run(arguments: Arguments) -> anyhow::Result<()> {
-    if arguments.finds_jvm_class {
-        let mut all = arguments
-            .connectors
-            .iter()
-            .map(|(_, settings, _)| settings)
-            .chain([&arguments.worker]);
-        println!("{}", all.find_map(find_jvm_class).unwrap_or_default());
+        connectors.push((path, settings, connector.initial_state.unwrap_or_default()));
+    }
+    if arguments.find_jvm_class {
+        let settings = connectors.iter().map(|(_, settings, _)| settings);
+        let class = settings.chain([&worker]).find_map(find_jvm_class);
+        println!("{}", class.unwrap_or_default());
         return Ok(());
     }
-    init_logging();
+    Logging::new("info,object_store=warn").install()?;
+    // A task that panics is reported as failed, and the other tasks keep running.
+    PanicPolicy::Unwind.install();
+    let serving = serve(&worker, connectors);
+    millrace_process::block_on(&mut Builder::new_current_thread(), serving)?
+}
+
+/// Runs the connectors and the REST API until SIGTERM or Ctrl-C.
+async fn serve(
+    worker: &RawConfig,
+    connectors: Vec<(PathBuf, RawConfig, TargetState)>,
+) -> anyhow::Result<()> {
     // The HTTP clients use the process's default provider.
     #[expect(deprecated, reason = "the workspace uses `ring`; see millrace-tls")]
     let _ = rustls::crypto::ring::default_provider().install_default();
-    let (mut terminate, mut interrupt) = (
-        signal(SignalKind::terminate())?,
-        signal(SignalKind::interrupt())?,
-    );
-    let worker = Arc::new(Worker::new(WorkerConfig::new(&arguments.worker)?));
+    let stop = Shutdown::listen()?.token();
+    let worker = Arc::new(Worker::new(WorkerConfig::new(worker)?));
     let address = worker.config.listener()?;
-    let listener = bind(&address)
+    let listener = net::listen(&address)
         .await
         .with_context(|| format!("cannot listen on {address}"))?;
     let address = listener.local_addr()?.to_string();
     let router = rest::router(worker.clone(), address.clone())?;
-    for (path, settings, state) in arguments.connectors {
+    for (path, settings, state) in connectors {
         let is_duplicate = settings
             .get("name")
             .is_some_and(|name| worker.get(name.trim()).is_some());
@@ -124,37 +97,8 @@ async fn run(arguments: Arguments) -> anyhow::Result<()> {
     }
     let server = HttpServer::spawn("rest", listener, router)?;
     tracing::info!(address, "the REST API is listening");
-    tokio::select! {
-        _ = terminate.recv() => {}
-        _ = interrupt.recv() => {}
-    }
-    tracing::info!("shutting down");
+    stop.cancelled().await;
     server.stop().await;
     worker.edit().await.stop_all().await;
     Ok(())
-}
-
-/// Without a host, binds a dual-stack socket, or an IPv4 socket if IPv6 is disabled.
-async fn bind(address: &str) -> std::io::Result<TcpListener> {
-    let Some(Ok(port)) = address.strip_prefix(':').map(str::parse::<u16>) else {
-        return TcpListener::bind(address).await;
-    };
-    let candidates = [
-        (Ipv6Addr::UNSPECIFIED, port).into(),
-        (Ipv4Addr::UNSPECIFIED, port).into(),
-    ];
-    TcpListener::bind(&candidates[..]).await
-}
-
-/// Logs text on a terminal, and JSON otherwise.
-fn init_logging() {
-    let filter =
-        EnvFilter::try_from_env("MILLRACE_LOG").unwrap_or_else(|_| "info,object_store=warn".into());
-    let log = tracing_subscriber::fmt()
-        .with_env_filter(filter)
-        .with_writer(std::io::stderr);
-    match std::io::stderr().is_terminal() {
-        true => log.init(),
-        false => log.json().flatten_event(true).init(),
-    }
 }

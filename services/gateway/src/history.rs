@@ -1,8 +1,9 @@
 //! The last hour of the brokers' metrics, for the console's charts.
 
+use crate::Gateway;
 use crate::http::{Endpoint, read_response};
-use crate::{Gateway, now_ms};
 use futures_util::future::join_all;
+use millrace_process::clock::now_ms;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::{BTreeMap, HashMap, VecDeque};

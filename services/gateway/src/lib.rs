@@ -34,7 +34,6 @@ pub use service::run;
 
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::{SystemTime, UNIX_EPOCH};
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
@@ -53,9 +52,4 @@ struct Gateway {
     /// One permit for each KiB of the large request bodies in memory.
     body_memory: Arc<Semaphore>,
     stop: CancellationToken,
-}
-
-fn now_ms() -> i64 {
-    let elapsed = SystemTime::now().duration_since(UNIX_EPOCH);
-    elapsed.map_or(0, |elapsed| elapsed.as_millis() as i64)
 }

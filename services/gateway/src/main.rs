@@ -1,88 +1,81 @@
 //! The `millrace-gateway` binary. `MILLRACE_LOG` sets the log filter.
 
-use anyhow::{Context as _, bail};
+use anyhow::bail;
+use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser};
 use millrace_client::properties::Properties;
 use millrace_gateway::config::Config;
-use std::io::IsTerminal as _;
+use millrace_process::{LogFormat, Logging, PanicPolicy, Shutdown};
+use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::ExitCode;
-use tokio::signal::unix::{SignalKind, signal};
-use tokio_util::sync::CancellationToken;
-use tracing_subscriber::EnvFilter;
+use tokio::runtime::Builder;
 
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-const HELP: &str = "\
-Serve the REST API, the schema registry and the web console.
-usage: millrace-gateway [FILE.properties]... [--override NAME=VALUE]...
-
-  --override NAME=VALUE  Set a setting. Later files and overrides take precedence.
-  --version              Show the version.
-  --help                 Show this help.";
+/// Serve the REST API, the schema registry and the web console
+#[derive(Parser)]
+#[command(name = "millrace-gateway", version)]
+struct Arguments {
+    /// Settings, as .properties files
+    files: Vec<PathBuf>,
+    /// Set a setting; later files and overrides take precedence
+    #[arg(long = "override", value_name = "NAME=VALUE")]
+    overrides: Vec<String>,
+}
 
 fn main() -> ExitCode {
-    match parse_arguments().and_then(|properties| properties.map_or(Ok(()), run)) {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("error: {error:#}");
-            ExitCode::FAILURE
-        }
-    }
+    let properties = read_settings(&Arguments::command().get_matches());
+    millrace_process::exit_code("millrace-gateway", properties.and_then(run))
 }
 
-/// Returns `None` if an option has only printed something.
-fn parse_arguments() -> anyhow::Result<Option<Properties>> {
+/// Merges the files and the overrides in their order on the command line.
+fn read_settings(matches: &ArgMatches) -> anyhow::Result<Properties> {
+    let Arguments { files, overrides } = Arguments::from_arg_matches(matches)?;
+    let positions = |name| matches.indices_of(name).into_iter().flatten();
+    let mut sources = BTreeMap::new();
+    for (position, path) in positions("files").zip(files) {
+        sources.insert(position, Properties::read(&path)?);
+    }
+    for (position, pair) in positions("overrides").zip(overrides) {
+        sources.entry(position).or_default().set_pair(&pair)?;
+    }
     let mut properties = Properties::default();
-    let mut arguments = std::env::args().skip(1);
-    while let Some(argument) = arguments.next() {
-        match argument.as_str() {
-            "--help" => {
-                println!("{HELP}");
-                return Ok(None);
-            }
-            "--version" => {
-                println!("millrace-gateway {}", env!("CARGO_PKG_VERSION"));
-                return Ok(None);
-            }
-            "--override" => {
-                properties.set_pair(&arguments.next().context("--override needs NAME=VALUE")?)?;
-            }
-            option if option.starts_with('-') => bail!("unknown option {option}\n{HELP}"),
-            path => properties.extend(Properties::read(path.as_ref())?),
-        }
+    for source in sources.into_values() {
+        properties.extend(source);
     }
-    Ok(Some(properties))
+    Ok(properties)
 }
 
-#[tokio::main]
-async fn run(properties: Properties) -> anyhow::Result<()> {
-    init_logging(properties.get("log.format"))?;
-    let config = Config::new(&properties)?;
-    let mut terminate = signal(SignalKind::terminate())?;
-    let mut interrupt = signal(SignalKind::interrupt())?;
-    let stop = CancellationToken::new();
-    let guard = stop.clone().drop_guard();
-    tokio::spawn(async move {
-        tokio::select! {
-            _ = terminate.recv() => {}
-            _ = interrupt.recv() => {}
-        }
-        tracing::info!("shutting down");
-        drop(guard);
-    });
-    millrace_gateway::run(config, stop).await
+fn run(properties: Properties) -> anyhow::Result<()> {
+    let mut logging = Logging::new("info");
+    logging.format = match properties.get("log.format") {
+        None => None,
+        Some("text") => Some(LogFormat::Text),
+        Some("json") => Some(LogFormat::Json),
+        Some(other) => bail!("log.format={other}: expected text or json"),
+    };
+    logging.install()?;
+    // The Protobuf compiler panics on some malformed schemas, which must fail only their request.
+    PanicPolicy::Unwind.install();
+    millrace_process::block_on(&mut Builder::new_multi_thread(), async {
+        millrace_gateway::run(Config::new(&properties)?, Shutdown::listen()?.token()).await
+    })?
 }
 
-fn init_logging(format: Option<&str>) -> anyhow::Result<()> {
-    let is_terminal = std::io::stderr().is_terminal();
-    let log = tracing_subscriber::fmt()
-        .with_env_filter(EnvFilter::try_from_env("MILLRACE_LOG").unwrap_or_else(|_| "info".into()))
-        .with_ansi(is_terminal)
-        .with_writer(std::io::stderr);
-    match format.unwrap_or(if is_terminal { "text" } else { "json" }) {
-        "text" => log.init(),
-        "json" => log.json().flatten_event(true).init(),
-        other => bail!("log.format={other}: expected text or json"),
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn later_files_and_overrides_take_precedence() -> anyhow::Result<()> {
+        let file = tempfile::NamedTempFile::new()?;
+        std::fs::write(&file, "a=file\nb=file\n")?;
+        let path = file.path().to_string_lossy();
+        let line = ["gateway", "--override", "a=1", &path, "--override", "b=2"];
+        let settings = read_settings(&Arguments::command().try_get_matches_from(line)?)?;
+        assert_eq!(settings.get("a"), Some("file"));
+        assert_eq!(settings.get("b"), Some("2"));
+        Ok(())
     }
-    Ok(())
 }

@@ -12,7 +12,6 @@ use axum::routing::get;
 use millrace_http::HttpServer;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -115,10 +114,7 @@ async fn serve_metrics(gateway: &Arc<Gateway>) -> anyhow::Result<Option<HttpServ
     let Some(address) = &gateway.config.metrics_listener else {
         return Ok(None);
     };
-    let listener = match address.strip_prefix(':').map(str::parse) {
-        Some(Ok(port)) => Listener::bind_all_interfaces(port).await,
-        _ => TcpListener::bind(address).await,
-    };
+    let listener = millrace_process::net::listen(address).await;
     let listener = listener.with_context(|| format!("cannot listen on {address}"))?;
     let scrape = async |State(gateway): State<Arc<Gateway>>| {
         ([(CONTENT_TYPE, OPENMETRICS)], metrics::scrape(&gateway))

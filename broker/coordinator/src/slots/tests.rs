@@ -143,7 +143,7 @@ async fn write_commit_marker(coordinator: &Arc<GroupCoordinator>) -> bool {
     let origin = AppendOrigin::TransactionMarkers {
         transaction_version: 1,
     };
-    let batch = marker.batch(0, millrace_common::clock::now_ms());
+    let batch = marker.batch(0, millrace_process::clock::now_ms());
     let written = coordinator.write_marker(marker, (origin, TransactionGuard::None), batch);
     written.await.expect("a result").is_ok()
 }

@@ -5,6 +5,7 @@ use crate::report::{Latencies, cpu_seconds};
 use bytes::{Bytes, BytesMut};
 use millrace_common::ports::{Ack, GroupId};
 use millrace_partition::{FetchIsolation, Role, TopicConfig};
+use millrace_process::clock::now_ms;
 use millrace_replica::{Engine, EngineOptions, PartitionHandle};
 use millrace_storage::stats::LogDirStats;
 use millrace_wire::{BatchBuilder, BatchSettings};
@@ -315,9 +316,4 @@ impl Drop for Bench {
         self.engine = None;
         let _ = std::fs::remove_dir_all(&self.dir);
     }
-}
-
-fn now_ms() -> i64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0, |since| since.as_millis() as i64)
 }

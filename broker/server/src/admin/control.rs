@@ -5,7 +5,7 @@ use axum::Router;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
 use axum::routing::{get, post};
-use millrace_common::log_filter::{LogFilter, LogFilterError};
+use millrace_process::log_filter::{LogFilter, LogFilterError};
 use std::sync::Arc;
 
 /// Maximum size of a request body.

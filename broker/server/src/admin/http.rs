@@ -1,8 +1,9 @@
 //! A bound HTTP port.
 
 use millrace_config::HostPort;
+use millrace_process::net::bind_with;
 use std::io;
-use std::net::{Ipv4Addr, Ipv6Addr, SocketAddr};
+use std::net::SocketAddr;
 use tokio::net::TcpListener;
 
 pub struct HttpPort {
@@ -12,16 +13,7 @@ pub struct HttpPort {
 
 impl HttpPort {
     pub async fn bind(address: &HostPort) -> io::Result<HttpPort> {
-        let listener = match address.host.as_str() {
-            // Bind all interfaces: dual-stack if IPv6 is available, otherwise IPv4.
-            "" => match TcpListener::bind((Ipv6Addr::UNSPECIFIED, address.port)).await {
-                Err(error) if error.kind() != io::ErrorKind::AddrInUse => {
-                    TcpListener::bind((Ipv4Addr::UNSPECIFIED, address.port)).await?
-                }
-                bound => bound?,
-            },
-            host => TcpListener::bind((host, address.port)).await?,
-        };
+        let listener = bind_with(&address.host, address.port, TcpListener::bind).await?;
         Ok(HttpPort {
             address: listener.local_addr()?,
             listener,

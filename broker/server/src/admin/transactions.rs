@@ -2,8 +2,8 @@
 
 use super::gather::{MetricFamily, MetricValue};
 use millrace_api::Broker;
-use millrace_common::clock;
 use millrace_common::metrics::table;
+use millrace_process::clock;
 use millrace_transaction::TransactionState;
 
 pub fn transactions(families: &mut Vec<MetricFamily>, broker: &Broker) {

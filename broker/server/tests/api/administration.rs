@@ -63,7 +63,7 @@ async fn metadata_quorum_of_single_broker_is_described() {
         assert_eq!(voter.replica_id, BrokerId(1));
         assert!(voter.log_end_offset >= partition.high_watermark);
         if version >= 1 {
-            let now_ms = millrace_common::clock::now_ms();
+            let now_ms = millrace_process::clock::now_ms();
             assert!((now_ms - voter.last_caught_up_timestamp).abs() < 60_000);
         }
         if version >= 2 {

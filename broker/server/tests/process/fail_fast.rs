@@ -27,7 +27,7 @@ fn panic_in_a_thread_or_task_is_logged_and_ends_the_process() {
         tracing_subscriber::fmt()
             .with_writer(std::io::stderr)
             .init();
-        millrace_server::panic::abort_on_panic();
+        millrace_process::PanicPolicy::Abort.install();
         let runtime = tokio::runtime::Runtime::new().expect("a runtime");
         let fail = || panic!("the injected reason");
         let _: bool = match place.as_str() {

@@ -26,12 +26,13 @@ use crate::client::TopicSelection;
 use crate::{Client, Error, Metadata, TopicPartition};
 use bytes::Bytes;
 use foldhash::HashMap;
+use millrace_process::clock::now_ms;
 use millrace_wire::record::{Headers, Record};
 use parking_lot::{Mutex, MutexGuard};
 use partitioner::StickyPartitioner;
 use queue::{PartitionQueue, PushResult};
 use std::sync::{Arc, OnceLock};
-use std::time::{Instant, SystemTime, UNIX_EPOCH};
+use std::time::Instant;
 use tokio::sync::Notify;
 use tokio::task::JoinHandle;
 use tracing::warn;
@@ -513,11 +514,4 @@ impl Queues {
         state.partitions = Some((Arc::clone(metadata), Arc::clone(&partitions)));
         partitions
     }
-}
-
-pub(crate) fn now_ms() -> i64 {
-    let since_epoch = SystemTime::now()
-        .duration_since(UNIX_EPOCH)
-        .unwrap_or_default();
-    i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX)
 }

@@ -3,12 +3,12 @@
 use super::{Credentials, random_bytes, random_text};
 use crate::error::{ApiError, Result};
 use crate::http::RequestContext;
-use crate::now_ms;
 use anyhow::anyhow;
 use axum::http::HeaderMap;
 use axum::http::header::COOKIE;
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use millrace_process::clock::now_ms;
 use millrace_tls::Password;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hkdf;

@@ -3,10 +3,10 @@
 //! The gateway uses only the access token, and the brokers validate it.
 
 use super::{Credentials, Login, cookie, random_text};
+use crate::Gateway;
 use crate::config::OidcConfig;
 use crate::error::{ApiError, Result};
 use crate::http::{Query, RequestContext, escape, read_response};
-use crate::{Gateway, now_ms};
 use anyhow::{Context as _, bail, ensure};
 use axum::extract::State;
 use axum::http::HeaderMap;
@@ -16,6 +16,7 @@ use axum::routing::get;
 use axum::{Extension, Router};
 use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use millrace_process::clock::now_ms;
 use reqwest::{RequestBuilder, Url};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};

@@ -7,12 +7,12 @@
 use super::Credentials;
 use crate::config::Config;
 use crate::error::{ApiError, Result};
-use crate::now_ms;
 use axum::http::StatusCode;
 use millrace_client::admin::{AclOperation, AuthorizedOperations};
 use millrace_client::producer::{Producer, ProducerConfig};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicSelection};
+use millrace_process::clock::now_ms;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;

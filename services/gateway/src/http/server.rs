@@ -9,7 +9,6 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use millrace_tls::{Certificates, ClientAuth, TlsSettings};
 use reqwest::Url;
-use std::net::{Ipv4Addr, Ipv6Addr};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -78,12 +77,7 @@ impl Listener {
         addresses.dedup();
         let (mut sockets, mut failure) = (Vec::new(), None);
         for address in &addresses {
-            let bound = if address.ip() == Ipv6Addr::UNSPECIFIED {
-                Listener::bind_all_interfaces(address.port()).await
-            } else {
-                TcpListener::bind(address).await
-            };
-            match bound {
+            match millrace_process::net::listen(&address.to_string()).await {
                 Ok(socket) => sockets.push(socket),
                 Err(error) if error.kind() == std::io::ErrorKind::AddrInUse => {
                     return Err(error).with_context(context);
@@ -102,15 +96,6 @@ impl Listener {
                 is_loopback: addresses.iter().all(|it| it.ip().is_loopback()),
             },
         })
-    }
-
-    /// Binds a dual-stack socket, or an IPv4 socket if IPv6 is disabled.
-    pub async fn bind_all_interfaces(port: u16) -> std::io::Result<TcpListener> {
-        let candidates = [
-            (Ipv6Addr::UNSPECIFIED, port).into(),
-            (Ipv4Addr::UNSPECIFIED, port).into(),
-        ];
-        TcpListener::bind(&candidates[..]).await
     }
 
     pub fn spawn(self, gateway: &Arc<Gateway>, router: Router<Arc<Gateway>>, tasks: &TaskTracker) {

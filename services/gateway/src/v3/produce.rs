@@ -257,7 +257,8 @@ async fn send(destination: &Destination, request: RecordRequest) -> Result<Pendi
         .map(|text| text.parse::<jiff::Timestamp>())
         .transpose();
     let timestamp = timestamp.map_err(|error| ApiError::invalid("timestamp", error))?;
-    let timestamp_ms = timestamp.map_or_else(crate::now_ms, |it| it.as_millisecond());
+    let timestamp_ms =
+        timestamp.map_or_else(millrace_process::clock::now_ms, |it| it.as_millisecond());
     if timestamp_ms < 0 {
         return Err(ApiError::invalid("timestamp", "expected a time after 1970"));
     }

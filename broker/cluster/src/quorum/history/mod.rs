@@ -20,9 +20,9 @@ use super::Quorum;
 use crate::connections::dispatcher::{ANNOUNCE_HISTORY, encode};
 use crate::context::Context;
 use local::ReplicaContents;
-use millrace_common::clock;
 use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, MetadataImage};
+use millrace_process::clock;
 use millrace_raft::RaftStatus;
 use serde::{Deserialize, Serialize};
 

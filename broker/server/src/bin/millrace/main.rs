@@ -8,13 +8,8 @@ mod serve;
 mod strays;
 
 use clap::{Parser, Subcommand};
-use millrace_common::log_filter::LogFilter;
-use std::io::IsTerminal as _;
+use millrace_process::{Logging, PanicPolicy};
 use std::process::ExitCode;
-use tracing_subscriber::EnvFilter;
-use tracing_subscriber::filter::LevelFilter;
-use tracing_subscriber::layer::SubscriberExt as _;
-use tracing_subscriber::util::SubscriberInitExt as _;
 
 /// Entries are allocated by one thread and freed by another, which is slow with glibc's allocator.
 #[global_allocator]
@@ -49,36 +44,24 @@ enum Command {
 }
 
 fn main() -> ExitCode {
-    let command = Arguments::parse().command;
-    // The broker logs at info level. The other commands print their own output and only log
-    // warnings.
-    let level = match &command {
-        Command::AcceptDataLoss(_)
-        | Command::DumpLog(_)
-        | Command::Metadata(_)
-        | Command::Recover(_)
-        | Command::Strays(_) => LevelFilter::WARN,
-        Command::Server(_) => LevelFilter::INFO,
-    };
-    let filter = EnvFilter::builder()
-        .with_default_directive(level.into())
-        .with_env_var("MILLRACE_LOG");
-    let filter = match filter.from_env() {
-        Ok(filter) => filter,
-        Err(error) => {
-            eprintln!("millrace: MILLRACE_LOG: {error}");
-            return ExitCode::FAILURE;
+    millrace_process::exit_code("millrace", run(Arguments::parse().command))
+}
+
+fn run(command: Command) -> Result<(), String> {
+    // Only the broker logs at info level, because the other commands print their own output. A
+    // command that writes to the log directories must not continue after a panic.
+    let (level, panic_policy) = match &command {
+        Command::Server(_) => ("info", PanicPolicy::Abort),
+        Command::AcceptDataLoss(_) | Command::Metadata(_) | Command::Recover(_) => {
+            ("warn", PanicPolicy::Abort)
         }
+        Command::DumpLog(_) | Command::Strays(_) => ("warn", PanicPolicy::Unwind),
     };
-    let (layer, filter) = LogFilter::new(filter);
-    let log = tracing_subscriber::registry().with(layer);
-    let lines = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
-    // Log readable text to a terminal, and JSON everywhere else.
-    match std::io::stderr().is_terminal() {
-        true => log.with(lines).init(),
-        false => log.with(lines.json().flatten_event(true)).init(),
-    }
-    let result = match command {
+    let filter = Logging::new(level)
+        .install()
+        .map_err(|error| error.to_string())?;
+    panic_policy.install();
+    match command {
         Command::AcceptDataLoss(options) => {
             serve::load(&options.broker.settings, &options.broker.overrides)
                 .and_then(|config| recover::accept_loss::run(&options, &config))
@@ -89,12 +72,5 @@ fn main() -> ExitCode {
             .and_then(|config| recover::run(&options, &config)),
         Command::Server(options) => serve::run(options, filter),
         Command::Strays(options) => strays::run(&options),
-    };
-    match result {
-        Ok(()) => ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("millrace: {error}");
-            ExitCode::FAILURE
-        }
     }
 }

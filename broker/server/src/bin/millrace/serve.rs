@@ -1,13 +1,13 @@
 //! `millrace server`: runs a broker in the foreground until SIGTERM or Ctrl-C.
 
-use millrace_common::log_filter::LogFilter;
 use millrace_config::{BrokerConfig, ConfigSources, SettingsFile};
+use millrace_process::Shutdown;
+use millrace_process::log_filter::LogFilter;
 use millrace_server::server::Server;
 use rustix::process::{Resource, getrlimit, setrlimit};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
-use tokio::signal::unix::{Signal, SignalKind, signal};
 
 /// Time limit for shutting down after a failure, since the disk may be hung.
 const FAILURE_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
@@ -49,21 +49,10 @@ pub fn load(file: &Path, overrides: &[String]) -> Result<BrokerConfig, String> {
 pub fn run(options: Options, filter: LogFilter) -> Result<(), String> {
     #[cfg(feature = "fault-injection")]
     millrace_common::injected::init_from_env()?;
-    millrace_server::panic::abort_on_panic();
     raise_open_file_limit();
-    let runtime = tokio::runtime::Builder::new_multi_thread()
-        .enable_all()
-        .thread_name("clients")
-        .build()
-        .map_err(|error| format!("cannot start threads: {error}"))?;
-    let served = runtime.block_on(serve(options, filter));
-    // The process is about to exit. Abandoned tasks may panic when their runtime disappears, which
-    // must not change the exit status.
-    std::panic::set_hook(Box::new(|_| {}));
-    // A clean shutdown has already waited for all tasks, and an unclean one must not wait for a
-    // hung disk.
-    runtime.shutdown_background();
-    served
+    let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    millrace_process::block_on(runtime.thread_name("clients"), serve(options, filter))
+        .map_err(|error| format!("cannot start threads: {error}"))?
 }
 
 /// Raises the soft limit on open files to the hard limit, as the JVM does for Kafka.
@@ -76,23 +65,22 @@ fn raise_open_file_limit() {
 }
 
 async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
-    let signals = |error: std::io::Error| format!("cannot listen for signals: {error}");
-    let mut terminate = signal(SignalKind::terminate()).map_err(signals)?;
-    let mut interrupt = signal(SignalKind::interrupt()).map_err(signals)?;
+    let shutdown =
+        Shutdown::listen().map_err(|error| format!("cannot listen for signals: {error}"))?;
     let mut overrides = options.overrides;
     for file in &options.files {
         tokio::select! {
             found = override_from(file) => overrides.push(found?),
-            () = either_signal(&mut terminate, &mut interrupt) => return Ok(()),
+            _ = shutdown.requested() => return Ok(()),
         }
     }
     let config = load(&options.settings, &overrides)?;
     let server = tokio::select! {
         server = Server::start_with(config, Some(filter)) => server.map_err(|error| error.to_string())?,
-        () = either_signal(&mut terminate, &mut interrupt) => return Ok(()),
+        _ = shutdown.requested() => return Ok(()),
     };
     let failure = tokio::select! {
-        () = either_signal(&mut terminate, &mut interrupt) => None,
+        _ = shutdown.requested() => None,
         failure = server.failed() => Some(failure),
     };
     let is_decommissioned = failure
@@ -109,14 +97,9 @@ async fn serve(options: Options, filter: LogFilter) -> Result<(), String> {
         None => Duration::MAX,
         Some(_) => FAILURE_SHUTDOWN_TIMEOUT,
     };
-    tokio::select! {
-        () = server.stop() => tracing::info!("stopped"),
-        () = either_signal(&mut terminate, &mut interrupt) => {
-            return Err("shutdown aborted by a second signal".to_owned());
-        }
-        () = tokio::time::sleep(shutdown_timeout) => {
-            tracing::warn!("timed out closing the log directories; exiting anyway");
-        }
+    match tokio::time::timeout(shutdown_timeout, server.stop()).await {
+        Ok(()) => tracing::info!("stopped"),
+        Err(_) => tracing::warn!("timed out closing the log directories; exiting anyway"),
     }
     match failure {
         Some(_) if !is_decommissioned => {
@@ -148,13 +131,6 @@ async fn override_from(file: &str) -> Result<String, String> {
             next_log = Instant::now() + LOG_INTERVAL;
         }
         tokio::time::sleep(POLL_INTERVAL).await;
-    }
-}
-
-async fn either_signal(one: &mut Signal, other: &mut Signal) {
-    tokio::select! {
-        _ = one.recv() => {}
-        _ = other.recv() => {}
     }
 }
 

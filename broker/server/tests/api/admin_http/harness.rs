@@ -2,8 +2,8 @@
 //! capture.
 
 use bytes::{Buf, Bytes};
-use millrace_common::log_filter::LogFilter;
 use millrace_config::{BrokerConfig, ConfigSources};
+use millrace_process::log_filter::LogFilter;
 use millrace_server::server::Server;
 use millrace_wire::frame::decode_response_header;
 use millrace_wire::messages::fetch_request::{FetchPartition, FetchTopic};

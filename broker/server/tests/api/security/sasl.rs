@@ -174,7 +174,7 @@ async fn only_valid_tokens_are_accepted() {
         "listener.name.sasl_plaintext.sasl.oauthbearer.expected.audience=kafka",
     ])
     .await;
-    let now = millrace_common::clock::now_ms() / 1000;
+    let now = millrace_process::clock::now_ms() / 1000;
     let claims = |audience: &str, exp: i64| json!({"sub": "alice", "aud": audience, "iat": now - 900, "exp": exp});
     let log_in = async |token: &str| {
         let mut client = broker.connect().await;

@@ -103,7 +103,7 @@ async fn waiting_padded_fetches_do_not_block_producers() {
 async fn small_batches_do_not_pin_their_padded_frames() {
     let mut harness = Harness::start("").await;
     let mut builder = BatchBuilder::new(BatchSettings::default());
-    builder.push(millrace_common::clock::now_ms(), None, Some(b"v"));
+    builder.push(millrace_process::clock::now_ms(), None, Some(b"v"));
     let partition =
         PartitionProduceData::default().with_records(Some(builder.build().expect("a valid batch")));
     // Only a request that names its topic by ID has nothing else that refers to the frame.

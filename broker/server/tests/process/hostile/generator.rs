@@ -279,6 +279,6 @@ fn number(name: &str, bytes: usize, index: Option<usize>) -> i64 {
 
 fn batch() -> Vec<u8> {
     let mut builder = BatchBuilder::new(BatchSettings::default());
-    builder.push(millrace_common::clock::now_ms(), None, Some(b"v"));
+    builder.push(millrace_process::clock::now_ms(), None, Some(b"v"));
     builder.build().expect("a valid batch").into()
 }

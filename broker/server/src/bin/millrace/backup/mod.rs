@@ -12,9 +12,9 @@ use crate::recover::OfflineLogDirs;
 pub use file::{Backup, BackupHeader, write_atomically};
 use millrace_config::BrokerConfig;
 use millrace_metadata::RewindMode;
+use millrace_process::clock;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 #[derive(clap::Args)]
 pub struct MetadataOptions {
@@ -71,8 +71,7 @@ pub fn run(
                 .log_dirs
                 .first()
                 .ok_or("log.dirs is empty; it must list at least one directory")?;
-            let now = SystemTime::now().duration_since(UNIX_EPOCH);
-            let backup = take::take(directory, now.map_err(|error| error.to_string())?.as_secs())?;
+            let backup = take::take(directory, clock::now_ms().unsigned_abs() / 1_000)?;
             // Verify that the backup can be read back.
             let bytes = backup.encode()?;
             let image = Backup::decode(&bytes)?.state_machine()?.image();

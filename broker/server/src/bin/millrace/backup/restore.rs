@@ -6,9 +6,9 @@
 
 use super::file::Backup;
 use crate::recover::OfflineLogDirs;
-use millrace_common::clock;
 use millrace_common::ports::{GroupId, StateMachine as _};
 use millrace_metadata::{GROUP, MetadataImage, RewindMode};
+use millrace_process::clock;
 use raft::eraftpb::ConfState;
 use std::collections::BTreeSet;
 

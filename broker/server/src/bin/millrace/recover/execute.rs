@@ -12,10 +12,10 @@
 //! The broker refuses to start between the first step and the last.
 
 use super::survey::{OfflineLogDirs, for_each_entry};
-use millrace_common::clock;
 use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
 use millrace_metadata::{self as metadata, MetadataStateMachine, Rewind, RewindMode};
 use millrace_partition::{Partition, TopicConfig};
+use millrace_process::clock;
 use millrace_server::recovery::{Recovery, RecoveryAction, RecoveryStage, RecoveryStep};
 use millrace_storage::log_dir::{GroupRewrite, GroupStartState};
 use raft::Storage as _;

@@ -20,6 +20,7 @@ pub use survey::OfflineLogDirs;
 
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
+use millrace_process::clock;
 use millrace_server::recovery::{Recovery, RecoveryAction, RecoveryStage};
 use millrace_wire::meta_properties::random_replica_id;
 use plan::RecoveryPlan;
@@ -27,7 +28,6 @@ use report::BrokerReport;
 use std::collections::BTreeSet;
 use std::io::{BufRead as _, Write as _};
 use std::path::{Path, PathBuf};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 #[derive(clap::Args)]
 pub struct RecoverOptions {
@@ -138,8 +138,7 @@ fn build_recovery(
     lost: BTreeSet<BrokerId>,
     previous: Option<Recovery>,
 ) -> Result<Recovery, String> {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let at_s = now.map_err(|error| error.to_string())?.as_secs();
+    let at_s = clock::now_ms().unsigned_abs() / 1_000;
     let mut recovery = Recovery::new(
         log_dirs.meta.cluster_id.clone(),
         log_dirs.meta.node_id,

@@ -93,7 +93,7 @@ fn text(levels: &LogLevels) -> String {
 
 /// Parses a filter more strictly than `EnvFilter`, which would take a misspelled level such as
 /// `inof` for a target name and disable all other logging.
-fn parse(text: &str) -> Result<EnvFilter, LogFilterError> {
+pub(crate) fn parse(text: &str) -> Result<EnvFilter, LogFilterError> {
     let directives: Vec<&str> = text
         .split(',')
         .map(str::trim)

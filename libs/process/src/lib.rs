@@ -1,0 +1,50 @@
+//! Startup and shutdown code that all Millrace programs share, so that they behave alike.
+//! `docs/reference/processes.md` describes that behavior for users.
+//!
+//! After parsing its command line, a `main` function:
+//!
+//! 1. installs the logger with [`Logging`], and the panic hook with [`PanicPolicy`];
+//! 2. does its work in [`block_on`], until [`Shutdown`] reports SIGTERM or SIGINT;
+//! 3. reports the result with [`exit_code`].
+//!
+//! [`clock`] reads the wall clock, [`net`] binds ports, and [`log_filter`] changes log levels while
+//! the program runs.
+
+pub mod clock;
+pub mod log_filter;
+mod logging;
+pub mod net;
+mod panic;
+mod signals;
+
+pub use logging::{InvalidLogVariable, LogFormat, Logging};
+pub use panic::PanicPolicy;
+pub use signals::{Shutdown, StopSignal};
+
+use std::fmt::Display;
+use std::io;
+use std::process::ExitCode;
+use tokio::runtime::Builder;
+
+/// Builds a runtime, runs a program's main future on it, and abandons the remaining tasks. The
+/// process must exit afterwards.
+pub fn block_on<T>(runtime: &mut Builder, main: impl Future<Output = T>) -> io::Result<T> {
+    let runtime = runtime.enable_all().build()?;
+    let output = runtime.block_on(main);
+    // Abandoned tasks may panic when their runtime disappears, which must not change the exit
+    // status.
+    std::panic::set_hook(Box::new(|_| {}));
+    // A clean shutdown has already waited for its tasks. Other threads may be blocked forever, for
+    // example on a hung disk or on standard input.
+    runtime.shutdown_background();
+    Ok(output)
+}
+
+/// Converts a program's result to its exit status, and prints an error as `program: error`.
+pub fn exit_code(program: &str, result: Result<(), impl Display>) -> ExitCode {
+    let Err(error) = result else {
+        return ExitCode::SUCCESS;
+    };
+    eprintln!("{program}: {error:#}");
+    ExitCode::FAILURE
+}
