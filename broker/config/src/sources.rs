@@ -14,10 +14,15 @@ use std::path::Path;
 
 const PREFIX: &str = "MILLRACE_";
 
-/// Variables that have the prefix but are not settings. `MILLRACE_LOG` sets the log filter, and the
-/// others are used by tests.
+/// Variables that have the prefix but are not settings.
 const NOT_SETTINGS: &[&str] = &[
+    // Read by the scripts and the logger.
+    "MILLRACE_CACHE_DIR",
+    "MILLRACE_HOME",
     "MILLRACE_LOG",
+    // Read by tests, whose brokers inherit them.
+    "MILLRACE_SEED",
+    "MILLRACE_SEEDS",
     "MILLRACE_TEST_FULL",
     "MILLRACE_WRITE_DOCS",
     #[cfg(feature = "fault-injection")]
