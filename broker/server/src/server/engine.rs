@@ -1,0 +1,151 @@
+//! Opens and closes the replica engine, which owns the log directories, and translates the broker's
+//! settings into its options.
+
+use super::{SHUTDOWN_GRACE_PERIOD, ServerError};
+use crate::identity::BrokerIdentity;
+use crate::memory;
+use millrace_api::Broker;
+use millrace_cluster::Cluster;
+use millrace_common::memory_plan::MemoryHolder;
+use millrace_config::BrokerConfig;
+use millrace_metadata as metadata;
+use millrace_replica::{self as replica, Engine, EngineOptions, SharedNetwork};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio_util::sync::CancellationToken;
+
+pub(super) async fn open_engine(
+    config: &Arc<BrokerConfig>,
+    identity: &BrokerIdentity,
+    cluster: &Cluster,
+) -> Result<Arc<Engine>, ServerError> {
+    let mut options = engine_options(config);
+    options.metadata_peer = identity.metadata_replica;
+    options.bootstraps_metadata = false;
+    options.network = SharedNetwork(cluster.network());
+    let open = move || Engine::open_dormant(&options);
+    let opened = tokio::task::spawn_blocking(open).await;
+    let engine = opened.map_err(|error| replica::Error::Io {
+        path: config.log_dirs[0].display().to_string(),
+        reason: error.to_string(),
+    })??;
+    Ok(Arc::new(engine))
+}
+
+/// Closes the log directories, so that another process can open them.
+pub(super) async fn close_engine(engine: Arc<Engine>) {
+    let mut engine = engine;
+    let deadline = Instant::now() + SHUTDOWN_GRACE_PERIOD;
+    let engine = loop {
+        match Arc::try_unwrap(engine) {
+            Ok(engine) => break engine,
+            Err(_) if Instant::now() >= deadline => {
+                tracing::warn!(
+                    "the log directories are still in use; they will be closed when the process \
+                     exits"
+                );
+                return;
+            }
+            Err(shared) => engine = shared,
+        }
+        // A request handler still holds a reference.
+        tokio::time::sleep(Duration::from_millis(1)).await;
+    };
+    if tokio::task::spawn_blocking(move || drop(engine))
+        .await
+        .is_err()
+    {
+        tracing::error!("closing the directories panicked");
+    }
+}
+
+/// Passes the dynamic broker settings on to the maintenance threads, now and after each change.
+pub(super) async fn follow_maintenance_settings(broker: Arc<Broker>, stop: CancellationToken) {
+    let mut images = broker.metadata.watch();
+    let mut applied: Option<Arc<BrokerConfig>> = None;
+    loop {
+        let config = broker.config();
+        if applied
+            .as_ref()
+            .is_none_or(|applied| !Arc::ptr_eq(applied, &config))
+        {
+            let options = engine_options(&config).maintenance;
+            broker.replicas.engine().set_maintenance_options(&options);
+            applied = Some(config);
+        }
+        tokio::select! {
+            Ok(()) = images.changed() => {}
+            () = stop.cancelled() => return,
+        }
+    }
+}
+
+fn engine_options(config: &BrokerConfig) -> EngineOptions {
+    let mut options = EngineOptions::new(config.log_dirs.clone());
+    options.metadata_directory = config.log_dirs.first().cloned();
+    options.metadata_limits = metadata::MetadataLimits::from_config(config);
+    options.workers = match config.raft_workers {
+        // Leave cores for the log writers, connections and background work.
+        0 => std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(4)),
+        workers => workers,
+    };
+    options.tick = Duration::from_millis(config.raft_tick_ms);
+    options
+        .log_dir
+        .set_log_bounds(config.log_budget_bytes, config.log_limit_bytes);
+    options.log_dir.min_free_bytes = config.min_free_bytes;
+    let plan = memory::plan(config);
+    let share_per_directory = |holder| plan.share(holder) / config.log_dirs.len();
+    options.log_dir.cache_bytes = share_per_directory(MemoryHolder::TailCache);
+    options.log_dir.max_run_bytes = config.sealed_run_bytes;
+    options.log_dir.packed_below_bytes = config.pack_threshold_bytes;
+    options.column_families.block_cache_bytes = share_per_directory(MemoryHolder::BlockCache);
+    options.column_families.max_open_files = config.max_open_files;
+    // One sealing round may move the whole shared log.
+    options.column_families.low_space_bytes =
+        config.min_free_bytes.saturating_add(config.log_limit_bytes);
+    let ms = |ms: i64| Duration::from_millis(u64::try_from(ms).unwrap_or(0));
+    let maintenance = &mut options.maintenance;
+    maintenance.initial_delay = ms(config.log_initial_task_delay_ms);
+    maintenance.retention_check_interval = ms(config.log_retention_check_interval_ms);
+    maintenance.cleaner_backoff = ms(config.log_cleaner_backoff_ms);
+    maintenance.erase_delay = ms(config.erase_delay_ms);
+    maintenance.cleaner_buffer_bytes = usize::try_from(config.log_cleaner_dedupe_buffer_size)
+        .unwrap_or(usize::MAX)
+        .min(share_per_directory(MemoryHolder::Compaction));
+    maintenance.producer_expiry_check_interval =
+        ms(config.producer_id_expiration_check_interval_ms.into());
+    options
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_config::ConfigSources;
+
+    #[test]
+    fn rocksdb_settings_are_applied() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let overrides = [
+            "node.id=1",
+            "listeners=PLAINTEXT://localhost:0",
+            &format!("log.dirs={}", folder.path().display()),
+            "millrace.max.open.files=77",
+            "millrace.memory.bytes=160000000",
+        ];
+        let sources = ConfigSources {
+            overrides: overrides.map(str::to_owned).into(),
+            ..ConfigSources::default()
+        };
+        let options = engine_options(&BrokerConfig::load(&sources).expect("it is valid").config);
+        assert_eq!(options.column_families.block_cache_bytes, 10_000_000);
+        drop(Engine::open(&options, &|_| Default::default()).expect("it opens"));
+        // RocksDB records its options in a file.
+        let files =
+            std::fs::read_dir(folder.path().join("families")).expect("the directory exists");
+        let mut texts = files
+            .flatten()
+            .filter_map(|file| std::fs::read_to_string(file.path()).ok());
+        assert!(texts.any(|text| text.contains("max_open_files=77\n")));
+    }
+}

@@ -1,0 +1,190 @@
+//! Starts a broker's components in dependency order:
+//!
+//! 1. Reserve the client ports, and serve the probes, which report the current stage.
+//! 2. Read the broker's identity, and open the log directories with their replicas dormant.
+//! 3. Join the metadata quorum, and register with the controller.
+//! 4. Start the replicas, and then the group and transaction coordinators.
+//! 5. Accept clients.
+
+use super::client_listeners::{connection_limits, endpoints, reserve_all, serve_clients};
+use super::engine::{follow_maintenance_settings, open_engine};
+use super::peers::start_cluster;
+use super::registration::{load_recovery, record_recovery, register};
+use super::{Server, ServerError};
+use crate::admin::{Admin, AdminPorts};
+use crate::identity;
+use crate::memory;
+use crate::peer_listener;
+use millrace_api::MemoryPools;
+use millrace_api::{self as api, Broker, BrokerParts};
+use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
+use millrace_common::metrics::Metrics;
+use millrace_config::BrokerConfig;
+use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
+use millrace_metadata::{self as metadata, features};
+use millrace_process::log_filter::LogFilter;
+use millrace_security::ListenerSecurity;
+use millrace_wire::uuid;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+use tokio_util::sync::CancellationToken;
+use tokio_util::task::TaskTracker;
+
+/// How long startup waits for partitions to get leaders before it serves clients anyway.
+const STARTUP_LEADER_WAIT: Duration = Duration::from_secs(2);
+
+impl Server {
+    /// Starts a broker and returns once it serves clients.
+    pub async fn start(config: BrokerConfig) -> Result<Server, ServerError> {
+        Server::start_with(config, None).await
+    }
+
+    /// Like `start`, with a log filter that can be changed at runtime.
+    pub async fn start_with(
+        config: BrokerConfig,
+        filter: Option<LogFilter>,
+    ) -> Result<Server, ServerError> {
+        let started = Instant::now();
+        let config = Arc::new(config);
+        // Bind first, so that a second broker on the same port fails before it opens any directory.
+        let reserved = reserve_all(&config).await?;
+        let metrics = Arc::new(Metrics::new(config.metrics_max_topics));
+        let listeners = config.listeners.iter();
+        let listeners =
+            listeners.map(|it| ListenerSecurity::load(&config, &it.name, &metrics).map(Arc::new));
+        let listeners = listeners.collect::<Result<Vec<_>, _>>()?;
+        let admin_state = Arc::new(Admin::new(metrics.clone()));
+        let admin = AdminPorts::bind(&config)
+            .await?
+            .serve(&admin_state, filter.clone())
+            .map_err(ServerError::AdminThread)?;
+        admin_state.set_starting("opening the directories");
+        let new_cluster_id = || uuid::to_text(uuid::random());
+        let identity = identity::establish(&config, new_cluster_id)?;
+        let peer_listener = peer_listener::bind(&config, &identity).await?;
+        let peer_address = peer_listener.as_ref().map(|listener| listener.address);
+        let recovery = load_recovery(&config, &identity)?;
+        let stop = CancellationToken::new();
+        let tasks = TaskTracker::new();
+        for listener in &listeners {
+            listener.spawn_reloaders(&stop, &tasks);
+        }
+        let (cluster, peer_endpoint) =
+            start_cluster(&config, &identity, peer_listener.as_ref(), &stop, &tasks).await?;
+        let engine = open_engine(&config, &identity, &cluster).await?;
+        let liveness_timeout = Duration::from_millis(config.liveness_timeout_ms);
+        admin_state.watch_threads(engine.worker_timers(), liveness_timeout, stop.clone());
+        let no_metadata = || ServerError::NoMetadata {
+            path: config.log_dirs[0].display().to_string(),
+        };
+        let metadata = engine.metadata().ok_or_else(no_metadata)?;
+        admin_state.set_starting("joining the cluster");
+        let peer_listeners = Vec::from_iter(peer_listener.map(|listener| listener.socket));
+        cluster
+            .join(peer_listeners, engine.clone(), &metadata)
+            .await?;
+        admin_state.set_starting("registering with the metadata");
+        let mut effective = EffectiveConfig::new(config.clone());
+        effective.update(&metadata.image());
+        let broker = metadata::Broker {
+            is_dedicated_controller: config.is_dedicated_controller,
+            is_cordoned: effective.current().are_all_log_dirs_cordoned(),
+            id: config.node_id,
+            endpoints: endpoints(&config, &reserved).await,
+            rack: config.broker_rack.clone(),
+            peer: peer_endpoint,
+            metadata_replica: identity.metadata_replica,
+            metadata_directory: identity.metadata_directory_id,
+            features: features::supported(),
+        };
+        tokio::select! {
+            registered = register(&metadata, &config, &identity, broker) => registered?,
+            // The replica stops if it catches up to a feature level that this release lacks.
+            failure = engine.metadata_failed() => return Err(failure.into()),
+        }
+        // The settings of a cluster's first broker need not name the brokers that joined it.
+        let has_other_brokers = metadata.image().brokers.len() > 1;
+        peer_listener::check_authentication(&config, peer_address, has_other_brokers)?;
+        if let Some(recovery) = recovery {
+            record_recovery(recovery, &metadata, &config).await?;
+        }
+        cluster.spawn_tasks(&metadata);
+        if config.auto_leader_rebalance_enable {
+            let seconds = config.leader_imbalance_check_interval_seconds;
+            cluster
+                .leadership()
+                .spawn_leader_rebalancer(Duration::from_secs(seconds.unsigned_abs()));
+        }
+        admin_state.set_starting("starting the replicas");
+        let replicas = Replicas::start(
+            engine,
+            metadata.clone(),
+            cluster,
+            config.clone(),
+            metrics.clone(),
+            stop.clone(),
+            &tasks,
+        )
+        .await;
+        replicas
+            .wait_for_leaders(tokio::time::Instant::now() + STARTUP_LEADER_WAIT)
+            .await;
+        replicas.cluster().spawn_balancer(config.clone());
+        let plan = memory::plan(&config);
+        let memory = MemoryPools::new(plan, usize::try_from(config.queued_max_request_bytes).ok());
+        let groups = GroupCoordinators::start(
+            replicas.clone(),
+            metadata.clone(),
+            config.clone(),
+            plan,
+            stop.clone(),
+            &tasks,
+        );
+        let transactions = TransactionCoordinators::start(
+            replicas.clone(),
+            metadata.clone(),
+            groups.clone(),
+            config.clone(),
+            plan,
+            stop.clone(),
+            &tasks,
+        );
+        let limits = Arc::new(connection_limits(&config));
+        let broker = Arc::new(Broker::new(BrokerParts {
+            config,
+            log_filter: filter,
+            cluster_id: identity.cluster_id,
+            metadata,
+            replicas,
+            groups,
+            transactions,
+            listeners,
+            metrics,
+            memory,
+            stopping: stop.clone(),
+        }));
+        tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
+        tasks.spawn(follow_maintenance_settings(broker.clone(), stop.clone()));
+        // Registering has brought the local metadata up to date, so the ACLs are loaded by now.
+        let addresses = serve_clients(reserved, &broker, &limits, &stop, &tasks)?;
+        broker.replicas.cluster().impact().set_serving(true);
+        admin_state.set_serving(&broker, &limits);
+        tracing::info!(
+            node_id = broker.id(),
+            cluster_id = broker.cluster_id,
+            topics = broker.metadata.image().topics.len(),
+            memory_bytes = plan.total_bytes,
+            after = ?started.elapsed(),
+            "serving"
+        );
+        Ok(Server {
+            broker,
+            limits,
+            addresses,
+            admin,
+            admin_state,
+            stop,
+            tasks,
+        })
+    }
+}
