@@ -161,14 +161,8 @@ impl Broker {
     /// Each broker validates requests against its own image, so without the barrier it could miss a
     /// change that another broker has already acknowledged. Returns true if the image is current.
     pub async fn metadata_barrier(&self) -> bool {
-        // An empty command completes once the active controller has committed everything before it
-        // and the local image has caught up.
-        let noop = MetadataCommand::ChangeConfigs {
-            resource: metadata::ConfigResource::AllBrokers,
-            changes: BTreeMap::new(),
-        };
-        let result =
-            tokio::time::timeout(METADATA_BARRIER_TIMEOUT, self.metadata.submit(noop)).await;
+        let barrier = self.metadata.read_barrier();
+        let result = tokio::time::timeout(METADATA_BARRIER_TIMEOUT, barrier).await;
         matches!(result, Ok(Ok(_)))
     }
 

@@ -3,7 +3,7 @@
 
 use super::acls::Acls;
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection};
-use super::image::MetadataImage;
+use super::image::{ConfigResource, MetadataImage};
 use super::limits;
 use millrace_common::ports::PeerId;
 use millrace_raft::{RaftError, RaftStatus, Reply};
@@ -114,8 +114,21 @@ impl MetadataHandle {
         Ok(output)
     }
 
+    /// Returns once the local image has every change that the active controller knows of.
+    ///
+    /// This writes nothing to the log, so it is cheap enough for every request. A controller that
+    /// has not noticed yet that it was deposed completes it with stale metadata. Before an action
+    /// that cannot be undone, use [`MetadataHandle::linearizable_read_barrier`].
+    pub async fn read_barrier(&self) -> Result<(), MetadataError> {
+        let no_change = MetadataCommand::ChangeConfigs {
+            resource: ConfigResource::AllBrokers,
+            changes: Default::default(),
+        };
+        self.submit_with_retries(no_change).await.map(drop)
+    }
+
     /// Returns once the local image has every change that was committed before this call.
-    pub async fn catch_up(&self) -> Result<(), MetadataError> {
+    pub async fn linearizable_read_barrier(&self) -> Result<(), MetadataError> {
         // This command changes nothing but is written to the log, so a deposed controller cannot
         // complete it.
         let barrier = MetadataCommand::MarkCreated {

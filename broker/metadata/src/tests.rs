@@ -1,8 +1,12 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
+use crate::change::*;
+use crate::features::MILLRACE_VERSION;
+use crate::*;
 use crate::{Endpoint, ObservedProgress, QuotaAlteration, QuotaEntity, QuotaName};
 use millrace_common::ports::GroupId;
 use proptest::prelude::*;
+use std::collections::BTreeMap;
 use uuid::Uuid;
 
 #[path = "tests/broker_states.rs"]

@@ -90,7 +90,7 @@ impl IsrManager {
         let (sender, refreshed) = oneshot::channel();
         self.spawn_until_stopped(async move {
             let started_at = Instant::now();
-            if metadata.catch_up().await.is_ok() {
+            if metadata.linearizable_read_barrier().await.is_ok() {
                 let _ = sender.send(started_at);
             }
         });

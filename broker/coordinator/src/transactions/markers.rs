@@ -10,7 +10,7 @@ use crate::OFFSETS_TOPIC;
 use crate::coordinator::CommitBarrier;
 use futures_util::future::join_all;
 use millrace_common::ports::Ack;
-use millrace_metadata::{BrokerId, ConfigResource, MetadataCommand};
+use millrace_metadata::BrokerId;
 use millrace_partition::epochs::leader_epoch_of;
 use millrace_partition::{AppendOrigin, PartitionRejection, ProducerRejection, TransactionGuard};
 use millrace_process::clock;
@@ -165,10 +165,8 @@ impl TransactionCoordinators {
             return;
         }
         // A partition may also be too new for this broker's metadata, so catch up first.
-        let barrier = self.metadata.submit(MetadataCommand::ChangeConfigs {
-            resource: ConfigResource::AllBrokers,
-            changes: BTreeMap::new(),
-        });
+        // Stale metadata from a deposed controller would leave the transaction open forever.
+        let barrier = self.metadata.linearizable_read_barrier();
         if let Ok(Ok(_)) = tokio::time::timeout(RPC_TIMEOUT, barrier).await {
             for (topic, indexes) in partitions {
                 indexes.retain(|index| is_kept(topic, index));

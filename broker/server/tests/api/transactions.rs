@@ -200,8 +200,15 @@ async fn deleted_topic_leaves_the_transaction() {
         producer.client.call(5, &delete).await.responses[0].error_code,
         0
     );
+    let metadata = &broker.server.broker.metadata;
+    let version = metadata.image().version;
     producer.end(true).await;
     producer.produce("t").await;
+    // A deposed controller, which may not know of a new topic, could not commit an entry.
+    assert!(
+        metadata.image().version > version,
+        "the marker was dropped without confirmation from the metadata quorum"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

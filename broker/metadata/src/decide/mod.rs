@@ -1,0 +1,150 @@
+//! The active controller's decisions: pure functions that validate a command against an image and
+//! return the change to write to the metadata log.
+//!
+//! `change_for` only dispatches. A function that returns no change has found that the image already
+//! reflects the command, which makes a retry harmless.
+
+mod brokers;
+mod cluster;
+mod replicas;
+mod topics;
+
+use crate::change::ChangeKind;
+use crate::features::MILLRACE_VERSION;
+use crate::{
+    MetadataCommand, MetadataImage, MetadataLimits, MetadataOutput, MetadataRejection, Topic,
+    adoption, broker_state, limits, quotas,
+};
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The change to write, if any, and the output to return once it is committed.
+type Decision = (Option<ChangeKind>, MetadataOutput);
+
+/// Returns the result that `command` would have against `image`, without changing anything.
+pub fn preview(
+    image: &MetadataImage,
+    command: MetadataCommand,
+    limits: MetadataLimits,
+) -> Result<MetadataOutput, MetadataRejection> {
+    limits::check_command(&command)?;
+    decide_within(image, command, limits).map(|(_, output)| output)
+}
+
+/// Like [`decide`], but rejects a change that exceeds the limits.
+pub(super) fn decide_within(
+    image: &MetadataImage,
+    command: MetadataCommand,
+    limits: MetadataLimits,
+) -> Result<Decision, MetadataRejection> {
+    let (change, output) = decide(image, command)?;
+    if let Some(change) = &change {
+        limits.check(image, change)?;
+    }
+    Ok((change, output))
+}
+
+/// Validates `command` and returns its change and output. The change is `None` if the image already
+/// reflects the command. A change is rejected until the cluster has finalized its level.
+fn decide(image: &MetadataImage, command: MetadataCommand) -> Result<Decision, MetadataRejection> {
+    let (change, output) = change_for(image, command)?;
+    if let Some(change) = &change {
+        let required = change.required_level();
+        let finalized = image.level(MILLRACE_VERSION.name);
+        if required > finalized {
+            return Err(MetadataRejection::FeatureNotFinalized {
+                required,
+                finalized,
+            });
+        }
+    }
+    Ok((change, output))
+}
+
+fn change_for(
+    image: &MetadataImage,
+    command: MetadataCommand,
+) -> Result<Decision, MetadataRejection> {
+    use MetadataCommand::*;
+    let change = match command {
+        RegisterBroker(broker) => brokers::register(image, broker)?,
+        UnregisterBroker(id) => Some(broker_state::decide_unregister(image, id)?),
+        SetBrokerStates { brokers, state } => broker_state::decide_change(image, &brokers, state)?,
+        SetLogDirsCordoned {
+            broker,
+            is_cordoned,
+        } => brokers::set_cordoned(image, broker, is_cordoned)?,
+        ExcludeFromVoting {
+            broker,
+            is_excluded,
+        } => brokers::exclude_from_voting(image, broker, is_excluded)?,
+        RecordProgress(progress) => brokers::record_progress(image, progress),
+
+        CreateTopic(new) => return topics::create(image, new),
+        DeleteTopic(id) => return topics::delete(image, id),
+        AddPartitions {
+            id,
+            total,
+            placement,
+        } => topics::add_partitions(image, id, total, placement)?,
+        SetTopicPin { id, is_pinned } => topics::set_pin(image, id, is_pinned)?,
+
+        MarkCreated { broker, topics } => Some(ChangeKind::ReplicasCreated(replicas::on_broker(
+            broker, topics,
+        ))),
+        ReplaceReplicas { broker, topics } => Some(ChangeKind::ReplicasReplaced(
+            replicas::on_broker(broker, topics),
+        )),
+        Reassign {
+            id,
+            partition,
+            replicas,
+        } => replicas::reassign(image, id, partition, replicas)?,
+        MovePartition {
+            id,
+            partition,
+            is_pinned,
+            from,
+            to,
+        } => replicas::move_partition(image, id, partition, is_pinned, from, to)?,
+        EndReassignment {
+            id,
+            partition,
+            peers,
+            last_peer,
+        } => replicas::end_reassignment(image, id, partition, &peers, last_peer)?,
+        ElectUncleanLeader {
+            id,
+            partition,
+            surveyed,
+            survivor,
+            term,
+        } => replicas::elect_unclean(image, id, partition, &surveyed, survivor, term)?,
+        AdoptStray(request) => adoption::decide(image, &request)?,
+
+        ChangeConfigs { resource, changes } => cluster::change_configs(image, &resource, changes)?,
+        BootstrapFeatures(levels) => cluster::bootstrap_features(image, levels)?,
+        UpdateFeatures {
+            controller,
+            updates,
+        } => cluster::update_features(image, controller, &updates)?,
+        AllocateProducerIds => return cluster::allocate_producer_ids(image),
+
+        ChangeQuotas(alterations) => {
+            quotas::decide(&image.quotas, alterations).map(ChangeKind::QuotasChanged)
+        }
+        CreateAcls(acls) => image.acls.decide_create(acls).map(ChangeKind::AclsChanged),
+        DeleteAcls(filters) => {
+            let (changed, matches) = image.acls.decide_delete(&filters)?;
+            let output = MetadataOutput::DeletedAcls(matches);
+            return Ok((changed.map(ChangeKind::AclsChanged), output));
+        }
+        BootstrapScram(_) if !image.scram.decoy_secret().is_empty() => None,
+        ChangeScram(changed) | BootstrapScram(changed) => Some(ChangeKind::ScramChanged(changed)),
+    };
+    Ok((change, MetadataOutput::Done))
+}
+
+fn topic_of<'a>(image: &'a MetadataImage, id: &Uuid) -> Result<&'a Arc<Topic>, MetadataRejection> {
+    image.topic_by_id(id).ok_or(MetadataRejection::UnknownTopic)
+}

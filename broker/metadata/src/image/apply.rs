@@ -1,0 +1,263 @@
+//! Applies changes to the image. Every replica runs this code on the same log, so it must be
+//! deterministic. The active controller has already validated each change in `crate::decide`.
+
+use super::{Broker, ConfigResource, MetadataImage, Partition, Topic, decode_uuid};
+use crate::acls::AclsChanged;
+use crate::change::{
+    ChangeKind, ConfigsChanged, MetadataChange, ObservedProgress, PartitionReassigned,
+    ReplicasCreated,
+};
+use crate::{BrokerId, EntityQuotas, MetadataFault, ScramChanged, features, quotas, usage};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use uuid::Uuid;
+
+impl MetadataImage {
+    /// Fails if this release does not support a level. The broker then stops here, before it
+    /// reaches any record of that level.
+    pub(super) fn change_features(
+        &mut self,
+        levels: &BTreeMap<String, i32>,
+    ) -> Result<(), MetadataFault> {
+        features::check_release(levels).map_err(MetadataFault)?;
+        for (feature, level) in levels {
+            let level = i16::try_from(*level).map_err(|_| {
+                MetadataFault(format!(
+                    "level {level} of feature {feature} is out of range"
+                ))
+            })?;
+            self.features.insert(feature.clone(), level);
+        }
+        Ok(())
+    }
+
+    /// Applies a committed or proposed change.
+    pub(crate) fn apply(
+        &mut self,
+        index: u64,
+        change: &MetadataChange,
+    ) -> Result<(), MetadataFault> {
+        let unknown = || {
+            MetadataFault(format!(
+                "metadata entry {index} has a type that this release does not support"
+            ))
+        };
+        match change.kind.as_ref().ok_or_else(unknown)? {
+            ChangeKind::BrokerRegistered(record) => {
+                let broker = Arc::new(Broker::from_record(record)?);
+                let before = self.brokers.insert(record.id, broker);
+                if let Some(before) = before
+                    && before.metadata_replica != record.metadata_replica
+                {
+                    self.replica_progress.remove(&before.metadata_replica);
+                }
+            }
+            ChangeKind::VotingExclusionChanged(record) => {
+                if record.is_excluded {
+                    self.excluded_from_voting.insert(record.broker);
+                } else {
+                    self.excluded_from_voting.remove(&record.broker);
+                }
+            }
+            ChangeKind::ProgressRecorded(record) => self.record_progress(&record.progress),
+            ChangeKind::TopicCreated(record) => self.insert(index, Topic::from_record(record)?),
+            ChangeKind::TopicDeleted(record) => {
+                if let Some(topic) =
+                    self.topics
+                        .remove(index, &decode_uuid(&record.id)?, &mut self.usage)
+                {
+                    self.deleted_topics.insert(topic.id, &topic.name, index);
+                }
+            }
+            ChangeKind::PartitionsAdded(record) => {
+                let added = record.partitions.iter().map(Partition::from_record);
+                let added = added.collect::<Result<Vec<_>, _>>()?;
+                self.change_topic(index, &decode_uuid(&record.id)?, |topic| {
+                    topic.partitions.extend(added);
+                    topic.is_pinned |= record.is_manual;
+                })
+            }
+            ChangeKind::TopicPinChanged(record) => {
+                self.change_topic(index, &decode_uuid(&record.id)?, |topic| {
+                    topic.is_pinned = record.is_pinned
+                });
+            }
+            ChangeKind::ConfigsChanged(record) => self.change_configs(index, record)?,
+            ChangeKind::ProducerIdsAllocated(record) => self.next_producer_id = record.next,
+            ChangeKind::ReplicasCreated(record) => self.mark_created(index, record)?,
+            ChangeKind::ReplicasReplaced(record) => self.replace(index, record)?,
+            ChangeKind::PartitionReassigned(record) => {
+                self.assign(index, record, |before, next| {
+                    next.created.clone_from(&before.created);
+                    next.created.retain(|broker| next.replicas.contains(broker));
+                })?
+            }
+            ChangeKind::UncleanLeaderElected(record) => self.assign(index, record, |_, _| ())?,
+            ChangeKind::BrokerStatesChanged(record) => {
+                self.change_broker_states(&record.brokers)?
+            }
+            ChangeKind::QuotasChanged(record) => self.change_quotas(&record.entities)?,
+            ChangeKind::AclsChanged(record) => self.change_acls(record)?,
+            ChangeKind::ScramChanged(record) => self.change_scram(record),
+            ChangeKind::FeaturesChanged(record) => self.change_features(&record.levels)?,
+            ChangeKind::BrokerUnregistered(record) => {
+                if let Some(removed) = self.brokers.remove(&record.id) {
+                    self.replica_progress.remove(&removed.metadata_replica);
+                    if record.is_decommissioned {
+                        self.fenced_replicas.insert(removed.metadata_replica);
+                        self.remove_configs(&ConfigResource::Broker(record.id));
+                    }
+                }
+                self.broker_states.remove(&record.id);
+                self.excluded_from_voting.remove(&record.id);
+            }
+        }
+        self.version = index;
+        Ok(())
+    }
+
+    pub(super) fn record_progress(&mut self, replica_progress: &[ObservedProgress]) {
+        let replica_progress = replica_progress
+            .iter()
+            .map(|progress| (progress.replica, progress.clone()));
+        self.replica_progress.extend(replica_progress);
+    }
+
+    #[cfg(any(test, feature = "test-util"))]
+    pub fn with(topic: Topic) -> MetadataImage {
+        let mut image = MetadataImage::default();
+        image.insert(0, topic);
+        image
+    }
+
+    /// Modifies every partition without a log entry. Only offline recovery may do this.
+    pub fn amend_partitions(&mut self, mut change: impl FnMut(&mut Partition)) {
+        for id in Vec::from_iter(self.topics.values().map(|topic| topic.id)) {
+            if let Some(topic) = self.topics.remove(self.version, &id, &mut self.usage) {
+                let mut topic = Arc::unwrap_or_clone(topic);
+                (0..topic.partitions.len()).for_each(|at| change(&mut topic.partitions[at]));
+                self.insert(self.version, topic);
+            }
+        }
+    }
+
+    pub(super) fn insert(&mut self, index: u64, topic: Topic) {
+        // Group IDs increase with the partition index.
+        if let Some(last) = topic.partitions.get(topic.partitions.len().wrapping_sub(1)) {
+            self.next_group = self.next_group.max(last.group.0 + 1);
+        }
+        self.topics.insert(index, topic, &mut self.usage);
+    }
+
+    /// Does nothing if the topic has been deleted in the meantime.
+    fn change_topic(&mut self, index: u64, id: &Uuid, change: impl FnOnce(&mut Topic)) {
+        if let Some(mut topic) = self.topic_by_id(id).map(|topic| Topic::clone(topic)) {
+            change(&mut topic);
+            self.insert(index, topic);
+        }
+    }
+
+    fn mark_created(&mut self, index: u64, record: &ReplicasCreated) -> Result<(), MetadataFault> {
+        self.each_replica(index, record, |partition, broker| {
+            if !partition.created.contains(&broker) {
+                partition.created.push(broker);
+            }
+        })
+    }
+
+    fn replace(&mut self, index: u64, record: &ReplicasCreated) -> Result<(), MetadataFault> {
+        self.each_replica(index, record, |partition, broker| {
+            let at = partition.replicas.iter().position(|id| *id == broker);
+            if let Some(at) = at.filter(|_| partition.created.contains(&broker)) {
+                partition.is_original = false;
+                partition.last_peer += 1;
+                partition.peers[at] = partition.last_peer;
+                partition.created.retain(|id| *id != broker);
+            }
+        })
+    }
+
+    /// Replaces a partition's assignment. `carry_over` copies what is kept from the old one.
+    fn assign(
+        &mut self,
+        index: u64,
+        record: &PartitionReassigned,
+        carry_over: fn(&Partition, &mut Partition),
+    ) -> Result<(), MetadataFault> {
+        let next = record.assignment.as_ref().map(Partition::from_record);
+        let next = next.transpose()?;
+        self.change_topic(index, &decode_uuid(&record.id)?, |topic| {
+            let partition = topic.partitions.get_mut(record.partition as usize);
+            if let (Some(partition), Some(mut next)) = (partition, next) {
+                carry_over(partition, &mut next);
+                *partition = next;
+            }
+            topic.is_pinned |= record.is_manual;
+        });
+        Ok(())
+    }
+
+    fn each_replica(
+        &mut self,
+        index: u64,
+        record: &ReplicasCreated,
+        change: impl Fn(&mut Partition, BrokerId),
+    ) -> Result<(), MetadataFault> {
+        for of in &record.topics {
+            self.change_topic(index, &decode_uuid(&of.id)?, |topic| {
+                for at in &of.partitions {
+                    if let Some(partition) = topic.partitions.get_mut(*at as usize) {
+                        change(partition, record.broker);
+                    }
+                }
+            });
+        }
+        Ok(())
+    }
+
+    pub(super) fn change_configs(
+        &mut self,
+        index: u64,
+        record: &ConfigsChanged,
+    ) -> Result<(), MetadataFault> {
+        let resource = ConfigResource::from_record(record.resource.as_ref())?;
+        if let ConfigResource::Topic(id) = &resource {
+            self.change_topic(index, id, |topic| record.apply_to(&mut topic.configs));
+            return Ok(());
+        }
+        let configs = self.configs.entry(resource.clone()).or_default();
+        let before = usage::resource_bytes(&resource, configs);
+        record.apply_to(Arc::make_mut(configs));
+        let after = usage::resource_bytes(&resource, configs);
+        self.usage.resize(before, after);
+        if configs.is_empty() {
+            self.configs.remove(&resource);
+        }
+        Ok(())
+    }
+
+    fn remove_configs(&mut self, resource: &ConfigResource) {
+        if let Some(configs) = self.configs.remove(resource) {
+            self.usage
+                .resize(usage::resource_bytes(resource, &configs), 0);
+        }
+    }
+
+    pub(super) fn change_quotas(&mut self, changed: &[EntityQuotas]) -> Result<(), MetadataFault> {
+        let (before, after) = quotas::bytes_before_and_after(&self.quotas, changed);
+        self.usage.resize(before, after);
+        quotas::apply(&mut self.quotas, changed)
+    }
+
+    pub(super) fn change_acls(&mut self, change: &AclsChanged) -> Result<(), MetadataFault> {
+        let (before, after) = change.bytes_before_and_after();
+        self.usage.resize(before, after);
+        self.acls.apply(change)
+    }
+
+    pub(super) fn change_scram(&mut self, change: &ScramChanged) {
+        let (before, after) = self.scram.bytes_before_and_after(change);
+        self.usage.resize(before, after);
+        self.scram.apply(change);
+    }
+}

@@ -1,0 +1,157 @@
+//! The metadata image: the cluster metadata as of one log index.
+//!
+//! This file defines the image and its queries. `apply` advances it by one change, and `snapshot`
+//! converts it to and from a raft snapshot. Each kind of entity has a file with its conversions to
+//! and from the records in [`crate::change`].
+
+mod apply;
+mod broker;
+mod config_resource;
+mod partition;
+mod snapshot;
+mod topic;
+
+pub use broker::{Broker, Endpoint};
+pub use config_resource::ConfigResource;
+pub use partition::Partition;
+pub use topic::{Topic, is_internal};
+
+use crate::acls::Acls;
+use crate::change::{BrokerStateRecord, ObservedProgress};
+use crate::deleted_topics::DeletedTopics;
+use crate::{
+    BrokerId, ImageUsage, MetadataFault, Quotas, Rewind, ScramCredentials, Topics, features,
+};
+use millrace_common::ports::{GroupId, PeerId};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use uuid::Uuid;
+
+/// The cluster metadata at one point in time. Brokers, topics and configs are behind `Arc`s, so a
+/// clone does not copy them.
+#[derive(Clone, Debug)]
+pub struct MetadataImage {
+    /// The log index of the last applied change.
+    pub version: u64,
+    pub brokers: BTreeMap<BrokerId, Arc<Broker>>,
+    /// The brokers that are not active.
+    pub(crate) broker_states: BTreeMap<BrokerId, BrokerStateRecord>,
+    pub topics: Topics,
+    /// Configs of all resources except topics, whose configs are in `Topic`.
+    configs: BTreeMap<ConfigResource, Arc<BTreeMap<String, String>>>,
+    /// The recorded feature levels. See [`MetadataImage::level`].
+    pub(crate) features: BTreeMap<String, i16>,
+    pub next_producer_id: i64,
+    pub next_group: u64,
+    /// Quotas of users, client IDs and IP addresses.
+    pub quotas: Quotas,
+    pub acls: Acls,
+    pub scram: ScramCredentials,
+    deleted_topics: DeletedTopics,
+    /// The totals that [`super::MetadataLimits`] apply to. They are derived, and not stored.
+    pub usage: ImageUsage,
+    /// Metadata replicas that may never rejoin: those of decommissioned brokers, and those that a
+    /// cluster recovery abandoned, which may hold entries that it discarded.
+    pub fenced_replicas: BTreeSet<PeerId>,
+    /// Brokers that an operator removed from the metadata voters. They only vote again when an
+    /// operator adds them back.
+    pub excluded_from_voting: BTreeSet<BrokerId>,
+    /// How much of the metadata log each replica was observed to have. A replica that restarts with
+    /// less has a stale (rolled-back) disk.
+    pub replica_progress: BTreeMap<PeerId, ObservedProgress>,
+    pub last_rewind: Rewind,
+}
+
+impl Default for MetadataImage {
+    fn default() -> MetadataImage {
+        MetadataImage {
+            version: 0,
+            brokers: BTreeMap::new(),
+            broker_states: BTreeMap::new(),
+            topics: Topics::default(),
+            configs: BTreeMap::new(),
+            features: BTreeMap::new(),
+            next_producer_id: 0,
+            next_group: super::GROUP.0 + 1,
+            quotas: Quotas::default(),
+            acls: Acls::default(),
+            scram: ScramCredentials::default(),
+            deleted_topics: DeletedTopics::default(),
+            usage: ImageUsage::default(),
+            fenced_replicas: BTreeSet::new(),
+            excluded_from_voting: BTreeSet::new(),
+            replica_progress: BTreeMap::new(),
+            last_rewind: Rewind::default(),
+        }
+    }
+}
+
+impl MetadataImage {
+    pub fn topic(&self, name: &str) -> Option<&Arc<Topic>> {
+        self.topics.get(name)
+    }
+
+    pub fn topic_by_id(&self, id: &Uuid) -> Option<&Arc<Topic>> {
+        self.topics.by_id(id)
+    }
+
+    /// Returns the name of a topic that exists or was deleted recently.
+    pub fn topic_name(&self, id: &Uuid) -> Option<&str> {
+        let current = self.topic_by_id(id).map(|topic| topic.name.as_str());
+        current.or_else(|| self.deleted_topics.name(id))
+    }
+
+    pub fn partition_of(&self, group: GroupId) -> Option<&Partition> {
+        self.locate_group(group).map(|(.., partition)| partition)
+    }
+
+    /// Returns the topic ID, partition index and partition of a raft group.
+    pub fn locate_group(&self, group: GroupId) -> Option<(Uuid, u32, &Partition)> {
+        let (topic, index) = self.topics.locate(group)?;
+        Some((topic.id, index as u32, &topic.partitions[index]))
+    }
+
+    /// Returns the configs set directly on `resource`.
+    pub fn configs(&self, resource: &ConfigResource) -> Option<&BTreeMap<String, String>> {
+        match resource {
+            ConfigResource::Topic(id) => self.topic_by_id(id).map(|topic| &topic.configs),
+            other => self.configs.get(other).map(|configs| &**configs),
+        }
+    }
+
+    /// Returns the configs of individual consumer groups, by group ID.
+    pub fn group_configs(&self) -> impl Iterator<Item = (&str, &BTreeMap<String, String>)> {
+        // Skip the resource types that sort after groups.
+        let groups = self.configs.range(ConfigResource::Group(String::new())..);
+        groups.filter_map(|(resource, configs)| match resource {
+            ConfigResource::Group(group) => Some((&**group, &**configs)),
+            _ => None,
+        })
+    }
+
+    /// Returns the client metrics subscriptions by name.
+    pub fn client_metrics(&self) -> impl Iterator<Item = (&str, &BTreeMap<String, String>)> {
+        let all = self
+            .configs
+            .range(ConfigResource::ClientMetrics(String::new())..);
+        all.filter_map(|(resource, configs)| match resource {
+            ConfigResource::ClientMetrics(name) => Some((&**name, &**configs)),
+            _ => None,
+        })
+    }
+
+    /// Returns a feature's current level.
+    pub fn level(&self, feature: &str) -> i16 {
+        let recorded = self.features.get(feature).copied();
+        recorded.unwrap_or_else(|| features::lowest_level(feature))
+    }
+}
+
+fn decode_uuid(bytes: &[u8]) -> Result<Uuid, MetadataFault> {
+    Uuid::from_slice(bytes).map_err(|_| {
+        MetadataFault(format!(
+            "a UUID in the metadata has {} bytes instead of 16",
+            bytes.len()
+        ))
+    })
+}

@@ -1,0 +1,99 @@
+//! Converts the image to and from the snapshot of the metadata raft group. Derived state, such as
+//! the usage totals, is not stored: loading rebuilds it with the code that applies changes.
+
+use super::{Broker, MetadataImage, Topic, decode_uuid};
+use crate::acls::AclsChanged;
+use crate::change::{ConfigsChanged, MetadataSnapshot};
+use crate::{MetadataFault, ScramChanged, quotas};
+use std::sync::Arc;
+
+impl MetadataImage {
+    pub(crate) fn to_snapshot(&self) -> MetadataSnapshot {
+        let configs = self
+            .configs
+            .iter()
+            .map(|(resource, configs)| ConfigsChanged {
+                resource: Some(resource.record()),
+                set: (**configs).clone(),
+                removed: Vec::new(),
+            });
+        MetadataSnapshot {
+            format: MetadataSnapshot::FORMAT,
+            brokers: self
+                .brokers
+                .values()
+                .map(|broker| broker.record())
+                .collect(),
+            topics: self.topics.values().map(|topic| topic.record()).collect(),
+            configs: configs.collect(),
+            next_producer_id: self.next_producer_id,
+            next_group: self.next_group,
+            version: self.version,
+            quotas: quotas::records(&self.quotas),
+            acls: self.acls.records(),
+            scram: Some(self.scram.to_record()).filter(|record| *record != ScramChanged::default()),
+            deleted_topics: self.deleted_topics.records(),
+            features: self
+                .features
+                .iter()
+                .map(|(feature, level)| (feature.clone(), i32::from(*level)))
+                .collect(),
+            fenced_replicas: self.fenced_replicas.iter().copied().collect(),
+            excluded_from_voting: self.excluded_from_voting.iter().copied().collect(),
+            replica_progress: self.replica_progress.values().cloned().collect(),
+            broker_states: self.broker_states.values().cloned().collect(),
+            last_rewind: self.was_rewound().then_some(self.last_rewind),
+        }
+    }
+
+    pub(crate) fn from_snapshot(
+        snapshot: &MetadataSnapshot,
+    ) -> Result<MetadataImage, MetadataFault> {
+        let mut image = MetadataImage::default();
+        // Check the levels first, because they explain why the rest may be unreadable.
+        image.change_features(&snapshot.features)?;
+        if snapshot.format != MetadataSnapshot::FORMAT {
+            return Err(MetadataFault(format!(
+                "the metadata snapshot has format {}, but this release only reads format {}",
+                snapshot.format,
+                MetadataSnapshot::FORMAT
+            )));
+        }
+        for record in &snapshot.brokers {
+            image
+                .brokers
+                .insert(record.id, Arc::new(Broker::from_record(record)?));
+        }
+        for record in &snapshot.topics {
+            image.insert(snapshot.version, Topic::from_record(record)?);
+        }
+        for record in &snapshot.configs {
+            image.change_configs(snapshot.version, record)?;
+        }
+        image.next_producer_id = snapshot.next_producer_id;
+        image.next_group = image.next_group.max(snapshot.next_group);
+        image.version = snapshot.version;
+        image.last_rewind = snapshot.last_rewind.unwrap_or_default();
+        image.topics.restart_journal(snapshot.version);
+        image.change_broker_states(&snapshot.broker_states)?;
+        image.change_quotas(&snapshot.quotas)?;
+        image.change_acls(&AclsChanged {
+            added: snapshot.acls.clone(),
+            removed: Vec::new(),
+        })?;
+        if let Some(record) = &snapshot.scram {
+            image.change_scram(record);
+        }
+        for record in &snapshot.deleted_topics {
+            image
+                .deleted_topics
+                .insert(decode_uuid(&record.id)?, &record.name, record.index);
+        }
+        image.fenced_replicas.extend(&snapshot.fenced_replicas);
+        image
+            .excluded_from_voting
+            .extend(&snapshot.excluded_from_voting);
+        image.record_progress(&snapshot.replica_progress);
+        Ok(image)
+    }
+}

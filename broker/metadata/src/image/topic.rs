@@ -1,0 +1,60 @@
+//! A topic, with its partitions and config overrides.
+
+use super::{Partition, decode_uuid};
+use crate::change::TopicRecord;
+use crate::{ChunkedVec, MetadataFault};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
+use uuid::Uuid;
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Topic {
+    pub id: Uuid,
+    pub name: String,
+    pub partitions: ChunkedVec<Partition>,
+    /// The topic's own config overrides.
+    pub configs: BTreeMap<String, String>,
+    /// An administrator has placed replicas of this topic, so the balancer moves them only off
+    /// draining and dead brokers.
+    pub is_pinned: bool,
+}
+
+impl Topic {
+    pub(crate) fn from_record(record: &TopicRecord) -> Result<Topic, MetadataFault> {
+        Ok(Topic {
+            id: decode_uuid(&record.id)?,
+            name: record.name.clone(),
+            partitions: record
+                .partitions
+                .iter()
+                .map(Partition::from_record)
+                .collect::<Result<_, _>>()?,
+            configs: record.configs.clone(),
+            is_pinned: record.is_pinned,
+        })
+    }
+
+    pub(super) fn record(&self) -> TopicRecord {
+        TopicRecord {
+            id: self.id.as_bytes().to_vec(),
+            name: self.name.clone(),
+            partitions: self.partitions.iter().map(Partition::record).collect(),
+            configs: self.configs.clone(),
+            is_pinned: self.is_pinned,
+        }
+    }
+
+    /// Returns whether this is the internal topic for consumer groups, transactions or share
+    /// groups. Clients may read those but not write to them.
+    pub fn is_internal(&self) -> bool {
+        is_internal(&self.name)
+    }
+}
+
+/// Returns whether `name` is an internal topic.
+pub fn is_internal(name: &str) -> bool {
+    matches!(
+        name,
+        "__consumer_offsets" | "__transaction_state" | "__share_group_state"
+    )
+}
