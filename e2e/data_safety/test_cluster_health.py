@@ -98,7 +98,7 @@ def lose_replicas(cluster, admin, node_ids):
         wait_for_problems(node, offline=["t"])
         assert metric(node, "millrace_offline_partitions") == 1
     impact = get(cluster.nodes[1], "/restart-impact?brokers=1,9")
-    assert (impact["together"], impact["unregistered"]) == ([1], [9])
+    assert (impact["restartable"], impact["unregistered"]) == ([1], [9])
     assert [entry["topic"] for entry in impact["unavailable"]] == ["t"]
     return get(cluster.nodes[1], "/cluster-health")["offline"][0]["reason"]
 

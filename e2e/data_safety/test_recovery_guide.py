@@ -11,7 +11,6 @@ import pytest
 from confluent_kafka import Consumer, Producer, TopicPartition
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, consume, create_topic, produce, read_from_start
-from harness.cluster import Cluster
 from harness.faults import DISK_REPLACED, MOVE_INTERRUPTED, TWO_REPLICAS
 from harness.installed import REPOSITORY
 from harness.systems import Millrace
@@ -486,23 +485,6 @@ def test_second_bootstrap_keeps_the_replicas_of_the_first_as_strays(cluster, act
         start(*cluster.nodes.values())
         action(cluster)
     assert strays(cluster.nodes[3]) == [("orders", 0, 4)]
-
-
-class UnlabeledCluster(Cluster):
-    def start(self):
-        self.format_options = ["--feature", "millrace.version=4"]
-        super().start()
-
-
-def test_second_bootstrap_keeps_a_replica_without_a_label(start_cluster):
-    cluster = start_cluster(UnlabeledCluster, node_settings=two_directories)
-    node = cluster.nodes[1]
-    create_orders(cluster, [1])
-    lose_directory(cluster, node)
-    with spare_disk(cluster, node):
-        start(node)
-        delete_the_same_group(cluster)
-    assert len(follow(node, "millrace strays list server.properties").splitlines()) == 2
 
 
 @pytest.mark.parametrize("is_elected", [True, False], ids=["elected", "follower"])

@@ -33,7 +33,7 @@ def test_storage_is_corrected_before_volumes_exist_but_not_afterwards(kafka):
 def test_size_that_the_class_cannot_provide_is_taken_back(kafka):
     with kafka.no_restarts():
         kafka.change(storage={"size": "2Gi"})
-        kafka.wait_until_not_ready("Refused", mentions="restore the previous storage.size")
+        kafka.wait_until_not_ready("Rejected", mentions="restore the previous storage.size")
         kafka.change(storage={"size": "1Gi"})
         kafka.wait_until_ready()
 

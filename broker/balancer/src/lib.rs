@@ -103,7 +103,6 @@ pub struct Plan {
     pub moves: Vec<Move>,
     /// The draining and dead brokers that have replicas which cannot be moved.
     pub blocked: BTreeMap<BrokerId, Blocker>,
-    #[serde(default)]
     pub blocked_reassignments: BTreeMap<GroupId, BlockedReassignment>,
     /// The load of each broker before the moves, with the reassignments in progress completed.
     pub totals: BTreeMap<BrokerId, BrokerTotals>,

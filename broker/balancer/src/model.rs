@@ -118,7 +118,7 @@ impl<'a> Model<'a> {
         }
         for (topic_number, topic) in image.topics.values().enumerate() {
             for (index, partition) in topic.partitions.iter().enumerate() {
-                // An older release could unregister a broker that held replicas.
+                // The planner must not panic if a replica's broker is missing from the image.
                 let replicas = partition.target_members().map(|(_, id)| {
                     *positions
                         .entry(id)

@@ -1,7 +1,6 @@
 //! The encoding of [`AppendTimes`] at the end of a partition snapshot.
 //!
-//! The section is omitted when it is empty. It is always empty below the feature level that
-//! introduced it, so older releases can read the snapshots of such a cluster.
+//! The section is omitted when it is empty, as it is for almost every partition.
 
 use super::codec::{DecodeError, Reader, encoded_count};
 use bytes::{BufMut, BytesMut};

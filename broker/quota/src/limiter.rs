@@ -341,7 +341,6 @@ mod tests {
             ip: Some(QuotaName::Default),
             ..Default::default()
         };
-        // Older releases accepted this value as an integer.
         let values = BTreeMap::from([(QuotaKind::ConnectionCreation.key().to_owned(), 1e-7)]);
         limiter.update(&Quotas::new(BTreeMap::from([(entity, values)])));
         let throttled =

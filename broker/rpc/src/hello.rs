@@ -30,7 +30,7 @@ pub struct Hello {
     /// A random ID of the process, which changes when the broker restarts.
     pub instance: u128,
     pub broker_info: Bytes,
-    /// The address of the broker's inter-broker listener. Older releases omit it.
+    /// The address of the broker's inter-broker listener, if it advertises one.
     pub advertised_address: Option<PeerAddress>,
     /// Set only by the dialer. A dialer that omits it is probing the address and will disconnect.
     pub target: Option<DialTarget>,

@@ -117,7 +117,7 @@ use peer::{DialerHandle, Peer};
 pub type BrokerId = i32;
 
 /// The protocol versions that this release supports.
-const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 1, max: 1 };
+const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 2, max: 2 };
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct VersionRange {

@@ -111,10 +111,10 @@ pub(super) enum KeyPurpose {
 impl KeyPurpose {
     fn label(self) -> &'static [u8] {
         match self {
-            KeyPurpose::Id => b"millrace peers: name of a secret\0",
-            KeyPurpose::DialerProof => b"millrace peers: proof of who dials\0",
-            KeyPurpose::AcceptorProof => b"millrace peers: proof of who accepts\0",
-            KeyPurpose::FrameKey => b"millrace peers: key of frames\0",
+            KeyPurpose::Id => b"millrace peers: secret id\0",
+            KeyPurpose::DialerProof => b"millrace peers: dialer proof\0",
+            KeyPurpose::AcceptorProof => b"millrace peers: acceptor proof\0",
+            KeyPurpose::FrameKey => b"millrace peers: frame key\0",
         }
     }
 }

@@ -14,8 +14,7 @@ use std::path::Path;
 pub struct BrokerIdentity {
     pub cluster_id: String,
     pub node_id: i32,
-    /// The ID of the first log directory, which holds the metadata. Nil if an old release formatted
-    /// it.
+    /// The ID of the first log directory, which holds the metadata.
     pub metadata_directory_id: Uuid,
     /// The raft peer ID of the metadata replica in the first log directory. It is never 0, and
     /// changes each time the directory is formatted.
@@ -144,7 +143,7 @@ pub fn establish(
             cluster_id: cluster_id.clone(),
             node_id,
             directory_id: uuid::to_text(uuid::random()),
-            metadata_replica: Some(meta_properties::random_replica_id()),
+            metadata_replica: meta_properties::random_replica_id(),
             initial_features: Default::default(),
             initial_controllers: None,
         };
@@ -165,7 +164,7 @@ pub fn establish(
 fn identity(config: &BrokerConfig, first: MetaProperties) -> BrokerIdentity {
     BrokerIdentity {
         metadata_directory_id: uuid::parse(&first.directory_id).unwrap_or_default(),
-        metadata_replica: first.replica(),
+        metadata_replica: first.metadata_replica,
         initial_controllers: initial_controllers(config, &first),
         initial_features: first.initial_features,
         cluster_id: first.cluster_id,
@@ -282,7 +281,11 @@ mod tests {
         /// Formats both directories as kafka-storage would, adding the properties in `more`.
         fn format(&self, more: &str) {
             for name in ["a", "b"] {
-                let text = format!("version=1\ncluster.id={}\nnode.id=3\n{more}\n", new_id());
+                let text = format!(
+                    "version=1\ncluster.id={id}\ndirectory.id={id}\nnode.id=3\n\
+                     millrace.format.version=1\nmillrace.metadata.replica=1\n{more}\n",
+                    id = new_id()
+                );
                 std::fs::create_dir_all(self.directory(name)).unwrap();
                 std::fs::write(self.directory(name).join(FILE), text).unwrap();
             }
@@ -326,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_from_an_older_release_has_replica_id_one() {
+    fn metadata_replica_id_is_read_from_the_directory() {
         let node = Node::new();
         node.format("");
         let identity = node.start(&[]).unwrap();
@@ -415,7 +418,8 @@ mod tests {
     fn directories_of_two_clusters_are_rejected() {
         let node = Node::new();
         node.format("");
-        let text = "version=1\ncluster.id=other\nnode.id=3\n";
+        let text = std::fs::read_to_string(node.directory("b").join(FILE)).unwrap();
+        let text = text + "cluster.id=other\n";
         std::fs::write(node.directory("b").join(FILE), text).unwrap();
         let error = node.start(&[]).unwrap_err();
         assert!(

@@ -70,7 +70,7 @@ pub enum RecoveryAction {
         last_term: u64,
         last_index: u64,
         /// The offset up to which records were known to be committed. `end` is the log end offset.
-        known_to: i64,
+        committed_offset: i64,
         end: i64,
         /// The raft peer ID and broker of each lost replica.
         lost: BTreeMap<PeerId, BrokerId>,
@@ -211,9 +211,11 @@ impl Recovery {
     pub fn announce(&self) {
         let at_s = self.at_s;
         let forced = self.steps.iter().filter_map(|step| match &step.action {
-            RecoveryAction::ForceSoleVoter { known_to, end, .. } => {
-                Some((&*step.name, *known_to, *end))
-            }
+            RecoveryAction::ForceSoleVoter {
+                committed_offset,
+                end,
+                ..
+            } => Some((&*step.name, *committed_offset, *end)),
             RecoveryAction::Delete | RecoveryAction::Rejoin { .. } => None,
         });
         let forced: Vec<_> = forced.collect();
@@ -230,12 +232,12 @@ impl Recovery {
         tracing::warn!(lost = ?self.lost, at_s, groups = forced.len(), others = self.steps.len() - forced.len(),
             "RECOVERED by `millrace recover` from the loss of a majority: records that the lost \
              brokers acknowledged may be missing");
-        for (name, known_to, end) in forced.iter().take(MAX_LOGGED_PARTITIONS) {
+        for (name, committed_offset, end) in forced.iter().take(MAX_LOGGED_PARTITIONS) {
             tracing::warn!(
                 name,
-                known_to,
+                committed_offset,
                 end,
-                "this replica's log was forced to be authoritative; records from `known_to` on may \
+                "this replica's log was forced to be authoritative; records from `committed_offset` on may \
                  never have been acknowledged, and later ones may be lost"
             );
         }
@@ -298,7 +300,7 @@ mod tests {
             term: 1_007,
             last_term: 7,
             last_index: 90,
-            known_to: 50,
+            committed_offset: 50,
             end: 60,
             lost: BTreeMap::from([(1, 10), (2, 20)]),
             fenced_replicas: BTreeSet::new(),

@@ -301,7 +301,7 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
             directory_id: uuid::to_text(known_id.unwrap_or_else(uuid::random)),
             // Written to every directory, although only the first of log.dirs holds metadata,
             // because the list may be reordered later.
-            metadata_replica: Some(meta_properties::random_replica_id()),
+            metadata_replica: meta_properties::random_replica_id(),
             initial_controllers: quorum.initial_controllers.clone(),
             initial_features: initial_features.clone(),
         };

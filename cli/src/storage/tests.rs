@@ -113,7 +113,7 @@ fn directories_are_formatted_once() {
               DIR/a
               DIR/b
 
-            Found metadata: {cluster.id=4L6g3nShT-eMCtK--X86sw, directory.id=ID, millrace.metadata.replica=DRAWN, node.id=1, version=1}
+            Found metadata: {cluster.id=4L6g3nShT-eMCtK--X86sw, directory.id=ID, millrace.format.version=1, millrace.metadata.replica=DRAWN, node.id=1, version=1}
 
         "#]],
     );
@@ -126,7 +126,7 @@ fn directories_are_formatted_once() {
 fn format_validates_and_stores_feature_levels() {
     let node = Node::new("node.id=1\n");
     for (feature, reason) in [
-        ("millrace.version=99", "this release supports levels 0 to"),
+        ("millrace.version=99", "this release supports levels 1 to"),
         (
             "milrace.version=0",
             "there is no feature named milrace.version",
@@ -140,7 +140,7 @@ fn format_validates_and_stores_feature_levels() {
     }
     node.check(
         &format!(
-            "-t {ID} --feature millrace.version=0 -f transaction.version=1 -f share.version=1"
+            "-t {ID} --feature millrace.version=1 -f transaction.version=1 -f share.version=1"
         ),
         expect![[r#"
             Ignoring share.version, which has no effect in Millrace.
@@ -148,7 +148,7 @@ fn format_validates_and_stores_feature_levels() {
             Formatting data directory DIR/b.
         "#]],
     );
-    let expected = [("millrace.version", 0), ("transaction.version", 1)];
+    let expected = [("millrace.version", 1), ("transaction.version", 1)];
     let expected = expected
         .map(|(name, level)| (name.to_owned(), level))
         .into();
@@ -183,12 +183,15 @@ fn each_format_generates_a_new_metadata_replica_id() {
     let node = Node::new("node.id=1\n");
     let line = format!("-t {ID}");
     node.run(&line).expect("formatted");
-    let (a, b) = (node.meta("a").replica(), node.meta("b").replica());
+    let (a, b) = (
+        node.meta("a").metadata_replica,
+        node.meta("b").metadata_replica,
+    );
     assert!(a > 1 && b > 1 && a != b);
     std::fs::remove_dir_all(node.dir.path().join("a")).expect("remove the directory");
     node.run(&(line + " -g")).expect("formatted again");
-    assert_ne!(node.meta("a").replica(), a);
-    assert_eq!(node.meta("b").replica(), b);
+    assert_ne!(node.meta("a").metadata_replica, a);
+    assert_eq!(node.meta("b").metadata_replica, b);
 }
 
 #[test]
@@ -249,7 +252,7 @@ fn initial_controllers_set_the_metadata_directory_id() {
           DIR/a
           DIR/b
 
-        Found metadata: {cluster.id=4L6g3nShT-eMCtK--X86sw, directory.id=ID, millrace.initial.controllers=1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ, millrace.metadata.replica=DRAWN, node.id=1, version=1}
+        Found metadata: {cluster.id=4L6g3nShT-eMCtK--X86sw, directory.id=ID, millrace.format.version=1, millrace.initial.controllers=1@127.0.0.1:9093:N5oIhbO8M9E8XquQBgqrAQ,2@127.0.0.1:9193:P5oIhbO8M9E8XquQBgqrAQ, millrace.metadata.replica=DRAWN, node.id=1, version=1}
 
     "#]]);
     // A controller that is not in the list joins the initial voters later.

@@ -5,6 +5,9 @@
 //! properties that Kafka ignores: `millrace.metadata.replica`, `millrace.initial.controllers` and
 //! `millrace.initial.features`. They take effect only in the first of `log.dirs`, which holds the
 //! metadata.
+//!
+//! `millrace.format.version` numbers the format of everything in the directory. Every program reads
+//! this file before it writes there, so a directory of another format is left untouched.
 
 use crate::dynamic_voter::{self, DynamicVoter};
 use crate::properties::{Properties, read_bounded};
@@ -16,25 +19,21 @@ use std::path::Path;
 pub const FILE: &str = "meta.properties";
 
 const VERSION: &str = "1";
+const FORMAT: &str = "millrace.format.version";
+const FORMAT_VERSION: &str = "1";
 const REPLICA: &str = "millrace.metadata.replica";
 const CONTROLLERS: &str = "millrace.initial.controllers";
 const FEATURES: &str = "millrace.initial.features";
 const NO_CONTROLLERS: &str = "none";
 
-/// The metadata replica id of directories formatted by releases that did not yet generate random
-/// ids.
-const LEGACY_REPLICA_ID: u64 = 1;
-
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct MetaProperties {
     pub cluster_id: String,
     pub node_id: i32,
-    /// Empty if an old release wrote the file.
     pub directory_id: String,
     /// The raft peer id of the metadata replica in this directory. Each format generates a new id,
-    /// so that an empty volume never votes in place of the volume it replaced. `None` if an old
-    /// release wrote the file; see [`MetaProperties::replica`].
-    pub metadata_replica: Option<u64>,
+    /// so that an empty volume never votes in place of the volume it replaced.
+    pub metadata_replica: u64,
     /// The controllers passed to `format`. An empty list means `--no-initial-controllers`, and
     /// `None` means that no such option was given.
     pub initial_controllers: Option<Vec<DynamicVoter>>,
@@ -42,13 +41,13 @@ pub struct MetaProperties {
     pub initial_features: BTreeMap<String, i16>,
 }
 
-/// Generates a random 63-bit metadata replica id that is greater than `LEGACY_REPLICA_ID`.
+/// Generates a random 63-bit metadata replica id. It is never 0, which raft reserves.
 pub fn random_replica_id() -> u64 {
     loop {
         // A version 4 UUID has some fixed bits, but its first six and last seven bytes are random.
         let [a, b, c, d, e, f, .., x, y] = crate::uuid::random().into_bytes();
         let id = u64::from_be_bytes([a, b, c, d, e, f, x, y]) >> 1;
-        if id > LEGACY_REPLICA_ID {
+        if id != 0 {
             return id;
         }
     }
@@ -100,26 +99,28 @@ impl MetaProperties {
                 "version is {version}, but this release supports only version {VERSION}"
             ));
         }
+        if get(FORMAT) != Some(FORMAT_VERSION) {
+            return Err(format!(
+                "{FORMAT} is {}, but this release reads only format {FORMAT_VERSION}. The \
+                 directory was written by Apache Kafka or by an incompatible version of Millrace, \
+                 and has not been changed: use the program that wrote it, or an empty directory",
+                get(FORMAT).unwrap_or("missing")
+            ));
+        }
         let node_id = require("node.id")?;
         Ok(MetaProperties {
             cluster_id: require("cluster.id")?.to_owned(),
             node_id: node_id
                 .parse()
                 .map_err(|_| format!("node.id is {node_id}, which is not an integer"))?,
-            directory_id: get("directory.id").unwrap_or_default().to_owned(),
-            metadata_replica: get(REPLICA).map(parse_replica_id).transpose()?,
+            directory_id: require("directory.id")?.to_owned(),
+            metadata_replica: parse_replica_id(require(REPLICA)?)?,
             initial_controllers: get(CONTROLLERS).map(parse_controllers).transpose()?,
             initial_features: get(FEATURES).map_or(Ok(BTreeMap::new()), parse_features)?,
         })
     }
 
-    /// Returns the raft peer id of the metadata replica in this directory.
-    pub fn replica(&self) -> u64 {
-        self.metadata_replica.unwrap_or(LEGACY_REPLICA_ID)
-    }
-
     pub fn entries(&self) -> BTreeMap<String, String> {
-        let replica = self.metadata_replica.map(|replica| replica.to_string());
         let controllers = self
             .initial_controllers
             .as_ref()
@@ -132,11 +133,7 @@ impl MetaProperties {
             .map(|(name, level)| format!("{name}={level}"))
             .collect();
         let features = (!levels.is_empty()).then(|| levels.join(","));
-        let optional = [
-            (REPLICA, replica),
-            (CONTROLLERS, controllers),
-            (FEATURES, features),
-        ];
+        let optional = [(CONTROLLERS, controllers), (FEATURES, features)];
         let optional = optional
             .into_iter()
             .filter_map(|(name, value)| Some((name, value?)));
@@ -145,6 +142,8 @@ impl MetaProperties {
             ("directory.id", self.directory_id.clone()),
             ("node.id", self.node_id.to_string()),
             ("version", VERSION.to_owned()),
+            (FORMAT, FORMAT_VERSION.to_owned()),
+            (REPLICA, self.metadata_replica.to_string()),
         ];
         let entries = entries.into_iter().chain(optional);
         entries
@@ -216,7 +215,7 @@ mod tests {
             cluster_id: "4L6g3nShT-eMCtK--X86sw".to_owned(),
             node_id: 7,
             directory_id: "N5oIhbO8M9E8XquQBgqrAQ".to_owned(),
-            metadata_replica: Some(random_replica_id()),
+            metadata_replica: random_replica_id(),
             initial_controllers: None,
             initial_features: [("a.version".to_owned(), 0), ("b.version".to_owned(), 2)].into(),
         };
@@ -237,15 +236,21 @@ mod tests {
         assert_eq!(fs::read_dir(&directory).expect("listed").count(), 1);
     }
 
+    const REQUIRED: &str = "directory.id=d\nmillrace.metadata.replica=5\n";
+
     #[test]
-    fn file_from_an_old_release_has_the_legacy_replica_id() {
+    fn only_the_current_format_is_accepted() {
         let root = tempfile::tempdir().expect("a directory");
-        let text = "version=1\nnode.id=3\ncluster.id=x\nof.a.later.release=1\n";
-        fs::write(root.path().join(FILE), text).expect("written");
-        let meta = MetaProperties::read(root.path())
-            .expect("read")
-            .expect("the file exists");
-        assert_eq!((meta.replica(), meta.initial_controllers), (1, None));
+        let read = |more: &str| {
+            let text = format!("{REQUIRED}version=1\nnode.id=3\ncluster.id=x\n{more}");
+            fs::write(root.path().join(FILE), text).expect("written");
+            MetaProperties::read(root.path()).map_err(|error| error.to_string())
+        };
+        read("millrace.format.version=1\nof.a.later.release=1").expect("accepted");
+        for (line, found) in [("", "missing"), ("millrace.format.version=2", "2")] {
+            let error = read(line).expect_err("rejected");
+            assert!(error.contains(&format!("{FORMAT} is {found},")), "{error}");
+        }
     }
 
     #[test]
@@ -270,6 +275,7 @@ mod tests {
     fn malformed_file_is_rejected() {
         let root = tempfile::tempdir().expect("a directory");
         let check = |text: &str, reason: &str| {
+            let text = format!("{FORMAT}={FORMAT_VERSION}\n{REQUIRED}{text}");
             fs::write(root.path().join(FILE), text).expect("written");
             let error = MetaProperties::read(root.path()).expect_err("rejected");
             let path = root.path().join(FILE);
@@ -295,7 +301,7 @@ mod tests {
         );
         check(
             "version=1\\u\n",
-            "line 1: \\u must be followed by four hexadecimal digits, as in \\u00e9",
+            "line 4: \\u must be followed by four hexadecimal digits, as in \\u00e9",
         );
     }
 }

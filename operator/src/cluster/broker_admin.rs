@@ -20,7 +20,6 @@ pub struct ClusterHealth {
     pub metadata_leader: Option<i32>,
     /// The nodes that serve, and whose reports the answer includes.
     pub serving: BTreeSet<i32>,
-    #[serde(default)]
     pub with_strays: BTreeSet<i32>,
     pub offline: Vec<PartitionProblem>,
     pub offline_count: usize,
@@ -44,7 +43,6 @@ pub struct PartitionProblem {
 pub struct RestartImpact {
     /// The brokers that can restart together. Each is included if it is safe in combination with
     /// the ones included before it.
-    #[serde(rename = "together")]
     pub restartable: Vec<i32>,
     /// Why the other brokers must wait.
     #[serde(default)]
@@ -135,7 +133,7 @@ mod tests {
 
     #[test]
     fn restart_impact_includes_blockers() {
-        let body = r#"{"safe": false, "together": [2], "blockedBy": [{"broker": 1, "topic": "orders", "partition": 3, "reason": "1 of 3 replicas would be left"}],
+        let body = r#"{"safe": false, "restartable": [2], "blockedBy": [{"broker": 1, "topic": "orders", "partition": 3, "reason": "1 of 3 replicas would be left"}],
             "blockedByCount": 1, "unavailable": [], "unavailableCount": 0, "down": [], "metadataLeader": null}"#;
         let impact: RestartImpact = serde_json::from_str(body).expect("an impact");
         assert_eq!(impact.restartable, [2]);

@@ -67,7 +67,7 @@ mod tests {
         assert_eq!(
             pending_level(&Features::default(), MILLRACE_VERSION.name),
             None,
-            "an older release"
+            "the feature is unknown"
         );
     }
 

@@ -1,7 +1,6 @@
 //! Asks the brokers and Kubernetes for the state that no watch reports: the health of the
 //! partitions, and the reason why a broker does not come up.
 
-use super::broker_admin;
 use super::context::ClusterReconciler;
 use super::health::HealthHistory;
 use super::roll::PodStates;
@@ -26,8 +25,6 @@ const SLOW_START: Duration = Duration::from_secs(10);
 #[derive(Clone, Debug, Default)]
 pub struct Observations {
     pub health: HealthHistory,
-    /// Whether the brokers run a release without `/cluster-health`.
-    pub is_health_unsupported: bool,
     /// Whether the last reconcile found that any broker could be evicted.
     pub are_evictions_allowed: bool,
     /// The unavailable broker whose cause was looked up, and that cause.
@@ -50,7 +47,7 @@ impl ClusterReconciler {
                 let health = self
                     .check_health(&HealthHistory::default(), &snapshot)
                     .await;
-                if health.is_some_and(|health| health.problem().is_some()) {
+                if health.problem().is_some() {
                     triggers.add(key);
                 }
             });
@@ -58,24 +55,19 @@ impl ClusterReconciler {
         }
     }
 
-    /// Returns `None` if the brokers run a release without `/cluster-health`.
     async fn check_health(
         &self,
         before: &HealthHistory,
         snapshot: &ClusterSnapshot,
-    ) -> Option<HealthHistory> {
+    ) -> HealthHistory {
         let ready = snapshot.pods.values().filter(|pod| pod.is_ready);
         let ready = BTreeSet::from_iter(ready.map(|pod| pod.id));
         if ready.is_empty() {
-            return Some(HealthHistory::default());
+            return HealthHistory::default();
         }
-        match self.fetch_health(snapshot).await {
-            Err(broker_admin::Error::Status { status: 404, .. }) => None,
-            result => {
-                let result = result.map_err(|error| format!("/cluster-health failed: {error}"));
-                Some(before.after(&result, &ready, Instant::now()))
-            }
-        }
+        let result = self.fetch_health(snapshot).await;
+        let result = result.map_err(|error| format!("/cluster-health failed: {error}"));
+        before.after(&result, &ready, Instant::now())
     }
 
     pub async fn observe(
@@ -95,8 +87,7 @@ impl ClusterReconciler {
         }
         let health = self.check_health(&before.health, snapshot).await;
         let mut next = Observations {
-            is_health_unsupported: health.is_none(),
-            health: health.unwrap_or_default(),
+            health,
             are_evictions_allowed: before.are_evictions_allowed,
             ..Observations::default()
         };

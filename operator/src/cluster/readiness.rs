@@ -46,7 +46,7 @@ impl StatusInputs<'_> {
                 .map(|conflict| ConditionDetail::new("ClusterIdMismatch", conflict)),
             lasting(true).filter(|_| are_pods_ready),
             (self.rejections.first())
-                .map(|_| ConditionDetail::new("Refused", self.rejections.join("; "))),
+                .map(|_| ConditionDetail::new("Rejected", self.rejections.join("; "))),
             self.scale_down_detail(true),
         ]);
         let reconciling = ConditionDetail::join([
@@ -87,9 +87,6 @@ impl StatusInputs<'_> {
                 format!("{brokers} broker(s) and {controllers} controller(s) are ready")
             }
         }];
-        if self.observations.is_health_unsupported {
-            parts.push("their release does not report the health of the partitions".to_owned());
-        }
         if self.cluster.spec.paused {
             parts.push("changes wait until spec.paused is false".to_owned());
         }
@@ -103,14 +100,10 @@ impl StatusInputs<'_> {
 
     /// Returns a problem that is too new to end Ready, but keeps a cluster from becoming Ready.
     fn unsettled_detail(&self) -> Option<ConditionDetail> {
-        let observations = self.observations;
-        let message = if status::is_settled(self.cluster, self.snapshot) {
+        if status::is_settled(self.cluster, self.snapshot) {
             return None;
-        } else if observations.is_health_unsupported && !observations.are_evictions_allowed {
-            "waiting until each broker could restart safely"
-        } else {
-            &observations.health.problem()?.message
-        };
+        }
+        let message = &self.observations.health.problem()?.message;
         Some(ConditionDetail::new("CatchingUp", message))
     }
 

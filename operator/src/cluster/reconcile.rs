@@ -235,7 +235,6 @@ impl ClusterReconciler {
         }
         // One request for each broker is too expensive to repeat while the cluster stays healthy.
         let is_known_safe = observations.are_evictions_allowed
-            && !observations.is_health_unsupported
             && observations.health.problem().is_none()
             && status::is_settled(plan.cluster, snapshot);
         let brokers = plan

@@ -345,8 +345,8 @@ mod tests {
     fn rejection_takes_precedence_in_the_ready_condition() {
         let rejections = ["pool broker has 3 brokers and cannot shrink to 1"];
         let expected = expect![[r#"
-            Ready=False Refused: pool broker has 3 brokers and cannot shrink to 1
-            Stalled=True Refused: pool broker has 3 brokers and cannot shrink to 1"#]];
+            Ready=False Rejected: pool broker has 3 brokers and cannot shrink to 1
+            Stalled=True Rejected: pool broker has 3 brokers and cannot shrink to 1"#]];
         check(ALL_READY, &[], RollAction::Idle, &rejections, expected);
     }
 }

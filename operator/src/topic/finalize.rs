@@ -137,7 +137,7 @@ impl TopicReconciler {
             Err(error) if error.is_retriable() => Err(error.into()),
             Err(error) => {
                 let message = format!("cannot delete the topic: {error}");
-                Ok(Some(Outcome::rejected("RefusedByCluster", message)))
+                Ok(Some(Outcome::rejected("RejectedByCluster", message)))
             }
         }
     }

@@ -166,12 +166,7 @@ pub async fn prepare_reassignment(
             && describe(&client, &topic)
                 .await?
                 .is_some_and(|state| state.partitions == partitions);
-        // A cluster of an older release has no balancer.
-        let nodes = client
-            .describe_balancer(false)
-            .await
-            .unwrap_or_default()
-            .nodes;
+        let nodes = client.describe_balancer(false).await?.nodes;
         for node in nodes
             .iter()
             .filter(|node| node.state != BrokerState::Active)

@@ -154,7 +154,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                 .as_ref()
                 .map_or(Outcome::Ready, TopicState::availability),
             TopicAction::Idle | TopicAction::SkipAdoption => Outcome::Rejected {
-                reason: "Refused",
+                reason: "Rejected",
                 message: rejections.join("; "),
             },
             TopicAction::Wait { reason, message } => Outcome::Waiting {
@@ -191,7 +191,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                     }
                 }
                 Err(error) => Outcome::Rejected {
-                    reason: "RefusedByCluster",
+                    reason: "RejectedByCluster",
                     message: error.to_string(),
                 },
             },

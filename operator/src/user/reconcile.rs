@@ -59,7 +59,7 @@ impl From<millrace_client::Error> for Interruption {
     fn from(error: millrace_client::Error) -> Interruption {
         match error.is_retriable() {
             true => Interruption::Retry(Error::Kafka(error)),
-            false => Outcome::rejected("RefusedByCluster", error.to_string()).into(),
+            false => Outcome::rejected("RejectedByCluster", error.to_string()).into(),
         }
     }
 }

@@ -82,7 +82,7 @@ async fn foreign_objects_are_not_taken_over() {
         harness.create_object(path, json!({}));
         let foreign = harness.get(path);
         harness.create(CLUSTER, json!({}));
-        let message = harness.wait_for_reason(CLUSTER, "Refused").await;
+        let message = harness.wait_for_reason(CLUSTER, "Rejected").await;
         assert!(message.contains("belongs to something else"), "{message}");
         assert_eq!(harness.get(path), foreign);
         assert!(!harness.exists(STATEFUL_SET));
@@ -95,7 +95,7 @@ async fn foreign_objects_are_not_taken_over() {
 async fn invalid_or_paused_cluster_gets_no_objects() {
     let harness = Harness::without_broker();
     harness.create(CLUSTER, json!({ "storage": { "size": "large" } }));
-    let message = harness.wait_for_reason(CLUSTER, "Refused").await;
+    let message = harness.wait_for_reason(CLUSTER, "Rejected").await;
     assert!(message.contains("spec.storage.size"), "{message}");
     harness.assert_no_writes_for_secs(20).await;
     harness.patch_spec(CLUSTER, json!({ "storage": null, "paused": true }));
@@ -115,7 +115,7 @@ async fn recreated_cluster_is_checked_for_privileges_again() {
     harness.create(CLUSTER, json!({ "template": template }));
     harness.run_for_secs(1).await;
     assert!(!harness.exists(STATEFUL_SET));
-    let message = harness.wait_for_reason(CLUSTER, "Refused").await;
+    let message = harness.wait_for_reason(CLUSTER, "Rejected").await;
     assert!(message.contains("hostPID"), "{message}");
 }
 
@@ -159,7 +159,7 @@ async fn lost_authority_is_not_replaced_while_clients_trust_it() {
         .create_ready_cluster(json!({ "listeners": [listener] }))
         .await;
     harness.delete(AUTHORITY);
-    harness.wait_for_reason(CLUSTER, "Refused").await;
+    harness.wait_for_reason(CLUSTER, "Rejected").await;
     assert!(!harness.exists(AUTHORITY));
     harness.patch_spec(CLUSTER, json!({ "clusterCa": { "rotation": 1 } }));
     harness.wait_for_object(AUTHORITY).await;
@@ -171,7 +171,7 @@ async fn deleted_shared_secret_is_replaced_even_if_the_user_had_created_it() {
     let harness = Harness::with_broker();
     harness.create_object(SECRET, json!({ "data": { "secret": "bGVha2Vk" } }));
     // Without this answer, the operator would keep reconciling until it gets one.
-    let impact = json!({ "together": [0], "metadataLeader": 0 });
+    let impact = json!({ "restartable": [0], "metadataLeader": 0 });
     harness.admin.set("/restart-impact", Ok(impact));
     harness.create_ready_cluster(json!({ "replicas": 1 })).await;
     harness.run_for_secs(10).await;

@@ -57,8 +57,8 @@ async fn topic_is_kept_for_a_successor_that_is_unwatched_and_has_mistakes() {
     harness.api.resume_watches();
     for (edit, reason, text) in [
         (json!({ "partitions": 0 }), "Invalid", "partitions"),
-        (json!({ "partitions": 1 }), "Refused", "retention.ms: -1"),
-        (json!({ "config": config }), "Refused", "has 2 partitions"),
+        (json!({ "partitions": 1 }), "Rejected", "retention.ms: -1"),
+        (json!({ "config": config }), "Rejected", "has 2 partitions"),
         (json!({ "partitions": 2 }), "Ready", "matches"),
     ] {
         harness.patch_spec(NEW_TOPIC, edit);

@@ -7,7 +7,7 @@ const POD: &str = "pods/events-broker-1";
 
 async fn with_ready_cluster() -> Harness {
     let harness = Harness::with_broker();
-    let approval = json!({ "together": [0, 1, 2], "metadataLeader": 0 });
+    let approval = json!({ "restartable": [0, 1, 2], "metadataLeader": 0 });
     harness.admin.set("/restart-impact", Ok(approval));
     harness.create_ready_cluster(json!({})).await;
     harness.run_for_secs(1).await;
@@ -23,7 +23,7 @@ async fn assert_status(harness: &Harness, reason: &str, text: &str) {
 async fn start_blocked_rollout(harness: &Harness) {
     harness.admin.set(
         "/restart-impact",
-        Ok(json!({ "together": [], "metadataLeader": 0 })),
+        Ok(json!({ "restartable": [], "metadataLeader": 0 })),
     );
     harness.patch_spec(CLUSTER, json!({ "image": "millrace/broker:next" }));
     harness.wait_for_reason(CLUSTER, "Restarting").await;
@@ -104,20 +104,6 @@ async fn lasting_problems_end_ready_although_no_pod_changes() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn brokers_of_an_older_release_are_ready_once_they_could_restart() {
-    let harness = Harness::with_broker();
-    harness.admin.set("/cluster-health", Err(404));
-    harness.create(CLUSTER, json!({}));
-    harness.wait_for_object(STATEFUL_SET).await;
-    harness.sync_stateful_set();
-    harness.wait_for_reason(CLUSTER, "CatchingUp").await;
-    harness
-        .admin
-        .set("/restart-impact", Ok(json!({ "together": [0, 1, 2] })));
-    assert_status(&harness, "Ready", "does not report").await;
-}
-
-#[tokio::test(start_paused = true)]
 async fn failing_rollout_shows_its_cause() {
     let harness = with_ready_cluster().await;
     start_blocked_rollout(&harness).await;
@@ -149,8 +135,8 @@ async fn failing_rollout_shows_its_cause() {
 #[tokio::test(start_paused = true)]
 async fn broker_that_cannot_get_an_approval_restarts_if_it_does_not_serve() {
     for impact in [
-        json!({ "together": [], "metadataLeader": 0, "unregistered": [1, 2] }),
-        json!({ "together": [], "metadataLeader": null }),
+        json!({ "restartable": [], "metadataLeader": 0, "unregistered": [1, 2] }),
+        json!({ "restartable": [], "metadataLeader": null }),
     ] {
         let harness = with_ready_cluster().await;
         start_blocked_rollout(&harness).await;

@@ -148,7 +148,7 @@ async fn misspelled_pool_does_not_get_the_ids_of_restored_brokers() {
     }
     let spec = |name| json!({ "pools": [{ "name": "first", "replicas": 1 }, { "name": name, "replicas": 1 }] });
     harness.create(CLUSTER, spec("brokers"));
-    let message = harness.wait_for_reason(CLUSTER, "Refused").await;
+    let message = harness.wait_for_reason(CLUSTER, "Rejected").await;
     assert!(message.contains("pool broker is not"), "{message}");
     harness.assert_no_writes_for_secs(5).await;
     assert_eq!(harness.list("statefulsets"), [""; 0]);

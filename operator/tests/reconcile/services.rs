@@ -64,7 +64,7 @@ async fn rejection_holds_back_pods_only_if_their_safety_depends_on_the_object() 
         let harness = Harness::without_broker();
         reject(&harness, path);
         harness.create(CLUSTER, load_balancers(None));
-        let message = harness.wait_for_reason(CLUSTER, "Refused").await;
+        let message = harness.wait_for_reason(CLUSTER, "Rejected").await;
         assert!(message.contains("the API server rejected"), "{message}");
         assert_eq!(harness.exists(STATEFUL_SET), has_pods, "{path}");
         harness.api.clear_faults();
@@ -78,7 +78,7 @@ async fn foreign_service_holds_back_pods_even_after_a_rejection() {
     reject(&harness, FIRST);
     harness.create(SECOND, json!({}));
     harness.create(CLUSTER, load_balancers(None));
-    let message = harness.wait_for_reason(CLUSTER, "Refused").await;
+    let message = harness.wait_for_reason(CLUSTER, "Rejected").await;
     assert!(message.contains("belongs to something else"), "{message}");
     assert!(!harness.exists(STATEFUL_SET));
 }

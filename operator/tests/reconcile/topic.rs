@@ -53,7 +53,7 @@ async fn topic_grows_but_never_shrinks() {
     );
 
     harness.patch_spec(TOPIC, json!({ "partitions": 1 }));
-    harness.wait_for_reason(TOPIC, "Refused").await;
+    harness.wait_for_reason(TOPIC, "Rejected").await;
     assert_eq!(partitions(&harness).await, Some(3));
 }
 

@@ -48,7 +48,7 @@ async fn returning_grant_restores_a_claim_unless_another_object_has_adopted_the_
 
 #[tokio::test(start_paused = true)]
 async fn replacement_that_is_not_adopted_is_reported_but_not_claimed() {
-    for (path, reason) in [(TENANT_TOPIC, "AdoptionNotAllowed"), (TOPIC, "Refused")] {
+    for (path, reason) in [(TENANT_TOPIC, "AdoptionNotAllowed"), (TOPIC, "Rejected")] {
         let harness = with_shared_cluster_and_topic(path).await;
         let id = json!(topic_id(&harness).await);
         delete_in_kafka(&harness).await;
@@ -95,7 +95,7 @@ async fn refused_object_neither_changes_nor_deletes_an_existing_topic() {
     ] {
         spec["deletionPolicy"] = json!("Delete");
         harness.create_dependent(TOPIC, spec);
-        harness.wait_for_reason(TOPIC, "Refused").await;
+        harness.wait_for_reason(TOPIC, "Rejected").await;
         harness.delete(TOPIC);
         harness.wait_for_deletion(TOPIC).await;
         assert_eq!(partitions(&harness).await, Some(2));
@@ -147,7 +147,7 @@ async fn refused_successor_does_not_delete_the_topic_that_it_inherited() {
     harness.create_dependent(RENAMED, without_retention);
     harness.wait_for_reason(RENAMED, "Taken").await;
     harness.delete(TENANT_TOPIC);
-    harness.wait_for_reason(RENAMED, "Refused").await;
+    harness.wait_for_reason(RENAMED, "Rejected").await;
     harness.delete(RENAMED);
     harness.wait_for_deletion(RENAMED).await;
     assert_eq!(topic_id(&harness).await, id);
@@ -162,7 +162,7 @@ async fn tenant_keeps_a_retained_topic_in_renames_that_prune_first() {
     harness.wait_for_reason(TENANT_TOPIC, "Ready").await;
     let without_retention = json!({ "topicName": "orders", "deletionPolicy": "Delete" });
     for (old, new, spec, reason) in [
-        (TENANT_TOPIC, RENAMED, without_retention, "Refused"),
+        (TENANT_TOPIC, RENAMED, without_retention, "Rejected"),
         (RENAMED, TENANT_TOPIC, retained, "Ready"),
     ] {
         harness.delete(old);

@@ -73,7 +73,7 @@ async fn stateful_set_is_recreated_only_after_its_claims_have_grown() {
         .api
         .inject(move |request| (request.key.path() == LAST_CLAIM).then_some(forbidden));
     harness.patch_spec(CLUSTER, json!({ "storage": { "size": "9Ti" } }));
-    harness.wait_for_reason(CLUSTER, "Refused").await;
+    harness.wait_for_reason(CLUSTER, "Rejected").await;
     assert_eq!(harness.get(STATEFUL_SET), set);
 
     harness.api.clear_faults();
@@ -115,7 +115,7 @@ async fn rejected_expansion_can_be_taken_back() {
         .api
         .inject(move |request| (request.key.path() == SECOND_CLAIM).then_some(forbidden));
     harness.patch_spec(CLUSTER, json!({ "storage": { "size": "9Ti" } }));
-    let message = harness.wait_for_reason(CLUSTER, "Refused").await;
+    let message = harness.wait_for_reason(CLUSTER, "Rejected").await;
     assert!(
         message.contains("restore the previous storage.size"),
         "{message}"
@@ -186,7 +186,7 @@ async fn pod_whose_claim_was_deleted_is_neither_evicted_nor_restarted() {
     let harness = Harness::without_broker();
     harness
         .admin
-        .set("/restart-impact", Ok(json!({ "together": [0, 1, 2] })));
+        .set("/restart-impact", Ok(json!({ "restartable": [0, 1, 2] })));
     harness.create_ready_cluster(json!({})).await;
     harness.patch(
         SECOND_CLAIM,
@@ -274,6 +274,6 @@ async fn cluster_that_is_recreated_at_once_with_another_pool_does_not_start() {
         harness.delete(&path);
         harness.run_for_secs(1).await;
     }
-    harness.wait_for_reason(CLUSTER, "Refused").await;
+    harness.wait_for_reason(CLUSTER, "Rejected").await;
     assert_eq!(harness.list("statefulsets"), [""; 0]);
 }

@@ -335,10 +335,7 @@ impl Executor {
             let has_lost_leader = |group: GroupId| {
                 let leader = leadership.live_leader(group);
                 let report = leader.and_then(|leader| reports.get(&leader.broker));
-                let led = report.and_then(|report| report.led.as_ref());
-                let mut all_led = reports.values().filter_map(|report| report.led.as_ref());
-                led.is_some_and(|led| !led.contains(&group))
-                    && !all_led.any(|led| led.contains(&group))
+                report.is_some() && !reports.values().any(|report| report.led.contains(&group))
             };
             let plan = planner::plan(&PlannerInput {
                 image: &image,

@@ -27,11 +27,9 @@ pub(crate) struct LoadReport {
     /// Empty partitions are omitted.
     partitions: Vec<(GroupId, u64, u64, u64)>,
     /// The waiting reassignments of the partitions that the broker leads.
-    #[serde(default)]
     waits: Vec<(GroupId, ReassignmentWait)>,
-    /// All partitions that the broker leads. Older releases do not report them.
-    #[serde(default)]
-    pub led: Option<BTreeSet<GroupId>>,
+    /// All partitions that the broker leads.
+    pub led: BTreeSet<GroupId>,
 }
 
 pub(super) struct LoadReporter {
@@ -67,7 +65,7 @@ impl LoadReporter {
             let elapsed = std::mem::replace(reported_at, Instant::now()).elapsed();
             LoadReport {
                 waits,
-                led: Some(led),
+                led,
                 ..measure(&engine, config.current(), elapsed)
             }
         });

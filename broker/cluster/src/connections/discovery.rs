@@ -104,7 +104,7 @@ impl AddressBook {
 /// The result of probing one bootstrap address.
 struct ProbeOutcome {
     /// A broker at this address knows of an existing cluster.
-    knows_a_cluster: bool,
+    has_joined_cluster: bool,
     /// The connection errors, for logging.
     errors: String,
 }
@@ -251,7 +251,7 @@ impl Discovery {
         let is_reachable = probes.iter().any(|probe| probe.outcome.is_ok());
         self.book.record_probe(server, is_reachable);
         let mut errors = Vec::new();
-        let mut knows_a_cluster = false;
+        let mut has_joined_cluster = false;
         for ProbeResult { address, outcome } in probes {
             match outcome {
                 Ok(ProbedBroker { is_self: true, .. }) => {}
@@ -265,7 +265,7 @@ impl Discovery {
                     if let Some(claim) = info.as_ref().and_then(|info| info.history.as_ref()) {
                         self.context.history.lock().record_if_older(claim);
                     }
-                    knows_a_cluster |= info.is_some_and(|info| info.knows_a_cluster);
+                    has_joined_cluster |= info.is_some_and(|info| info.has_joined_cluster);
                     if self.book.record(broker, addresses) {
                         tracing::info!(
                             %server,
@@ -279,7 +279,7 @@ impl Discovery {
             }
         }
         ProbeOutcome {
-            knows_a_cluster,
+            has_joined_cluster,
             errors: errors.join("; "),
         }
     }
@@ -293,12 +293,17 @@ impl Discovery {
             let mut all_responded = true;
             for server in &self.bootstrap {
                 let outcome = self.probe(server).await;
-                if outcome.knows_a_cluster {
+                if outcome.has_joined_cluster {
                     return true;
                 }
                 all_responded &= outcome.errors.is_empty();
             }
-            if self.context.up().values().any(|info| info.knows_a_cluster) {
+            if self
+                .context
+                .up()
+                .values()
+                .any(|info| info.has_joined_cluster)
+            {
                 return true;
             }
             if all_responded

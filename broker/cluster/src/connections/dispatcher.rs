@@ -48,16 +48,12 @@ pub(crate) struct BrokerInfo {
     /// Whether the metadata replica may become a voter.
     pub is_controller: bool,
     /// Whether the broker is or was a member of a cluster.
-    #[serde(default)]
-    pub knows_a_cluster: bool,
+    pub has_joined_cluster: bool,
     /// A random id chosen when the broker's process started.
-    #[serde(default)]
-    pub incarnation: Option<u64>,
-    /// The last log index of the metadata replica when the process started.
-    #[serde(default)]
+    pub incarnation: u64,
+    /// The last log index of the metadata replica when the process started, once it is loaded.
     pub startup_last_index: Option<u64>,
-    /// `None` if the broker belongs to no history yet, or runs an older release.
-    #[serde(default)]
+    /// `None` if the broker belongs to no history yet.
     pub history: Option<HistoryClaim>,
 }
 
@@ -86,10 +82,10 @@ impl PeerHandler for Dispatcher {
         encode(&BrokerInfo {
             metadata_replica: self.cluster.context.metadata_replica,
             is_controller: self.cluster.context.is_controller,
-            incarnation: Some(self.cluster.quorum.incarnation),
+            incarnation: self.cluster.quorum.incarnation,
             startup_last_index: self.cluster.quorum.startup_last_index.get().copied(),
             history: self.cluster.quorum.history_claim(),
-            knows_a_cluster: {
+            has_joined_cluster: {
                 let metadata = self.cluster.context.metadata.get();
                 metadata.is_some_and(|metadata| !metadata.image().brokers.is_empty())
             },

@@ -95,9 +95,9 @@ impl MetadataSnapshots {
         for chunk in chunks(uuid::Uuid::new_v4().as_u64_pair().0, &encoded) {
             let peers = self.context.peers();
             let response = peers.bulk_request(broker, METADATA_SNAPSHOT, chunk, CHUNK_TIMEOUT);
-            let response = response.await.map_err(|error| {
-                format!("broker {broker} is unreachable or runs an older release: {error}")
-            })?;
+            let response = response
+                .await
+                .map_err(|error| format!("broker {broker} is unreachable: {error}"))?;
             if response != ACCEPTED {
                 return Err(format!("broker {broker} rejected a chunk"));
             }

@@ -191,12 +191,3 @@ fn lists_have_the_first_partitions_and_counts_have_all() {
             .eq(0..100)
     );
 }
-
-#[test]
-fn report_of_the_previous_release_is_understood() {
-    let json = r#"{"is_serving":true,"version":5,"unable":[],
-        "led":[{"group":7,"term":3,"voters":[3,4],"lost":1}]}"#;
-    let mut cluster = TestCluster::new(&[3, 4, 5]);
-    *cluster.report(3) = serde_json::from_str(json).expect("the new fields are optional");
-    check(&cluster, &partition(&[3, 4, 5]), &["rebuilding orders"]);
-}

@@ -11,7 +11,6 @@ use serde::{Deserialize, Serialize};
 pub struct BrokerReport {
     /// The broker is neither starting nor shutting down.
     pub(super) is_serving: bool,
-    #[serde(default)]
     pub(super) has_strays: bool,
     /// The version of the broker's metadata image.
     pub(super) version: u64,
@@ -19,12 +18,9 @@ pub struct BrokerReport {
     /// The groups whose local replica is missing, offline, or on a stalled or full disk.
     pub(super) unhealthy: Vec<GroupId>,
     /// The groups whose local replica was lost, and has not been replaced by a voter yet.
-    #[serde(default)]
     pub(super) rebuilding: Vec<GroupId>,
-    #[serde(default)]
     pub(super) leaderless: Vec<(GroupId, LeaderlessReplica)>,
     /// The sizes in bytes of the local replicas that may be the source or the target of a rebuild.
-    #[serde(default)]
     pub(super) sizes: Vec<(GroupId, u64)>,
 }
 

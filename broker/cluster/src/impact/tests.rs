@@ -96,7 +96,7 @@ fn check(cluster: &TestCluster, requested: &[&[BrokerId]], expected: Expect) {
     let mut output = String::new();
     for requested in requested {
         let impact = cluster.impact(requested);
-        assert_eq!(impact.safe, impact.together == *requested);
+        assert_eq!(impact.safe, impact.restartable == *requested);
         let verdict = if impact.safe { "safe" } else { "not safe" };
         writeln!(output, "{requested:?} {verdict}").expect("writing to a String cannot fail");
         let lists = [
@@ -134,8 +134,8 @@ fn one_of_three_replicas_may_restart_but_not_two() {
 #[test]
 fn brokers_that_share_nothing_restart_together() {
     let cluster = TestCluster::new(&[1, 4, 5]);
-    assert_eq!(cluster.impact(&[1, 2, 3, 4, 5]).together, [1]);
-    assert_eq!(cluster.impact(&[4, 2, 5, 3, 1]).together, [4, 2]);
+    assert_eq!(cluster.impact(&[1, 2, 3, 4, 5]).restartable, [1]);
+    assert_eq!(cluster.impact(&[4, 2, 5, 3, 1]).restartable, [4, 2]);
 }
 
 #[test]
@@ -432,10 +432,10 @@ proptest! {
     ) {
         let requested = &requested[..count];
         let impact = impact(&truths, &down, requested);
-        prop_assert_eq!(impact.safe, impact.together == requested);
+        prop_assert_eq!(impact.safe, impact.restartable == requested);
         for (at, truth) in truths.iter().enumerate() {
             let replicas = truth.voters.len();
-            let goes = |broker: &BrokerId| impact.together.contains(broker);
+            let goes = |broker: &BrokerId| impact.restartable.contains(broker);
             let takes_any = truth.voters.difference(&down).any(goes);
             if replicas < 3 || !takes_any {
                 continue;

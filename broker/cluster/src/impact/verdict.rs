@@ -48,8 +48,8 @@ pub struct RestartImpact {
     pub safe: bool,
     /// The requested brokers that may restart together. They are considered in request order, and
     /// each is included if it can restart along with those before it.
-    pub together: Vec<BrokerId>,
-    /// The partitions that prevent each remaining broker from restarting along with `together`.
+    pub restartable: Vec<BrokerId>,
+    /// The partitions that prevent each remaining broker from restarting along with `restartable`.
     pub blocked_by: Vec<AffectedPartition>,
     pub blocked_by_count: usize,
     /// The partitions that become unavailable whenever the broker restarts, so waiting does not
@@ -178,7 +178,7 @@ impl ClusterReport {
                 }
             }
             match impact.blocked_by_count == blocked_before {
-                true => impact.together.push(*broker),
+                true => impact.restartable.push(*broker),
                 false => {
                     restarting.remove(broker);
                 }

@@ -37,15 +37,11 @@ const CHECKS_PER_TARGET: usize = 4;
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
 struct HealthReport {
     /// A disk is stalled or full right now.
-    #[serde(default)]
     is_stuck: bool,
     /// A disk is or recently was stalled or full, or the broker is shutting down.
-    #[serde(default)]
     is_slow: bool,
-    #[serde(default)]
     is_leaving: bool,
     /// The broker is starting, and may have lost replicas that the metadata still lists.
-    #[serde(default)]
     may_have_losses: bool,
 }
 
@@ -269,7 +265,9 @@ mod tests {
     #[test]
     fn health_report_is_dropped_when_the_broker_goes_down() {
         let health = DiskHealth::default();
-        health.on_keepalive(7, br#"{"is_slow":true,"later":1}"#);
+        let report = br#"{"is_stuck":false,"is_slow":true,"is_leaving":false,
+            "may_have_losses":false,"later":1}"#;
+        health.on_keepalive(7, report);
         assert!(health.is_slow(7));
         health.on_broker_down(7);
         assert!(!health.is_slow(7));

@@ -58,9 +58,8 @@ impl LeaderAndIsr {
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct LeaderAnnouncements {
     led: Vec<LeaderAnnouncement>,
-    /// The incarnation of the sender. Older releases omit it.
-    #[serde(default)]
-    incarnation: Option<u64>,
+    /// The incarnation of the sender.
+    incarnation: u64,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -198,7 +197,7 @@ impl LeaderCache {
             };
             let leader = CachedLeader {
                 leader,
-                incarnation: announcements.incarnation,
+                incarnation: Some(announcements.incarnation),
                 has_ended,
             };
             // An earlier announcement has the same term, and would later restore its old ISR.
@@ -333,9 +332,8 @@ impl Leadership {
 
     /// Discards what is known about the earlier process and disk of a broker that is connecting.
     pub(crate) fn on_handshake(&self, broker: BrokerId, info: &BrokerInfo) {
-        if let Some(incarnation) = info.incarnation {
-            self.leaders.end_earlier_incarnations(broker, incarnation);
-        }
+        self.leaders
+            .end_earlier_incarnations(broker, info.incarnation);
         if let Some(metadata) = self.context.metadata.get()
             && let Some(registered) = metadata.image().brokers.get(&broker)
             && registered.metadata_replica != info.metadata_replica
@@ -499,7 +497,7 @@ impl Leadership {
             });
             let body = encode(&LeaderAnnouncements {
                 led: led.collect(),
-                incarnation: Some(self.incarnation),
+                incarnation: self.incarnation,
             });
             for broker in &to {
                 // An unresponsive broker receives all announcements again when it recovers.
@@ -581,7 +579,7 @@ mod tests {
                     in_sync,
                     has_ended: false,
                 }],
-                incarnation: None,
+                incarnation: 1,
             }
         };
         let before = MetadataImage::default();

@@ -59,7 +59,6 @@ pub(crate) struct BootstrapStatus {
     /// True if the broker knows of no cluster. `None` if it cannot tell yet.
     is_empty: Option<bool>,
     /// The addresses of other brokers, because the requester may know only this broker.
-    #[serde(default)]
     others: BTreeMap<BrokerId, Vec<PeerAddress>>,
 }
 

@@ -7,8 +7,7 @@
 //! log, and as soon as a broker goes down. A replica's committed, durable log never shrinks, so a
 //! later incarnation that starts with less must have a stale disk. Any broker that detects this
 //! rejects the connection and tells the stale broker to stop. No counter is kept in the directories
-//! themselves, so there is no window between writing and reporting it, and older releases are
-//! unaffected.
+//! themselves, so there is no window between writing and reporting it.
 //!
 //! **Not detected:** a copy taken after the last recorded position, or a stale broker that only
 //! contacts brokers whose metadata is no newer than its own. Only the first entry of `log.dirs`,
@@ -42,9 +41,7 @@ impl Quorum {
         broker: BrokerId,
         info: &BrokerInfo,
     ) -> Result<(), String> {
-        let (Some(incarnation), Some(last_index)) = (info.incarnation, info.startup_last_index)
-        else {
-            // Older releases do not send these fields.
+        let Some(last_index) = info.startup_last_index else {
             return Ok(());
         };
         let replica = info.metadata_replica;
@@ -53,7 +50,7 @@ impl Quorum {
         };
         let image = metadata.image();
         let recorded = image.replica_progress.get(&replica);
-        if !is_stale(recorded, incarnation, last_index) {
+        if !is_stale(recorded, info.incarnation, last_index) {
             return Ok(());
         }
         let recorded_index = recorded.map_or(0, |recorded| recorded.index);
@@ -102,10 +99,8 @@ impl Quorum {
     }
 
     pub(crate) fn record_incarnation(&self, info: &BrokerInfo) {
-        if let Some(incarnation) = info.incarnation {
-            let mut incarnations = self.incarnations.lock();
-            incarnations.insert(info.metadata_replica, incarnation);
-        }
+        let mut incarnations = self.incarnations.lock();
+        incarnations.insert(info.metadata_replica, info.incarnation);
     }
 
     /// On the active controller, records each replica's log position in the metadata. Does so

@@ -91,14 +91,12 @@ pub(crate) fn is_stray(
     if engine.running_peer(group).is_some() {
         return false;
     }
-    // The replica has not run since labels were enabled. Without a rewind, the image has seen every
-    // change to the groups that it allocated.
+    // The replica has never run, or its label is corrupt. Without a rewind, the image has seen
+    // every change to the groups that it allocated.
     let is_known = !image.was_rewound() && group.0 < image.next_group;
-    // A cluster that records its history has normally had labels from the start, so there the
-    // replica probably belongs to an earlier bootstrap.
-    let expects_label = history_id != 0;
     let lacks_evidence = match action() {
-        ReplicaAction::NotAssigned => !is_known || expects_label,
+        // It may belong to an earlier bootstrap, which used the same group IDs.
+        ReplicaAction::NotAssigned => true,
         ReplicaAction::DeleteStale => !is_known,
         _ => false,
     };

@@ -40,10 +40,8 @@ pub(super) struct Begin {
     pub to: PeerId,
     pub next_offset: i64,
     pub log_start: i64,
-    /// The leader's [`PurgeMark`]. An older release reports no purges.
-    #[serde(default)]
+    /// The leader's [`PurgeMark`].
     pub purged_to: i64,
-    #[serde(default)]
     pub purge_generation: u32,
 }
 
@@ -59,9 +57,6 @@ pub(super) struct Chunk {
     pub batch_bytes: u64,
     /// The byte position of this chunk in the transfer batch.
     pub at: u64,
-    /// Whether the leader understands [`TransferResponse::Throttled`].
-    #[serde(default)]
-    pub accepts_throttled: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -334,7 +329,6 @@ mod tests {
                 next: offsets.1,
                 batch_bytes: numbers[2],
                 at: numbers[0] ^ numbers[1],
-                accepts_throttled: true,
             });
             let encoded = request.encode(&data);
             let decoded = TransferRequest::decode(encoded.clone());

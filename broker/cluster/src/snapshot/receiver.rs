@@ -337,7 +337,7 @@ impl Inner {
         let delay_ms = delayed_at.elapsed().as_millis() as u32;
         let response = self.finish_chunk(chunk, complete).await?;
         // The leader must not mistake the throttle for a slow follower, and slow its producers.
-        if chunk.accepts_throttled && throttle.applies_to(chunk.group) {
+        if throttle.applies_to(chunk.group) {
             let response = Box::new(response);
             return Ok(TransferResponse::Throttled { delay_ms, response });
         }
@@ -475,7 +475,6 @@ mod tests {
             next: 10,
             batch_bytes: 5,
             at,
-            accepts_throttled: false,
         };
         let mut add_chunk = |at, data: &[u8]| {
             let result = transfer.add_chunk(&chunk(at), data);

@@ -566,7 +566,6 @@ impl OutgoingTransfer<'_> {
                 next: import.next_offset.0,
                 batch_bytes: batch.len() as u64,
                 at: at as u64,
-                accepts_throttled: true,
             });
             let throttled_at = Instant::now();
             throttle.wait_for(self.group, data.len() as u64).await;

@@ -363,7 +363,6 @@ fn records_are_accepted_only_from_a_member_and_without_gaps() {
         next: 10,
         batch_bytes: 100,
         at: 0,
-        accepts_throttled: false,
     };
     for (from, chunk) in [
         (other, chunk.clone()),

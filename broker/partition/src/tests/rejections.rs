@@ -149,3 +149,22 @@ fn new_leader_waits_for_earlier_batches_of_a_producer() {
         Err(PartitionRejection::AwaitingEarlierBatch { producer_id: 7 })
     );
 }
+
+#[test]
+fn command_is_proposed_only_after_its_level_is_finalized() {
+    let required = append(plain(1)).required_level();
+    let finalized = required - 1;
+    let at_level = |millrace_version| TopicConfig {
+        millrace_version,
+        ..TopicConfig::default()
+    };
+    let mut replica = Replica::new(at_level(finalized));
+    replica.lead(1);
+    let expected = PartitionRejection::FeatureNotFinalized {
+        required,
+        finalized,
+    };
+    assert_eq!(replica.submit(append(plain(1))), Err(expected));
+    replica.partition.set_config(at_level(required));
+    replica.submit(append(plain(1))).unwrap();
+}

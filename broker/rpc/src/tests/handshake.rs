@@ -242,7 +242,7 @@ async fn reflected_proof_is_rejected() {
             .expect("the read succeeds");
         let opening = read_part(&mut mirror).await;
         let nonce = &opening[8..];
-        let mut message = b"MLRC\0\0\x01\0\0".to_vec();
+        let mut message = b"MLRC\0\0\x02\0\0".to_vec();
         message.extend((nonce.len() as u32).to_be_bytes());
         message.extend(nonce);
         mirror
@@ -280,19 +280,21 @@ async fn broker_that_dials_itself_is_rejected() {
 #[tokio::test]
 async fn version_mismatch_reports_both_ranges() {
     let one = Broker::start(settings(1)).await;
-    let mut stream = TcpStream::connect(one.addr).await.expect("it listens");
-    stream
-        .write_all(b"MLRC\0\x07\0\x09\0\0\0\x03new")
+    for opening in [
+        b"MLRC\0\x01\0\x01\0\0\0\x03old",
+        b"MLRC\0\x07\0\x09\0\0\0\x03new",
+    ] {
+        let mut stream = TcpStream::connect(one.addr).await.expect("it listens");
+        stream.write_all(opening).await.expect("the write succeeds");
+        let mut response = Vec::new();
+        within(
+            "the broker closes the connection",
+            stream.read_to_end(&mut response),
+        )
         .await
-        .expect("the write succeeds");
-    let mut response = Vec::new();
-    within(
-        "the broker closes the connection",
-        stream.read_to_end(&mut response),
-    )
-    .await
-    .expect("the read succeeds");
-    assert_eq!(response, b"MLRC\x01\0\x01\0\x01\0\0\0\0");
+        .expect("the read succeeds");
+        assert_eq!(response, b"MLRC\x01\0\x02\0\x02\0\0\0\0");
+    }
 
     let (mut dialer, mut other) = duplex(1 << 16);
     other
@@ -305,6 +307,6 @@ async fn version_mismatch_reports_both_ranges() {
         .err();
     assert_eq!(
         error.expect("there is no common version").to_string(),
-        "no common protocol version: this broker supports 1 to 1, the peer supports 7 to 9"
+        "no common protocol version: this broker supports 2 to 2, the peer supports 7 to 9"
     );
 }

@@ -24,7 +24,7 @@ async fn alter(
     error(client.call(1, &request).await.responses[0].error_code)
 }
 
-/// Stores a cluster-wide setting without validation, as an older release did.
+/// Stores a cluster-wide setting without validation.
 async fn store(broker: &Broker, name: &str, value: &str) {
     let command = MetadataCommand::ChangeConfigs {
         resource: ConfigResource::AllBrokers,

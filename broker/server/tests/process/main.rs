@@ -16,6 +16,7 @@ mod kill;
 mod kill_socket;
 mod lost_directory;
 mod metadata_limits;
+mod old_format;
 mod rebuild;
 mod recover;
 mod safe_defaults;

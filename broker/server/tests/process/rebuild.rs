@@ -56,7 +56,7 @@ impl Harness {
                 cluster_id: cluster_id.clone(),
                 node_id: n as i32,
                 directory_id: uuid::to_text(uuid::random()),
-                metadata_replica: Some(random_replica_id()),
+                metadata_replica: random_replica_id(),
                 initial_features: Default::default(),
                 initial_controllers: None,
             };

@@ -8,7 +8,7 @@ mod decide;
 
 use super::changes::ClusterState;
 use super::context::ClusterReconciler;
-use super::{Error, broker_admin, pools};
+use super::{Error, pools};
 use crate::api::cluster::{ScaleDownPhase, ScaleDownStatus};
 use crate::apply::delete;
 use crate::clients::ClusterEndpoint;
@@ -25,8 +25,6 @@ impl ClusterReconciler {
     async fn stray_obstacle(&self, leaving: &[i32], state: &ClusterState<'_>) -> Option<String> {
         let health = match self.fetch_health(state.snapshot).await {
             Ok(health) => health,
-            // An older release does not report them.
-            Err(broker_admin::Error::Status { status: 404, .. }) => return None,
             Err(error) => return Some(format!("waiting for the brokers: {error}")),
         };
         let created_at = &state.plan.cluster.metadata.creation_timestamp;

@@ -29,6 +29,7 @@ impl FakeAdmin {
     pub fn set_partitions(&self, list: &str, partitions: &[i32]) {
         let mut health =
             json!({ "broker": 0, "metadataLeader": 0, "serving": Vec::from_iter(0..20) });
+        health["withStrays"] = json!([]);
         for name in ["offline", "rebuilding", "underReplicated"] {
             let listed = if name == list { partitions } else { &[] };
             let entry =

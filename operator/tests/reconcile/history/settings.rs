@@ -62,7 +62,7 @@ async fn start(config: &Value) -> Harness {
     let mut harness = Harness::with_broker();
     harness.admin.set(
         "/restart-impact",
-        Ok(json!({ "together": [0], "metadataLeader": 0 })),
+        Ok(json!({ "restartable": [0], "metadataLeader": 0 })),
     );
     harness
         .create_ready_cluster(json!({ "replicas": 1, "config": config }))

@@ -43,7 +43,7 @@ struct History {
 }
 
 impl History {
-    /// The history of every cluster that was bootstrapped by a release that did not record one.
+    /// The history of a broker whose history file was lost, or deleted because it was corrupt.
     const UNRECORDED: History = History {
         id: 0,
         bootstrapped_at_ms: None,

@@ -64,7 +64,7 @@ fn interrupted_bootstrap_is_repeated_with_its_history() {
 }
 
 #[test]
-fn upgraded_brokers_share_a_history_but_two_restores_do_not() {
+fn brokers_without_the_file_share_a_history_but_two_restores_do_not() {
     let (first, second) = (tempdir().unwrap(), tempdir().unwrap());
     assert_eq!(start(&first, Used).history, Some(History::UNRECORDED));
     let restored = start(&first, Restored).history;

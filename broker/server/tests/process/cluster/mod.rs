@@ -94,7 +94,7 @@ impl Harness {
             cluster_id,
             node_id: n as i32,
             directory_id: uuid::to_text(uuid::random()),
-            metadata_replica: Some(random_replica_id()),
+            metadata_replica: random_replica_id(),
             initial_features: Default::default(),
             initial_controllers: None,
         };

@@ -103,14 +103,14 @@ async fn rolling_restart_causes_no_outage() {
     // unavailable.
     let single = wait_until_safe(ports[0], "0").await;
     assert_eq!(
-        (&single["together"], &single["down"]),
+        (&single["restartable"], &single["down"]),
         (&json!([0]), &json!([]))
     );
     // "pair" is unavailable for acks=all, because it needs both of its replicas.
     assert_eq!(topics(&single["unavailable"], 0), ["pair"]);
     let both = impact(ports[2], "0,2").await;
     assert_eq!(
-        (&both["safe"], &both["together"]),
+        (&both["safe"], &both["restartable"]),
         (&json!(false), &json!([0]))
     );
     assert_eq!(topics(&both["blockedBy"], 2), ["__cluster_metadata", TOPIC]);

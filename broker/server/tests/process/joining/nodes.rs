@@ -78,7 +78,7 @@ impl Nodes {
             cluster_id: self.cluster_id.clone(),
             node_id: n as i32,
             directory_id: uuid::to_text(self.directory_ids[n]),
-            metadata_replica: Some(random_replica_id()),
+            metadata_replica: random_replica_id(),
             initial_features: Default::default(),
             initial_controllers: initial.map(|nodes| nodes.iter().map(voter).collect()),
         };

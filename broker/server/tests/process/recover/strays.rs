@@ -6,17 +6,22 @@ use super::multi_broker::{
 };
 use crate::support::ports::free_port;
 use millrace_client::TopicPartition;
+use millrace_client::admin::TopicRef;
 use millrace_cluster::reconcile::Stray;
+use millrace_common::ports::GroupId;
+use millrace_rocksdb::RocksColumnFamilies;
+use millrace_storage::column_families::ColumnFamilies as _;
+use millrace_storage::keys;
 use millrace_wire::meta_properties::MetaProperties;
 use std::collections::BTreeMap;
 use std::process::Output;
 use std::time::{Duration, Instant};
 use tokio::task::block_in_place;
 
-/// Returns two brokers whose first log directories hold only the metadata.
-fn two_brokers() -> Brokers {
-    let mut brokers = Brokers::new(2);
-    for n in 0..2 {
+/// Returns brokers whose first log directories hold only the metadata.
+fn with_metadata_directories(count: usize) -> Brokers {
+    let mut brokers = Brokers::new(count);
+    for n in 0..count {
         let (first, second) = (brokers.data(n), brokers.dirs[n].path().join("second"));
         let meta = MetaProperties::read(&first).expect("read meta.properties");
         let meta = meta.expect("directory is formatted");
@@ -47,7 +52,7 @@ fn strays(brokers: &Brokers, n: usize) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn replicas_newer_than_the_backup_are_kept_until_adopted_or_deleted() {
-    let brokers = two_brokers();
+    let brokers = with_metadata_directories(2);
     let running = block_in_place(|| brokers.start_all(&[0, 1]));
     let client = brokers.client_for(&[0, 1]);
     create_topic(&client, "moved", &[&[1]], &[]).await;
@@ -100,4 +105,41 @@ async fn replicas_newer_than_the_backup_are_kept_until_adopted_or_deleted() {
     for (topic, partition) in partitions {
         assert_contains_numbers(&client, topic, partition, 20).await;
     }
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn second_bootstrap_keeps_a_replica_that_has_lost_its_label() {
+    let brokers = with_metadata_directories(1);
+    let [second, spare] = ["second", "spare"].map(|name| brokers.dirs[0].path().join(name));
+    let running = block_in_place(|| brokers.start(0));
+    let client = brokers.client_for(&[0]);
+    create_topic(&client, "orders", &[&[0]], &[]).await;
+    produce(&client, "orders", 0, 0..10).await;
+    drop(running);
+    let families = RocksColumnFamilies::open(second.join("families")).expect("open RocksDB");
+    families
+        .put(&[(keys::label(GroupId(1)), None)])
+        .expect("remove the label");
+    families.flush().expect("flush");
+    drop(families);
+
+    // While the disk is away, a new cluster uses and deletes the same raft group.
+    std::fs::rename(&second, &spare).expect("remove the disk");
+    let meta = MetaProperties::read(&spare).expect("read meta.properties");
+    meta.expect("formatted").write(&second).expect("format");
+    brokers.lose_disk(0);
+    brokers.format(0);
+    let running = block_in_place(|| brokers.start(0));
+    let client = brokers.client_for(&[0]);
+    create_topic(&client, "other", &[&[0]], &[]).await;
+    let deleted = client
+        .delete_topics(&[TopicRef::Name("other".to_owned())])
+        .await;
+    deleted.expect("a response").remove(0).expect("deleted");
+    drop(running);
+
+    std::fs::remove_dir_all(&second).expect("remove the new disk");
+    std::fs::rename(&spare, &second).expect("return the disk");
+    let _running = block_in_place(|| brokers.start(0));
+    assert_eq!(strays(&brokers, 0), [""]);
 }

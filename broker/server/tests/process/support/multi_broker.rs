@@ -97,7 +97,7 @@ impl Brokers {
             cluster_id: self.cluster_id.clone(),
             node_id: n as i32,
             directory_id: uuid::to_text(uuid::random()),
-            metadata_replica: Some(random_replica_id()),
+            metadata_replica: random_replica_id(),
             initial_features: Default::default(),
             initial_controllers: None,
         };

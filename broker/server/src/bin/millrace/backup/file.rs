@@ -2,7 +2,7 @@
 //! snapshot. The snapshot has the same compatibility rules across releases as the metadata itself.
 //!
 //! ```text
-//! millrace-metadata 1
+//! millrace-metadata 2
 //! {"cluster_id":"...","broker":1,"index":40,"term":3,"taken_at_s":1700000000,"bytes":1234,"crc32c":567}
 //! <bytes>
 //! ```
@@ -15,7 +15,7 @@ use std::io::{Read as _, Write as _};
 use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::Path;
 
-const MAGIC: &str = "millrace-metadata 1";
+const MAGIC: &str = "millrace-metadata 2";
 
 const MAX_HEADER_BYTES: usize = 4096;
 
@@ -196,8 +196,10 @@ mod tests {
 
     #[test]
     fn unknown_format_is_reported() {
-        let later = Backup::decode(b"millrace-metadata 2\n{}\n").unwrap_err();
-        assert!(later.contains("this release reads"), "{later}");
+        for other in [b"millrace-metadata 1\n{}\n", b"millrace-metadata 3\n{}\n"] {
+            let error = Backup::decode(other).unwrap_err();
+            assert!(error.contains("this release reads"), "{error}");
+        }
         let foreign = Backup::decode(b"PK\x03\x04\n").unwrap_err();
         assert_eq!(foreign, "not a metadata backup");
     }

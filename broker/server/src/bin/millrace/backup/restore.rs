@@ -47,7 +47,7 @@ pub fn restore(
     }
     let now_ms = clock::now_ms().unsigned_abs();
     state_machine.amend(|image| {
-        image.rewind(mode, meta.replica(), header.index, now_ms);
+        image.rewind(mode, meta.metadata_replica, header.index, now_ms);
         image.last_rewind.expects_fenced_brokers = mode == RewindMode::KeepRecords;
     });
     let image = state_machine.image();
@@ -55,7 +55,7 @@ pub fn restore(
         .snapshot()
         .map_err(|fault| fault.to_string())?;
     let single_voter = ConfState {
-        voters: vec![meta.replica()],
+        voters: vec![meta.metadata_replica],
         ..ConfState::default()
     };
     let last_entry = (

@@ -14,7 +14,7 @@ use millrace_metadata::GROUP;
 use millrace_process::clock;
 use millrace_server::recovery::{LOSS_PENDING_FILE, has_pending_loss};
 use millrace_storage::log_dir::{GroupRewrite, LogDir, ReplicaLabel};
-use millrace_wire::meta_properties::random_replica_id;
+use millrace_wire::meta_properties::{MetaProperties, random_replica_id};
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::fs::{self, File};
@@ -35,6 +35,10 @@ pub struct AcceptLossOptions {
 }
 
 pub fn run(options: &AcceptLossOptions, config: &BrokerConfig) -> Result<(), String> {
+    // A directory of another format must be rejected before any file is created.
+    for path in &config.log_dirs {
+        MetaProperties::read(path).map_err(|error| error.to_string())?;
+    }
     let mut marked = config.log_dirs.clone();
     marked.retain(|path| has_pending_loss(path));
     if marked.is_empty() {
@@ -156,7 +160,7 @@ fn replace_metadata_replica(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     let (path, first) = log_dirs.first()?;
     first.reset(GROUP).map_err(|error| failed(path, error))?;
     let mut meta = log_dirs.meta.clone();
-    meta.metadata_replica = Some(random_replica_id());
+    meta.metadata_replica = random_replica_id();
     meta.write(path).map_err(|error| error.to_string())?;
     println!(
         "This broker will fetch the metadata from the other nodes. If they lack a majority of the \

@@ -64,7 +64,7 @@ pub fn execute(
     for order in &recovery.steps {
         if let RecoveryAction::Rejoin { metadata_replica } = order.action {
             let mut meta = log_dirs.meta.clone();
-            meta.metadata_replica = Some(metadata_replica);
+            meta.metadata_replica = metadata_replica;
             meta.write(directory).map_err(|error| failed(&error))?;
         }
     }
@@ -137,7 +137,10 @@ pub(super) fn rewound_metadata(
 ) -> Result<(bytes::Bytes, Rewind), String> {
     let state_machine: Option<MetadataStateMachine> = log_dirs.metadata()?;
     let mut state_machine = state_machine.ok_or("the metadata replica is missing")?;
-    let (survivor, now_ms) = (log_dirs.meta.replica(), clock::now_ms().unsigned_abs());
+    let (survivor, now_ms) = (
+        log_dirs.meta.metadata_replica,
+        clock::now_ms().unsigned_abs(),
+    );
     state_machine.amend(|image| {
         image.fenced_replicas.extend(fenced);
         image.rewind(RewindMode::KeepRecords, survivor, last_index, now_ms);

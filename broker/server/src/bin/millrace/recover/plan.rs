@@ -302,7 +302,7 @@ fn order(
             term: highest + SKIPPED_TERMS,
             last_term: replica.last_term,
             last_index: replica.last_index,
-            known_to: replica.committed,
+            committed_offset: replica.committed,
             end: replica.end,
             lost: members
                 .filter(|(_, broker)| lost.contains(broker))

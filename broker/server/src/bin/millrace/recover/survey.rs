@@ -153,7 +153,7 @@ impl OfflineLogDirs {
             format: FORMAT,
             cluster_id: self.meta.cluster_id.clone(),
             broker: self.meta.node_id,
-            metadata_replica: self.meta.replica(),
+            metadata_replica: self.meta.metadata_replica,
             metadata: None,
             brokers: BTreeMap::new(),
             partitions: Vec::new(),
