@@ -9,7 +9,7 @@ from harness.systems import Millrace
 from harness.tools import run
 
 # Every later commit can read this commit's data and can be rolled back to it.
-OLDEST_COMPATIBLE = "6a4abbe98010e8aa4e0ce303559fbb42e8140394"
+OLDEST_COMPATIBLE = "6347fcc1cac3ba1b23ef7deea0d63e870bdcf76f"
 GIT = ("git", "-C", REPOSITORY)
 
 
@@ -35,7 +35,7 @@ def build(commit, directory):
     execute("tar", "-xf", "source.tar", cwd=source)
     # The load is light, so the time of the build matters more than the speed of the broker.
     cargo(
-        "build --locked --bin millrace --bin millrace-tools",
+        "build --locked -p millrace-server -p millrace-cli --bin millrace --bin millrace-tools",
         source,
         CARGO_TARGET_DIR=source / "target",
         CARGO_INCREMENTAL=0,

@@ -107,26 +107,36 @@ def check_static_data(cluster):
     return check
 
 
-def await_in_sync(cluster, current_version):
-    """Asks every node of the current version. The older version can keep an outdated ISR, so one
-    of its nodes suffices while there is no other."""
+def await_in_sync(cluster):
     line, results = "kafka-topics --describe --under-replicated-partitions", {}
-    upgraded = [node for node in cluster.nodes.values() if node.system is current_version]
 
     def reports_in_sync(node):
         result = results[node.id] = run(command(cluster, line, node.address), check=False)
         return result.returncode == 0 and not result.stdout + result.stderr
 
     def is_in_sync():
-        if upgraded:
-            return all(map(reports_in_sync, upgraded))
-        return any(map(reports_in_sync, cluster.nodes.values()))
+        return all(map(reports_in_sync, cluster.nodes.values()))
 
     try:
         wait_until("all replicas are in sync", is_in_sync, TIMEOUT_S, interval_s=0.3)
     except TimeoutError:
         print(results)
         raise
+
+
+def feature_levels(cluster):
+    """Returns the highest supported level of millrace.version, and the finalized level."""
+    result = run([*command(cluster, "kafka-features"), "describe"])
+    pattern = r"millrace\.version .*MaxVersion: (\d+) +FinalizedVersionLevel: (\d+)"
+    return tuple(map(int, re.search(pattern, result.stdout).groups()))
+
+
+def finalize(cluster):
+    """Finalizes the highest level of millrace.version, and returns it."""
+    level, _ = feature_levels(cluster)
+    run([*command(cluster, "kafka-features"), "upgrade", "--feature", f"millrace.version={level}"])
+    wait_until("the level is finalized", lambda: feature_levels(cluster)[1] == level, TIMEOUT_S)
+    return level
 
 
 def start_with(version, node):
@@ -156,21 +166,29 @@ def check_acknowledged_records(cluster, producer, consumer):
 def test_upgrade_and_rollback_under_load(
     system, old_version, cluster, check_static_data, producer, consumer, is_long
 ):
+    def restart(phase, version, node):
+        print(f"{phase} of node {node.id}")
+        node.stop()
+        producer.await_progress()
+        start_with(version, node)
+        await_in_sync(cluster)
+        producer.await_progress()
+        consumer.await_progress()
+        tool(cluster, f"kafka-topics --create --topic {phase}-{node.id} --partitions 3")
+        await_in_sync(cluster)
+        check_static_data()
+        assert_stays("no send has failed", producer.has_no_send_error, 5 if is_long else 1)
+
     producer.await_progress()
-    await_in_sync(cluster, system)
-    for phase, version in (("upgrade", system), ("rollback", old_version)):
+    await_in_sync(cluster)
+    _, old_level = feature_levels(cluster)
+    for phase, version in (("upgrade", system), ("rollback", old_version), ("retry", system)):
         for node in cluster.nodes.values():
-            print(f"{phase} of node {node.id}")
-            node.stop()
-            producer.await_progress()
-            start_with(version, node)
-            await_in_sync(cluster, system)
-            producer.await_progress()
-            consumer.await_progress()
-            tool(cluster, f"kafka-topics --create --topic {phase}-{node.id} --partitions 3")
-            await_in_sync(cluster, system)
-            check_static_data()
-            assert_stays("no send has failed", producer.has_no_send_error, 5 if is_long else 1)
+            restart(phase, version, node)
+        assert feature_levels(cluster)[1] == old_level, "only an administrator raises the level"
+    # Equal levels promise equal formats, so the older version must then still be able to return.
+    has_new_level = finalize(cluster) > old_level
+    restart("finalized", system if has_new_level else old_version, cluster.nodes[1])
     check_acknowledged_records(cluster, producer, consumer)
     check_static_data()
     for node in cluster.nodes.values():
