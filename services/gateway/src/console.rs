@@ -33,11 +33,11 @@ async fn serve(State(gateway): State<Arc<Gateway>>, uri: Uri) -> Result<Response
     let is_asset = path.starts_with("assets/");
     let (path, content) = match read(&gateway, path).await {
         Some(content) => (path, Some(content)),
-        None if is_asset => return Err(ApiError::new(404, "no such file")),
+        None if is_asset => return Err(ApiError::NotFound("no such file".into())),
         // The console's router interprets all other paths.
         None => ("index.html", read(&gateway, "index.html").await),
     };
-    let content = content.ok_or_else(|| ApiError::new(404, NOT_BUILT))?;
+    let content = content.ok_or_else(|| ApiError::NotFound(NOT_BUILT.into()))?;
     let content_type = match path.rsplit('.').next() {
         Some("html") => "text/html; charset=utf-8",
         Some("js") => "text/javascript; charset=utf-8",

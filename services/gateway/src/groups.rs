@@ -10,8 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 pub async fn find_group(kafka: &Client, name: &str) -> Result<DescribedGroup> {
     match kafka.describe_group(name).await.map_err(ApiError::from) {
         Ok(group) if group.state != GroupState::Dead => Ok(group),
-        Err(error) if error.error_code != 404 => Err(error),
-        _ => Err(ApiError::new(404, format!("group {name} does not exist"))),
+        Ok(_) | Err(ApiError::NotFound(_)) => {
+            Err(ApiError::NotFound(format!("group {name} does not exist")))
+        }
+        Err(error) => Err(error),
     }
 }
 

@@ -101,7 +101,7 @@ fn probes() -> Router<Arc<Gateway>> {
         .as_ref()
         .map(|it| it.local_state())
     {
-        Some(Err(error)) => (error.status(), error.message + "\n"),
+        Some(Err(error)) => (error.status(), format!("{error}\n")),
         _ => (axum::http::StatusCode::OK, "ready\n".to_owned()),
     };
     Router::new()

@@ -9,7 +9,7 @@ use crate::settings::{Config, Kind, Setting, SettingError};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
 use async_trait::async_trait;
 use millrace_client::consumer::ConsumerRecord;
-use reqwest::{Client, Url, header};
+use reqwest::{Client, StatusCode, Url, header};
 use serde::Deserialize;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -274,11 +274,12 @@ impl SearchSink {
             else {
                 continue;
             };
-            match (status, error["type"].as_str()) {
+            match (StatusCode::from_u16(status), error["type"].as_str()) {
                 // The same record or a later one has been written.
-                (409, _) if action != "update" => {}
-                (404, Some("index_not_found_exception")) if action == "delete" => {}
-                (400, Some(kind))
+                (Ok(StatusCode::CONFLICT), _) if action != "update" => {}
+                (Ok(StatusCode::NOT_FOUND), Some("index_not_found_exception"))
+                    if action == "delete" => {}
+                (Ok(StatusCode::BAD_REQUEST), Some(kind))
                     if kind.contains("pars")
                         || kind.contains("mapper")
                         || kind.contains("mapping")
@@ -295,8 +296,11 @@ impl SearchSink {
 
 fn failure(status: u16, details: &str) -> Error {
     let message = format!("the server responded with status {status}: {details}");
-    match status {
-        408 | 409 | 429 | 500.. => Error::Retriable(message),
+    match StatusCode::from_u16(status) {
+        Ok(StatusCode::REQUEST_TIMEOUT | StatusCode::CONFLICT | StatusCode::TOO_MANY_REQUESTS) => {
+            Error::Retriable(message)
+        }
+        Ok(status) if status >= StatusCode::INTERNAL_SERVER_ERROR => Error::Retriable(message),
         _ => Error::Fatal(message),
     }
 }

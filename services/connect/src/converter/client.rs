@@ -222,10 +222,18 @@ fn parse<T: DeserializeOwned>(status: StatusCode, body: &[u8]) -> Result<T, Conv
     }
     let error: ErrorResponse = serde_json::from_slice(body).unwrap_or_default();
     let message = format!("{status} {}", error.message).trim_end().to_owned();
-    Err(match status.as_u16() {
-        404 if NOT_FOUND_CODES.contains(&error.error_code) => ConvertError::NotFound(message),
-        409 | 422 if BAD_SCHEMA_CODES.contains(&error.error_code) => message.into(),
-        401 | 403 | 422 => Error::Fatal(message).into(),
+    Err(match status {
+        StatusCode::NOT_FOUND if NOT_FOUND_CODES.contains(&error.error_code) => {
+            ConvertError::NotFound(message)
+        }
+        StatusCode::CONFLICT | StatusCode::UNPROCESSABLE_ENTITY
+            if BAD_SCHEMA_CODES.contains(&error.error_code) =>
+        {
+            message.into()
+        }
+        StatusCode::UNAUTHORIZED | StatusCode::FORBIDDEN | StatusCode::UNPROCESSABLE_ENTITY => {
+            Error::Fatal(message).into()
+        }
         _ => Error::Retriable(message).into(),
     })
 }

@@ -91,7 +91,7 @@ async fn clusters(caller: &Caller, operation: AclOperation) -> Result<Vec<Connec
     if let Some(path) = properties.get("file").map(str::to_owned) {
         let read = move || Settings::new(&Properties::read(path.as_ref())?);
         let settings = tokio::task::spawn_blocking(read).await?;
-        let invalid = |error| ApiError::new(500, format!("connect.file: {error:#}"));
+        let invalid = |error| ApiError::Internal(format!("connect.file: {error:#}"));
         properties.extend(settings.map_err(invalid)?.with_prefix("connect."));
     }
     let clusters = properties.iter().filter_map(|(key, url)| {
@@ -114,7 +114,8 @@ async fn clusters(caller: &Caller, operation: AclOperation) -> Result<Vec<Connec
 
 impl ConnectCluster {
     async fn call(&self, caller: &Caller, method: Method, path: &str) -> Result<Value> {
-        let failure = |error| ApiError::new(502, format!("Connect at {}: {error:#}", self.name));
+        let failure =
+            |error| ApiError::UpstreamFailed(format!("Connect at {}: {error:#}", self.name));
         let mut request = caller
             .gateway
             .outbound
@@ -135,9 +136,9 @@ impl ConnectCluster {
         let message = json["message"].as_str().unwrap_or_default();
         match status {
             _ if status.is_success() => Ok(json),
-            StatusCode::BAD_REQUEST | StatusCode::NOT_FOUND | StatusCode::CONFLICT => {
-                Err(ApiError::new(status.as_u16().into(), message))
-            }
+            StatusCode::BAD_REQUEST => Err(ApiError::BadRequest(message.into())),
+            StatusCode::NOT_FOUND => Err(ApiError::NotFound(message.into())),
+            StatusCode::CONFLICT => Err(ApiError::Conflict(message.into())),
             _ => Err(failure(anyhow::anyhow!("{status} {message}"))),
         }
     }
@@ -145,7 +146,8 @@ impl ConnectCluster {
     async fn status(self, caller: &Caller) -> ClusterStatus {
         let listed = self.call(caller, Method::GET, "/connectors?expand=status&expand=info");
         let listed = tokio::time::timeout(LIST_TIMEOUT, listed).await;
-        let listed = listed.unwrap_or_else(|_| Err(ApiError::new(504, "Connect does not respond")));
+        let listed = listed
+            .unwrap_or_else(|_| Err(ApiError::UpstreamTimeout("Connect does not respond".into())));
         let connectors = listed.iter().filter_map(Value::as_object).flatten();
         let connectors = connectors.map(|(name, connector)| {
             let text = |pointer| connector.pointer(pointer)?.as_str().map(str::to_owned);
@@ -160,7 +162,7 @@ impl ConnectCluster {
         });
         ClusterStatus {
             connectors: connectors.collect(),
-            error: listed.err().map(|error| error.message),
+            error: listed.err().map(|error| error.to_string()),
             name: self.name,
             read_only: self.is_read_only,
         }
@@ -187,13 +189,13 @@ async fn call_connector(
     let (cluster_name, name) = (path.text("cluster"), path.text("name"));
     let mut clusters = clusters(caller, operation).await?.into_iter();
     let cluster = clusters.find(|cluster| cluster.name == cluster_name);
-    let unknown = || ApiError::new(404, format!("{cluster_name} has no connector {name}"));
+    let unknown = || ApiError::NotFound(format!("{cluster_name} has no connector {name}"));
     // In a URL, the segments `.` and `..` would select another path than this connector's.
     let cluster = cluster
         .filter(|_| !matches!(name, "." | ".."))
         .ok_or_else(unknown)?;
     if cluster.is_read_only && method != Method::GET {
-        return Err(ApiError::new(403, format!("{cluster_name} is read-only")));
+        return Err(ApiError::Forbidden(format!("{cluster_name} is read-only")));
     }
     let path = format!("/connectors/{}{suffix}", escape(name));
     cluster.call(caller, method, &path).await

@@ -213,9 +213,8 @@ async fn reset(
     let kafka = caller.kafka();
     let group = find_group(kafka, path.text("group")).await?;
     if !request.preview && !group.members.is_empty() {
-        return Err(ApiError::new(
-            409,
-            "the group has members; stop its consumers first",
+        return Err(ApiError::Conflict(
+            "the group has members; stop its consumers first".into(),
         ));
     }
     let committed = kafka.list_group_offsets(&group.name, None).await?;

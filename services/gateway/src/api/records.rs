@@ -96,7 +96,7 @@ async fn open_stream(
         let (mut scan, mut reported_at) = state?;
         let records = match scan.step().await {
             Ok(records) => records,
-            Err(error) => return Some((vec![event("error", &error)], None)),
+            Err(error) => return Some((vec![event("error", &error.body())], None)),
         };
         let mut events = Vec::from_iter(records.iter().map(|record| event("record", record)));
         let interval = match purpose {

@@ -84,7 +84,7 @@ async fn mechanisms(caller: &Caller, name: &str) -> Result<Vec<ScramMechanism>> 
         .await?;
     match users.remove(name).transpose().map_err(ApiError::from) {
         Ok(credentials) => Ok(credentials.unwrap_or_default().into_keys().collect()),
-        Err(error) if error.error_code == 404 => Ok(Vec::new()),
+        Err(ApiError::NotFound(_)) => Ok(Vec::new()),
         Err(error) => Err(error),
     }
 }
@@ -125,7 +125,7 @@ async fn delete_user(caller: Caller, path: PathParams) -> Result<NoContent> {
     let name = path.text("name");
     let mechanisms = mechanisms(&caller, name).await?;
     if mechanisms.is_empty() {
-        return Err(ApiError::new(404, format!("user {name} does not exist")));
+        return Err(ApiError::NotFound(format!("user {name} does not exist")));
     }
     // Kafka accepts only one change for each user in a request.
     for mechanism in mechanisms {

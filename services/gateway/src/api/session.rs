@@ -98,7 +98,9 @@ async fn log_in(
     PasswordLogin { username, password }: PasswordLogin,
 ) -> Result<NoContent> {
     if !gateway.config.requires_login {
-        return Err(ApiError::new(400, "this cluster has no authentication"));
+        return Err(ApiError::BadRequest(
+            "this cluster has no authentication".into(),
+        ));
     }
     let credentials = Credentials::Password {
         user: username,

@@ -36,12 +36,13 @@ impl CookieCipher {
     /// The result opens only under the same `name`.
     pub fn seal(&self, name: &str, value: &impl Serialize) -> Result<String> {
         let nonce = random_bytes::<NONCE_LEN>()?;
-        let mut bytes = serde_json::to_vec(value).map_err(|error| ApiError::new(500, error))?;
+        let mut bytes =
+            serde_json::to_vec(value).map_err(|error| ApiError::Internal(error.to_string()))?;
         let unique = Nonce::assume_unique_for_key(nonce);
         let sealed = self
             .0
             .seal_in_place_append_tag(unique, Aad::from(name), &mut bytes);
-        sealed.map_err(|_| ApiError::new(500, "cannot encrypt the cookie"))?;
+        sealed.map_err(|_| ApiError::Internal("cannot encrypt the cookie".into()))?;
         Ok(URL_SAFE_NO_PAD.encode([&nonce[..], &bytes].concat()))
     }
 
@@ -87,7 +88,9 @@ impl Login {
     pub fn write(&self, cipher: &CookieCipher, context: &RequestContext) -> Result<()> {
         let sealed = cipher.seal(NAME, self)?;
         if sealed.len() > MAX_PARTS * PART_BYTES {
-            return Err(ApiError::new(400, "the tokens are too large for a cookie"));
+            return Err(ApiError::BadRequest(
+                "the tokens are too large for a cookie".into(),
+            ));
         }
         set_parts(context, &sealed);
         Ok(())

@@ -39,7 +39,7 @@ impl Credentials {
             is_basic.then_some(Credentials::Password { user, password })
         };
         let message = "Authorization: expected Basic with a user and password, or Bearer";
-        parse().ok_or_else(|| ApiError::new(40101, message))
+        parse().ok_or_else(|| ApiError::Unauthenticated(message.into()))
     }
 
     /// Adds these credentials to a request for another replica.
@@ -103,7 +103,7 @@ impl Credentials {
     ) -> Result<(ClientConfig, watch::Sender<Password>)> {
         let (tokens, latest_token) = watch::channel(Password(String::new()));
         let mut kafka = config.kafka.clone();
-        let rejection = |message| Err(ApiError::new(40101, message));
+        let rejection = |message: &str| Err(ApiError::Unauthenticated(message.into()));
         let login = match (self, config.password_mechanism) {
             (Credentials::Anonymous, _) => return Ok((kafka, tokens)),
             (Credentials::Token(token), _) => {

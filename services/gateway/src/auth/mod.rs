@@ -54,7 +54,9 @@ impl Caller {
 
     pub fn check_writable(&self) -> Result<()> {
         match self.is_read_only {
-            true => Err(ApiError::new(403, "the gateway is in read-only mode")),
+            true => Err(ApiError::Forbidden(
+                "the gateway is in read-only mode".into(),
+            )),
             false => Ok(()),
         }
     }
@@ -71,7 +73,7 @@ impl Caller {
             }
             _ => format!("this needs the permissions DESCRIBE and {operation} on the cluster"),
         };
-        Err(ApiError::new(40301, message))
+        Err(ApiError::NotAuthorized(message))
     }
 }
 
@@ -107,7 +109,7 @@ impl FromRequestParts<Arc<Gateway>> for Reader {
                 .credentials
         } else {
             let message = "authentication is required; use HTTP Basic or a bearer token";
-            return Err(ApiError::new(40101, message));
+            return Err(ApiError::Unauthenticated(message.into()));
         };
         Ok(Reader(Caller {
             gateway: gateway.clone(),
@@ -130,7 +132,8 @@ pub fn digest(parts: &[&str]) -> String {
 
 fn random_bytes<const N: usize>() -> Result<[u8; N]> {
     let random = ring::rand::generate(&ring::rand::SystemRandom::new());
-    let random = random.map_err(|_| ApiError::new(500, "no random numbers are available"))?;
+    let random =
+        random.map_err(|_| ApiError::Internal("no random numbers are available".into()))?;
     Ok(random.expose())
 }
 

@@ -72,7 +72,7 @@ pub fn router() -> Router<Arc<Gateway>> {
 
 fn settings(gateway: &Gateway) -> Result<&OidcConfig> {
     let oidc = gateway.config.oidc.as_ref();
-    oidc.ok_or_else(|| ApiError::new(404, "OIDC is not configured; see oidc.issuer.url"))
+    oidc.ok_or_else(|| ApiError::NotFound("OIDC is not configured; see oidc.issuer.url".into()))
 }
 
 async fn login(

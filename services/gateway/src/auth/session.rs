@@ -157,7 +157,7 @@ impl Sessions {
 }
 
 fn timed_out() -> ApiError {
-    ApiError::new(50301, "logging in to the brokers timed out")
+    ApiError::Unavailable("logging in to the brokers timed out".into())
 }
 
 impl Session {

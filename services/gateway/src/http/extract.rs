@@ -68,7 +68,7 @@ impl<S: Send + Sync> FromRequestParts<S> for PathParams {
 
     async fn from_request_parts(parts: &mut Parts, state: &S) -> Result<PathParams> {
         let raw = RawPathParams::from_request_parts(parts, state).await;
-        let raw = raw.map_err(|rejection| ApiError::new(400, rejection.body_text()))?;
+        let raw = raw.map_err(|rejection| ApiError::BadRequest(rejection.body_text()))?;
         let checked = raw
             .iter()
             .map(|(name, value)| match Name::try_from(value.to_owned()) {
@@ -93,10 +93,8 @@ impl<T: DeserializeOwned, S: Send + Sync> FromRequestParts<S> for Query<T> {
     async fn from_request_parts(parts: &mut Parts, _: &S) -> Result<Query<T>> {
         let query = axum::extract::Query::try_from_uri(&parts.uri).map_err(|rejection| {
             let text = rejection.body_text();
-            ApiError::new(
-                422,
-                text.split_once(": ").map_or(&*text, |(_, cause)| cause),
-            )
+            let cause = text.split_once(": ").map_or(&*text, |(_, cause)| cause);
+            ApiError::InvalidField(cause.into())
         })?;
         Ok(Query(query.0))
     }
@@ -134,7 +132,7 @@ pub fn require_json(headers: &HeaderMap) -> Result<()> {
         "application/json" | "application/octet-stream"
     ) || (media_type.starts_with("application/vnd.")
         && media_type.ends_with("+json"));
-    let error = || ApiError::new(415, "Content-Type: expected application/json");
+    let error = || ApiError::UnsupportedMediaType("Content-Type: expected application/json".into());
     is_json.then_some(()).ok_or_else(error)
 }
 
@@ -146,7 +144,7 @@ pub async fn read_body(request: Request, gateway: &Gateway, limit: usize) -> Res
     } else {
         "the limit"
     };
-    let too_large = || ApiError::new(413, format!("the body exceeds {name} of {limit} bytes"));
+    let too_large = || ApiError::TooLarge(format!("the body exceeds {name} of {limit} bytes"));
     let size = request.body().size_hint().upper();
     let size = size.map_or(limit, |size| size as usize);
     if size > limit {
@@ -164,7 +162,9 @@ pub async fn read_body(request: Request, gateway: &Gateway, limit: usize) -> Res
         let memory = gateway.body_memory.clone();
         let permit = memory.acquire_many_owned(size.div_ceil(1024) as u32);
         let Ok(Ok(permit)) = timeout(BODY_TIMEOUT, permit).await else {
-            return Err(ApiError::new(429, "too many large requests; retry later"));
+            return Err(ApiError::TooManyRequests(
+                "too many large requests; retry later".into(),
+            ));
         };
         let _ = context.body_memory.set(permit);
     }
@@ -176,8 +176,12 @@ pub async fn read_body(request: Request, gateway: &Gateway, limit: usize) -> Res
     {
         Ok(Ok(body)) => Ok(body.to_bytes()),
         Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-        Ok(Err(error)) => Err(ApiError::new(400, format!("cannot read the body: {error}"))),
-        Err(_) => Err(ApiError::new(408, "the body did not arrive in time")),
+        Ok(Err(error)) => Err(ApiError::BadRequest(format!(
+            "cannot read the body: {error}"
+        ))),
+        Err(_) => Err(ApiError::RequestTimeout(
+            "the body did not arrive in time".into(),
+        )),
     }
 }
 
@@ -186,7 +190,11 @@ pub fn parse_json<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
     let error = match serde_json::from_slice(bytes) {
         Ok(value) => return Ok(value),
         Err(error) if error.is_data() => error,
-        Err(error) => return Err(ApiError::new(400, format!("the body is not JSON: {error}"))),
+        Err(error) => {
+            return Err(ApiError::BadRequest(format!(
+                "the body is not JSON: {error}"
+            )));
+        }
     };
     // Tracking the path is slow, so it is done only for a body that is known to be invalid.
     let mut deserializer = serde_json::Deserializer::from_slice(bytes);

@@ -43,7 +43,7 @@ pub struct RequestContext {
 impl RequestContext {
     pub fn of(extensions: &Extensions) -> Result<Arc<RequestContext>> {
         let context = extensions.get().cloned();
-        context.ok_or_else(|| ApiError::new(500, "the route lacks its middleware"))
+        context.ok_or_else(|| ApiError::Internal("the route lacks its middleware".into()))
     }
 
     /// Adds a cookie to the response. Scripts cannot read it.
@@ -58,8 +58,10 @@ impl RequestContext {
 
 pub fn protect(router: Router<Arc<Gateway>>, gateway: &Arc<Gateway>, site: Site) -> Router {
     router
-        .fallback(async || ApiError::new(404, "no such resource; see /openapi.json"))
-        .method_not_allowed_fallback(async || ApiError::new(405, "the method is not allowed here"))
+        .fallback(async || ApiError::NotFound("no such resource; see /openapi.json".into()))
+        .method_not_allowed_fallback(async || {
+            ApiError::MethodNotAllowed("the method is not allowed here".into())
+        })
         .layer(from_fn_with_state((gateway.clone(), site), handle))
         .with_state(gateway.clone())
 }
@@ -149,7 +151,7 @@ fn check_host(headers: &HeaderMap, config: &Config, site: Site) -> Result<()> {
             .iter()
             .filter_map(|url| url.host_str())
             .any(is_named);
-    let denial = || ApiError::new(403, format!("Host: {name} is not in allowed.hosts"));
+    let denial = || ApiError::Forbidden(format!("Host: {name} is not in allowed.hosts"));
     is_allowed.then_some(()).ok_or_else(denial)
 }
 
@@ -169,7 +171,7 @@ fn check_origin(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<()> {
     let is_link = method == Method::GET
         && text(headers, "sec-fetch-mode").is_none_or(|mode| mode == "navigate")
         && (path.starts_with("/ui/") || matches!(path, "/" | "/ui" | "/api/oidc/callback"));
-    let denial = || ApiError::new(403, "cross-site requests are not allowed");
+    let denial = || ApiError::Forbidden("cross-site requests are not allowed".into());
     (is_same_origin || is_link).then_some(()).ok_or_else(denial)
 }
 

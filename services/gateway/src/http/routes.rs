@@ -2,7 +2,7 @@
 //! argument and result types, so it cannot disagree with them.
 
 use crate::Gateway;
-use crate::error::{ApiError, Result};
+use crate::error::{ErrorBody, Result};
 use axum::extract::State;
 use axum::handler::Handler;
 use axum::http::header::CONTENT_TYPE;
@@ -194,7 +194,7 @@ impl Routes {
             let parameter = json!({"in": "path", "name": name, "required": true, "schema": schema});
             operation.parameter(parameter);
         }
-        operation.response::<ApiError>("default", &["application/json"]);
+        operation.response::<ErrorBody>("default", &["application/json"]);
         describe(&mut operation);
         self.paths[path][method] = operation.json;
     }

@@ -27,10 +27,9 @@ pub async fn find_topic(kafka: &Client, name: &str) -> Result<Topic> {
             return Err(ApiError::unknown_topic(name));
         }
         ErrorCode::TopicAuthorizationFailed => {
-            return Err(ApiError::new(
-                40301,
-                format!("not authorized to access topic {name}"),
-            ));
+            return Err(ApiError::NotAuthorized(format!(
+                "not authorized to access topic {name}"
+            )));
         }
         _ => topic.check()?,
     }

@@ -124,7 +124,9 @@ pub(super) fn decode(
     schemas: Option<&Registry>,
 ) -> Option<(i32, Result<(Format, String), String>)> {
     let (id, payload) = framing::split(bytes)?;
-    let schema = schemas?.local_schema(id)?.map_err(|error| error.message);
+    let schema = schemas?
+        .local_schema(id)?
+        .map_err(|error| error.to_string());
     let display = |schema: std::sync::Arc<millrace_schema::Schema>| match schema.display(payload) {
         Ok(json) => Ok((schema.format(), json)),
         Err(error) => Err(error.0),

@@ -58,7 +58,7 @@ impl Encoder {
         let schema = registry.schema(id).await?;
         if let Some(format) = choice.format.filter(|format| *format != schema.format()) {
             let message = format!("schema {id} has the type {}, not {format}", schema.format());
-            return Err(ApiError::new(42205, message));
+            return Err(ApiError::InvalidRecordSchema(message));
         }
         Ok(Encoder::Schema {
             id,
@@ -118,7 +118,7 @@ impl Destination {
         let write = millrace_client::admin::AclOperation::Write;
         if caller.session.may_on_topic(&topic.name, write).await? == Some(false) {
             let message = format!("not authorized to write to topic {}", topic.name);
-            return Err(ApiError::new(40301, message));
+            return Err(ApiError::NotAuthorized(message));
         }
         Ok(Destination {
             producer: caller.session.producer()?,

@@ -87,10 +87,10 @@ impl Scan {
         let topic = find_topic(caller.kafka(), topic).await?;
         let read = millrace_client::admin::AclOperation::Read;
         if caller.session.may_on_topic(&topic.name, read).await? == Some(false) {
-            return Err(ApiError::new(
-                40301,
-                format!("not authorized to read topic {}", topic.name),
-            ));
+            return Err(ApiError::NotAuthorized(format!(
+                "not authorized to read topic {}",
+                topic.name
+            )));
         }
         let origin = if is_tail {
             Origin::Latest
@@ -103,9 +103,8 @@ impl Scan {
             .await?;
         let permit = caller.gateway.scans.clone().acquire_owned();
         let Ok(Ok(permit)) = tokio::time::timeout(PERMIT_WAIT, permit).await else {
-            return Err(ApiError::new(
-                429,
-                "too many scans are in progress (scans.max)",
+            return Err(ApiError::TooManyRequests(
+                "too many scans are in progress (scans.max)".into(),
             ));
         };
         let mut config = consumer_config();

@@ -41,10 +41,9 @@ pub async fn require_read(caller: &Caller, subject: &str) -> Result<()> {
     if may_describe != Some(false) || is_administrator(caller).await? {
         return Ok(());
     }
-    Err(ApiError::new(
-        40301,
-        format!("reading {subject} needs the permission DESCRIBE on topic {topic}"),
-    ))
+    Err(ApiError::NotAuthorized(format!(
+        "reading {subject} needs the permission DESCRIBE on topic {topic}"
+    )))
 }
 
 /// A reference reveals its subject's schema, and keeps it from being deleted.
@@ -85,10 +84,9 @@ pub async fn require_write(caller: &Caller, command: &Command) -> Result<()> {
     }
     let alternative = topic.map(|topic| format!(", or WRITE on the existing topic {topic}"));
     let alternative = alternative.unwrap_or_default();
-    Err(ApiError::new(
-        40301,
-        format!("this change needs the permission ALTER on the cluster{alternative}"),
-    ))
+    Err(ApiError::NotAuthorized(format!(
+        "this change needs the permission ALTER on the cluster{alternative}"
+    )))
 }
 
 /// Removes the items whose subject the caller may not read.

@@ -51,7 +51,7 @@ impl Registry {
     pub fn of(caller: &Caller) -> Result<&Arc<Registry>> {
         let message = "the schema registry is disabled; see schema.registry.listeners";
         let registry = caller.gateway.registry.as_ref();
-        registry.ok_or_else(|| ApiError::new(404, message))
+        registry.ok_or_else(|| ApiError::NotFound(message.into()))
     }
 
     /// Returns the state as far as this replica has read it.

@@ -175,7 +175,7 @@ impl Store {
     async fn prepare_topic(&self) -> anyhow::Result<millrace_client::uuid::Uuid> {
         let name = &self.config.topic;
         let topic = match find_topic(&self.admin, name).await {
-            Err(error) if error.error_code == 40401 => self.create_topic().await?,
+            Err(ApiError::TopicNotFound(_)) => self.create_topic().await?,
             topic => topic?,
         };
         ensure!(
@@ -246,8 +246,5 @@ impl Store {
 }
 
 pub fn unavailable(cause: impl std::fmt::Display) -> ApiError {
-    ApiError::new(
-        50301,
-        format!("the schema registry is unavailable: {cause}"),
-    )
+    ApiError::Unavailable(format!("the schema registry is unavailable: {cause}"))
 }

@@ -13,8 +13,8 @@ use crate::error::{ApiError, Result};
 use crate::http::{Body, read_response};
 use crate::peers;
 use axum::Json;
+use axum::http::Method;
 use axum::http::header::CONTENT_TYPE;
-use axum::http::{Method, StatusCode};
 use millrace_client::Client;
 use millrace_client::producer::{
     ProducerConfig, ProducerRecord, TransactionError, TransactionalProducer,
@@ -57,9 +57,6 @@ enum Failure {
     NotCommitted(ApiError),
     OutcomeUnknown(ApiError),
 }
-
-/// The response to a forwarded change that the receiver has certainly not committed.
-const NOT_COMMITTED: u32 = 42101;
 
 impl Registry {
     pub fn is_writer(&self) -> bool {
@@ -205,14 +202,13 @@ async fn commit(
     for change in changes {
         let (key, value) = change
             .encode()
-            .map_err(|it| Failure::Rejected(ApiError::new(500, it)))?;
+            .map_err(|error| Failure::Rejected(ApiError::Internal(error.to_string())))?;
         if value
             .as_ref()
             .is_some_and(|it| it.len() > MAX_RECORD_BYTES / 2)
         {
-            return Err(Failure::Rejected(ApiError::new(
-                42201,
-                "invalid schema: it is too large",
+            return Err(Failure::Rejected(ApiError::InvalidSchema(
+                "invalid schema: it is too large".into(),
             )));
         }
         let record = ProducerRecord::new(topic, "").with_key(key);
@@ -255,7 +251,7 @@ async fn forward(
         let body = read_response(response, MAX_RESPONSE_BYTES).await?;
         anyhow::Ok(match is_success {
             true => Ok(serde_json::from_slice(&body)?),
-            false => Err(serde_json::from_slice::<ApiError>(&body)?),
+            false => Err(ApiError::from_registry(serde_json::from_slice(&body)?)),
         })
     };
     let failure =
@@ -263,9 +259,9 @@ async fn forward(
     exchange
         .await
         .map_err(failure)?
-        .map_err(|error| match error.status() {
-            StatusCode::MISDIRECTED_REQUEST => Failure::NotCommitted(error),
-            status if status.is_server_error() => Failure::OutcomeUnknown(error),
+        .map_err(|error| match error {
+            ApiError::NotCommitted(_) => Failure::NotCommitted(error),
+            _ if error.status().is_server_error() => Failure::OutcomeUnknown(error),
             _ => Failure::Rejected(error),
         })
 }
@@ -278,11 +274,11 @@ pub async fn execute_forwarded(
     let registry = Registry::of(&caller)?;
     access::require_write(&caller, &command).await?;
     if !registry.is_writer() {
-        return Err(ApiError::new(NOT_COMMITTED, "the writer has changed"));
+        return Err(ApiError::NotCommitted("the writer has changed".into()));
     }
     match registry.execute_here(Arc::new(command)).await {
         Ok(outcome) => Ok(Json(outcome)),
-        Err(Failure::NotCommitted(error)) => Err(ApiError::new(NOT_COMMITTED, error)),
+        Err(Failure::NotCommitted(error)) => Err(ApiError::NotCommitted(error.to_string())),
         Err(Failure::Rejected(error) | Failure::OutcomeUnknown(error)) => Err(error),
     }
 }

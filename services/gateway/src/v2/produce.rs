@@ -96,7 +96,7 @@ impl FromRequest<Arc<Gateway>> for Batch {
         if format.is_none() && text.contains("vnd.") && !text.starts_with(MEDIA_TYPE) {
             let formats = "json, binary, avro, protobuf or jsonschema";
             let message = format!("Content-Type: expected the embedded format {formats}");
-            return Err(ApiError::new(415, message));
+            return Err(ApiError::UnsupportedMediaType(message));
         }
         let body = read_body(request, gateway, gateway.config.max_request_bytes).await?;
         Ok(Batch(format.unwrap_or_default(), body))
@@ -149,20 +149,18 @@ pub async fn produce(caller: Caller, path: PathParams, batch: Batch) -> Result<P
     let mut budget = 2 * destination.caller.gateway.config.max_request_bytes;
     let records = request.records.iter().enumerate().map(|(index, embedded)| {
         let encode = |encoder: &Encoder, field: &str, json| {
-            let code = if encoder.schema_id().is_some() {
-                42203
-            } else {
-                422
+            let variant = match encoder {
+                Encoder::Schema { .. } => ApiError::RecordViolatesSchema,
+                _ => ApiError::InvalidField,
             };
-            let error =
-                |problem| ApiError::new(code, format!("records[{index}].{field}: {problem}"));
+            let error = |problem| variant(format!("records[{index}].{field}: {problem}"));
             encoder.encode(json).map_err(error)
         };
         let mut record = destination.record(partition.or(embedded.partition))?;
         record.key = encode(&keys, "key", embedded.key)?;
         record.value = encode(&values, "value", embedded.value)?;
         let size: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();
-        let too_large = || ApiError::new(413, "records: they are too large once encoded");
+        let too_large = || ApiError::TooLarge("records: they are too large once encoded".into());
         budget = budget.checked_sub(size).ok_or_else(too_large)?;
         Ok(record)
     });
@@ -177,7 +175,7 @@ pub async fn produce(caller: Caller, path: PathParams, batch: Batch) -> Result<P
             },
             Err(error) => ProducedOffset {
                 error_code: Some(1 + u8::from(error.status() == StatusCode::SERVICE_UNAVAILABLE)),
-                error: Some(error.message),
+                error: Some(error.to_string()),
                 ..ProducedOffset::default()
             },
         });
@@ -199,12 +197,15 @@ async fn encoder(
 ) -> Result<Encoder> {
     match (format.schema_format(), id.is_some() || text.is_some()) {
         (None, _) if format == EmbeddedFormat::Json => Ok(Encoder::Json),
-        (Some(_), false) if is_used => Err(ApiError::new(
-            if field == "key" { 42201 } else { 42202 },
-            format!(
+        (Some(_), false) if is_used => {
+            let message = format!(
                 "{field}_schema: give a schema or {field}_schema_id, as the records have {field}s"
-            ),
-        )),
+            );
+            Err(match field {
+                "key" => ApiError::KeySchemaMissing(message),
+                _ => ApiError::ValueSchemaMissing(message),
+            })
+        }
         (None, _) | (Some(_), false) => Ok(Encoder::Binary),
         (format, true) => {
             let subject = format!("{}-{field}", destination.topic);
@@ -216,9 +217,13 @@ async fn encoder(
                 text,
             };
             let encoder = Encoder::with_schema(&destination.caller, choice).await;
-            encoder.map_err(|error| match error.error_code {
-                42201 => ApiError::new(42205, format!("{field}_schema: {error}")),
-                40403 => ApiError::new(42207, format!("{field}_schema_id: {error}")),
+            encoder.map_err(|error| match error {
+                ApiError::InvalidSchema(_) => {
+                    ApiError::InvalidRecordSchema(format!("{field}_schema: {error}"))
+                }
+                ApiError::SchemaNotFound(_) => {
+                    ApiError::UnknownRecordSchemaId(format!("{field}_schema_id: {error}"))
+                }
                 _ => error,
             })
         }

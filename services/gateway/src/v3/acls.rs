@@ -58,10 +58,9 @@ struct AclQuery {
 
 fn parse<T>(field: &str, text: Option<&str>, from_name: fn(&str) -> Option<T>) -> Result<T> {
     let Some(text) = text else {
-        return Err(ApiError::new(
-            400,
-            format!("{field}: required; ANY matches all"),
-        ));
+        return Err(ApiError::BadRequest(format!(
+            "{field}: required; ANY matches all"
+        )));
     };
     from_name(text).ok_or_else(|| ApiError::invalid(field, format!("{text} is not a known value")))
 }

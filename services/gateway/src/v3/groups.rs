@@ -152,7 +152,7 @@ impl Cluster {
             .into_iter()
             .find(|item| key(&item.fields) == (topic, id));
         let message = || format!("the group does not consume {topic}-{id}");
-        found.map(Json).ok_or_else(|| ApiError::new(404, message()))
+        found.map(Json).ok_or_else(|| ApiError::NotFound(message()))
     }
 }
 
@@ -297,7 +297,7 @@ async fn get_lag_summary(cluster: Cluster) -> Result<Json<Resource<KafkaConsumer
     let total_lag = lags.iter().map(|it| it.fields.lag).sum();
     let largest = lags.into_iter().next().map(|it| it.fields);
     let largest =
-        largest.ok_or_else(|| ApiError::new(404, "the group has no committed offsets"))?;
+        largest.ok_or_else(|| ApiError::NotFound("the group has no committed offsets".into()))?;
     let partition = format!(
         "/topics/{}/partitions/{}",
         largest.topic_name, largest.partition_id

@@ -60,10 +60,9 @@ impl FromRequestParts<Arc<Gateway>> for Cluster {
             .optional("cluster_id")
             .is_some_and(|requested| requested != id)
         {
-            return Err(ApiError::new(
-                404,
-                format!("cluster_id: this cluster's id is {id}"),
-            ));
+            return Err(ApiError::NotFound(format!(
+                "cluster_id: this cluster's id is {id}"
+            )));
         }
         let request_path = parts
             .uri
@@ -171,13 +170,13 @@ fn resource_name(path: &str) -> String {
 }
 
 fn not_found(what: &str, name: impl std::fmt::Display) -> ApiError {
-    ApiError::new(404, format!("{what} {name} does not exist"))
+    ApiError::NotFound(format!("{what} {name} does not exist"))
 }
 
 /// This API's error code for a missing topic differs from that of version 2.
 fn renumber_missing_topic(error: ApiError) -> ApiError {
-    match error.error_code {
-        40401 => ApiError::new(40403, error),
+    match error {
+        ApiError::TopicNotFound(message) => ApiError::TopicNotFoundV3(message),
         _ => error,
     }
 }

@@ -12,6 +12,7 @@ use crate::http::{Input, Name, Operation, Output, parse_json, require_json};
 use crate::records::{Destination, Encoder, SchemaChoice};
 use axum::body::BodyDataStream;
 use axum::extract::{FromRequest, Request};
+use axum::http::StatusCode;
 use axum::http::header::CONTENT_TYPE;
 use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
@@ -162,7 +163,9 @@ impl Records {
                 .as_ref()
                 .map_or(self.splitter.pending_bytes(), Bytes::len);
             if size > limit {
-                return Err(ApiError::new(413, "a record exceeds request.max.bytes"));
+                return Err(ApiError::TooLarge(
+                    "a record exceeds request.max.bytes".into(),
+                ));
             }
             if object.is_some() {
                 return Ok(object);
@@ -173,10 +176,20 @@ impl Records {
                 Some(Ok(Some(Ok(chunk)))) => self.splitter.push(&chunk),
                 Some(Ok(None)) if size == 0 => return Ok(None),
                 Some(Ok(_)) => {
-                    return Err(ApiError::new(400, "body: the last record is incomplete"));
+                    return Err(ApiError::BadRequest(
+                        "body: the last record is incomplete".into(),
+                    ));
                 }
-                Some(Err(_)) => return Err(ApiError::new(408, "the body did not arrive in time")),
-                None => return Err(ApiError::new(503, "the gateway is shutting down")),
+                Some(Err(_)) => {
+                    return Err(ApiError::RequestTimeout(
+                        "the body did not arrive in time".into(),
+                    ));
+                }
+                None => {
+                    return Err(ApiError::ShuttingDown(
+                        "the gateway is shutting down".into(),
+                    ));
+                }
             }
         }
     }
@@ -186,7 +199,7 @@ impl Records {
         let (memory, kib) = (self.gateway.body_memory.clone(), (bytes / 1024) as u32);
         self.memory = None;
         let permit = memory.try_acquire_many_owned(kib.saturating_sub(32));
-        let busy = |_| ApiError::new(429, "too many large requests; retry later");
+        let busy = |_| ApiError::TooManyRequests("too many large requests; retry later".into());
         self.memory = Some(permit.map_err(busy)?);
         Ok(())
     }
@@ -246,8 +259,7 @@ async fn send_all(
 
 /// An error may quote the request, and many results can be pending.
 fn shorten(error: ApiError) -> ApiError {
-    let end = error.message.floor_char_boundary(MAX_MESSAGE_BYTES);
-    ApiError::new(error.error_code, &error.message[..end])
+    error.map_message(|message| message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].into())
 }
 
 async fn send(destination: &Destination, request: RecordRequest) -> Result<Pending> {
@@ -323,7 +335,7 @@ async fn encode(
                 text: request.schema.as_deref(),
             };
             let encoder = Encoder::with_schema(&destination.caller, choice).await;
-            encoder.map_err(|error| ApiError::new(error.error_code, format!("{field}: {error}")))?
+            encoder.map_err(|error| error.map_message(|message| format!("{field}: {message}")))?
         }
     };
     let invalid = |problem| ApiError::invalid(format!("{field}.data"), problem);
@@ -373,13 +385,13 @@ async fn finish(destination: &Destination, pending: Result<Pending>) -> RecordRe
     };
     match written.await {
         Ok(written) => RecordResult {
-            error_code: 200,
+            error_code: StatusCode::OK.as_u16().into(),
             message: None,
             written: Some(written),
         },
         Err(error) => RecordResult {
-            error_code: error.error_code,
-            message: Some(error.message),
+            error_code: error.code(),
+            message: Some(error.to_string()),
             written: None,
         },
     }

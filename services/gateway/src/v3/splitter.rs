@@ -29,7 +29,7 @@ impl ObjectSplitter {
             let spaces = self.buffer.len() - self.buffer.trim_ascii_start().len();
             self.buffer.advance(spaces);
             if self.buffer.first().is_some_and(|byte| *byte != b'{') {
-                return Err(ApiError::new(400, "body: expected a JSON object"));
+                return Err(ApiError::BadRequest("body: expected a JSON object".into()));
             }
         }
         while let Some(&byte) = self.buffer.get(self.scanned) {

@@ -145,9 +145,11 @@ impl Cluster {
         for _ in 0..PROPAGATION_CHECKS {
             match find_topic(self.kafka(), name).await {
                 Ok(topic) if is_changed(Some(&topic)) => return Some(topic),
-                Err(error) if error.error_code != 40401 || is_changed(None) => return None,
-                _ => tokio::time::sleep(PROPAGATION_INTERVAL).await,
+                Ok(_) => {}
+                Err(ApiError::TopicNotFound(_)) if !is_changed(None) => {}
+                Err(_) => return None,
             }
+            tokio::time::sleep(PROPAGATION_INTERVAL).await;
         }
         None
     }

@@ -68,10 +68,9 @@ async fn config(
 ) -> Result<SubjectConfig> {
     access::require_read(caller, subject.unwrap_or_default()).await?;
     let config = Registry::of(caller)?.read(|state| match subject {
-        Some(name) if must_be_own && state.own_config(subject).is_none() => Err(ApiError::new(
-            40408,
-            format!("subject {name} has no settings of its own"),
-        )),
+        Some(name) if must_be_own && state.own_config(subject).is_none() => Err(
+            ApiError::SubjectConfigNotFound(format!("subject {name} has no settings of its own")),
+        ),
         _ => Ok(state.config(subject)),
     });
     config.await
@@ -106,9 +105,8 @@ async fn set_config(
         .map(Level::parse)
         .transpose()?;
     if level.is_none() && update.normalize.is_none() {
-        return Err(ApiError::new(
-            42203,
-            "compatibility: give a level, or normalize",
+        return Err(ApiError::InvalidCompatibilityLevel(
+            "compatibility: give a level, or normalize".into(),
         ));
     }
     let command = Command::Configure {
@@ -145,10 +143,9 @@ async fn mode(
 ) -> Result<V1<CurrentMode>> {
     access::require_read(caller, subject.unwrap_or_default()).await?;
     let mode = Registry::of(caller)?.read(|state| match subject {
-        Some(name) if must_be_own && state.own_mode(subject).is_none() => Err(ApiError::new(
-            40409,
-            format!("subject {name} has no mode of its own"),
-        )),
+        Some(name) if must_be_own && state.own_mode(subject).is_none() => Err(
+            ApiError::SubjectModeNotFound(format!("subject {name} has no mode of its own")),
+        ),
         _ => Ok(state.mode(subject)),
     });
     Ok(V1(CurrentMode { mode: mode.await? }))
@@ -174,7 +171,7 @@ async fn set_mode(
     Body(update): Body<ModeUpdate>,
 ) -> Result<V1<CurrentMode>> {
     let mode = serde_json::from_value(update.mode.to_ascii_uppercase().into());
-    let mode = mode.map_err(|error| ApiError::new(42204, format!("mode: {error}")))?;
+    let mode = mode.map_err(|error| ApiError::InvalidMode(format!("mode: {error}")))?;
     let command = Command::SetMode {
         subject: path.optional("subject").map(str::to_owned),
         mode: Some(mode),
@@ -203,8 +200,10 @@ async fn delete_mode(caller: Caller, path: PathParams) -> Result<V1<CurrentMode>
 
 /// Clients expect this code when there is nothing to reset.
 fn as_missing_subject(error: ApiError) -> ApiError {
-    match error.error_code {
-        40408 | 40409 => ApiError::new(40401, error),
+    match error {
+        ApiError::SubjectConfigNotFound(message) | ApiError::SubjectModeNotFound(message) => {
+            ApiError::SubjectNotFound(message)
+        }
         _ => error,
     }
 }

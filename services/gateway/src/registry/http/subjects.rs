@@ -93,7 +93,9 @@ impl SchemaRequest {
         // Dropping a rule could disable the encryption of a field without anyone noticing.
         let mut rules = self.rule_set.iter().flat_map(|kinds| kinds.values());
         if rules.any(|it| it.as_array().is_some_and(|it| !it.is_empty())) {
-            return Err(ApiError::new(42201, "ruleSet: rules are not supported"));
+            return Err(ApiError::InvalidSchema(
+                "ruleSet: rules are not supported".into(),
+            ));
         }
         Ok(Registration {
             // Clients send 0 or -1 for an absent number, and `false` for an absent flag.
@@ -189,10 +191,7 @@ async fn look_up(
         Ok(state) => (state, None),
         Err(outage) => (registry.local_state()?, Some(outage)),
     };
-    let missing = ApiError::new(
-        40403,
-        format!("subject {subject} does not have this schema"),
-    );
+    let missing = ApiError::SchemaNotFound(format!("subject {subject} does not have this schema"));
     let found = registry.analyze(state.clone(), move |state, compiler| {
         state.require_subject(&registration.subject, with_deleted)?;
         let candidate = registration.candidate(state)?;

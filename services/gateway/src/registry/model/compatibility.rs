@@ -28,7 +28,8 @@ impl Level {
     pub fn parse(text: &str) -> Result<Level> {
         let level: Result<_, serde::de::value::Error> =
             Level::deserialize(text.to_ascii_uppercase().into_deserializer());
-        level.map_err(|error| ApiError::new(42203, format!("compatibility: {error}")))
+        level
+            .map_err(|error| ApiError::InvalidCompatibilityLevel(format!("compatibility: {error}")))
     }
 
     fn is_transitive(self) -> bool {

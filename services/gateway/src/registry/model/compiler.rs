@@ -56,7 +56,7 @@ fn parse_with(definition: &Definition, dependencies: &[Dependency]) -> Result<Sc
 }
 
 pub fn invalid(problem: impl std::fmt::Display) -> ApiError {
-    ApiError::new(42201, format!("invalid schema: {problem}"))
+    ApiError::InvalidSchema(format!("invalid schema: {problem}"))
 }
 
 pub fn resolve<'a>(

@@ -26,10 +26,9 @@ pub fn plan(
                 target.version,
                 format!("{} of {}", other.version, other.subject),
             );
-            return Err(ApiError::new(
-                42206,
-                format!("version {referrer} refers to version {version} of {subject}"),
-            ));
+            return Err(ApiError::VersionReferenced(format!(
+                "version {referrer} refers to version {version} of {subject}"
+            )));
         }
     }
     let mut changes = Vec::from_iter(targets.iter().map(|&target| match is_permanent {
@@ -70,10 +69,10 @@ fn select<'a>(
     version: Option<VersionRef>,
     is_permanent: bool,
 ) -> Result<Vec<&'a SubjectVersion>> {
-    let (targets, name, codes) = match version {
+    let (targets, name) = match version {
         None => {
             let targets = Vec::from_iter(state.versions(subject, is_permanent));
-            (targets, format!("subject {subject}"), (40404, 40405))
+            (targets, format!("subject {subject}"))
         }
         Some(wanted) => {
             let with_deleted = is_permanent || wanted != VersionRef::Latest;
@@ -81,19 +80,17 @@ fn select<'a>(
             (
                 vec![target],
                 format!("version {} of {subject}", target.version),
-                (40406, 40407),
             )
         }
     };
-    match (is_permanent, targets.iter().all(|it| it.deleted)) {
-        (false, true) => Err(ApiError::new(
-            codes.0,
-            format!("{name} is soft-deleted; add permanent=true to remove it"),
-        )),
-        (true, false) => Err(ApiError::new(
-            codes.1,
-            format!("{name} must be soft-deleted first"),
-        )),
+    let is_soft_deleted = targets.iter().all(|target| target.deleted);
+    let repeated = format!("{name} is soft-deleted; add permanent=true to remove it");
+    let premature = format!("{name} must be soft-deleted first");
+    match (is_permanent, is_soft_deleted, version) {
+        (false, true, None) => Err(ApiError::SubjectSoftDeleted(repeated)),
+        (false, true, Some(_)) => Err(ApiError::VersionSoftDeleted(repeated)),
+        (true, false, None) => Err(ApiError::SubjectNotSoftDeleted(premature)),
+        (true, false, Some(_)) => Err(ApiError::VersionNotSoftDeleted(premature)),
         _ => Ok(targets),
     }
 }

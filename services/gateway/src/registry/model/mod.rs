@@ -168,7 +168,9 @@ impl Command {
             && (subject.len() > MAX_SUBJECT_BYTES || subject.contains(char::is_control))
         {
             let rule = format!("at most {MAX_SUBJECT_BYTES} bytes, without control characters");
-            return Err(ApiError::new(42208, format!("subject: expected {rule}")));
+            return Err(ApiError::InvalidSubject(format!(
+                "subject: expected {rule}"
+            )));
         }
         let change = match self {
             Command::Register(registration) => return registration.plan(state, compiler),
@@ -214,7 +216,7 @@ impl Command {
 }
 
 fn not_permitted(message: impl std::fmt::Display) -> ApiError {
-    ApiError::new(42205, message)
+    ApiError::OperationNotPermitted(message.to_string())
 }
 
 fn require_writable(state: &State, subject: Option<&str>) -> Result<()> {

@@ -134,10 +134,10 @@ impl Registration {
                 let violations = violations(state, compiler, subject, &candidate.schema, None)?;
                 if !violations.is_empty() {
                     let message = format!("the schema is incompatible with subject {subject}");
-                    return Err(ApiError::new(
-                        409,
-                        format!("{message}: {}", violations.join("; ")),
-                    ));
+                    return Err(ApiError::IncompatibleSchema(format!(
+                        "{message}: {}",
+                        violations.join("; ")
+                    )));
                 }
                 let same = state
                     .all(true)

@@ -17,9 +17,8 @@ impl VersionRef {
         match (text, text.parse()) {
             ("latest" | "-1", _) => Ok(VersionRef::Latest),
             (_, Ok(number @ 1..)) => Ok(VersionRef::Number(number)),
-            _ => Err(ApiError::new(
-                42202,
-                "version: expected a positive integer or latest",
+            _ => Err(ApiError::InvalidVersion(
+                "version: expected a positive integer or latest".into(),
             )),
         }
     }
@@ -119,7 +118,7 @@ impl State {
     }
 
     pub fn require_subject(&self, subject: &str, with_deleted: bool) -> Result<()> {
-        let missing = || ApiError::new(40401, format!("subject {subject} does not exist"));
+        let missing = || ApiError::SubjectNotFound(format!("subject {subject} does not exist"));
         self.versions(subject, with_deleted)
             .next()
             .map(drop)
@@ -142,7 +141,9 @@ impl State {
                     .filter(|it| with_deleted || !it.deleted)
             }
         };
-        found.ok_or_else(|| ApiError::new(40402, format!("subject {subject} has no such version")))
+        found.ok_or_else(|| {
+            ApiError::VersionNotFound(format!("subject {subject} has no such version"))
+        })
     }
 
     /// Includes soft-deleted versions, because records may still use their schema.
@@ -154,7 +155,7 @@ impl State {
     }
 
     pub fn by_id(&self, id: i32) -> Result<&SubjectVersion> {
-        let missing = || ApiError::new(40403, format!("schema {id} does not exist"));
+        let missing = || ApiError::SchemaNotFound(format!("schema {id} does not exist"));
         self.versions_of_id(id).next().ok_or_else(missing)
     }
 

@@ -21,7 +21,7 @@ impl Fixture {
 
     fn run(&mut self, command: Command) -> Result<Outcome, u32> {
         let plan = command.plan(&self.state(), &Compiler::default());
-        let plan = plan.map_err(|error| error.error_code)?;
+        let plan = plan.map_err(|error| error.code())?;
         self.log
             .extend(plan.changes.iter().map(|it| it.encode().expect("JSON")));
         Ok(plan.outcome)

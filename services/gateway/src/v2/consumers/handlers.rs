@@ -152,7 +152,8 @@ pub async fn create(
     path: PathParams,
     Body(request): Body<CreateInstance>,
 ) -> Result<V2<CreatedInstance>> {
-    let (properties, invalid) = (request.properties(), |error| ApiError::new(42204, error));
+    let properties = request.properties();
+    let invalid = |error| ApiError::InvalidConsumerConfig(format!("{error}"));
     let (mut config, mut group) = (consumer_config(), GroupConfig::new(path.text("group")));
     config.apply(&properties).map_err(invalid)?;
     group.session_timeout = SESSION_TIMEOUT;
@@ -217,9 +218,8 @@ pub async fn subscribe(mut request: InstanceRequest<Subscription>) -> Result<NoC
             TopicSubscription::Matching(Box::new(move |topic| regex.is_match(topic)))
         }
         (Some(_), Some(_)) => {
-            return Err(ApiError::new(
-                40903,
-                "give only one of topics and topic_pattern",
+            return Err(ApiError::IllegalInstanceState(
+                "give only one of topics and topic_pattern".into(),
             ));
         }
         (None, None) => return Err(ApiError::invalid("topics", "give topics or topic_pattern")),

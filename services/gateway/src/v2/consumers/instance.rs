@@ -225,7 +225,7 @@ impl Instance {
 }
 
 fn illegal_state(message: &str) -> ApiError {
-    ApiError::new(40903, message)
+    ApiError::IllegalInstanceState(message.into())
 }
 
 /// Commits these offsets, or else all that were fetched. Tries a second connection if the first one

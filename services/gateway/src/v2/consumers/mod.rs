@@ -91,7 +91,7 @@ impl Instances {
         }
         if instances.len() >= limit {
             let message = format!("there are already {limit} instances (consumer.instances.max)");
-            return Err(ApiError::new(429, message));
+            return Err(ApiError::TooManyRequests(message));
         }
         instances.insert(key, (Instant::now(), Arc::new(instance.into())));
         Ok(())
@@ -126,8 +126,5 @@ async fn close(instance: SharedInstance) {
 }
 
 fn name_is_taken() -> ApiError {
-    ApiError::new(
-        40902,
-        "name: the group already has an instance of this name",
-    )
+    ApiError::InstanceExists("name: the group already has an instance of this name".into())
 }

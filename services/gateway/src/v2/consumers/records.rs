@@ -68,13 +68,15 @@ pub async fn fetch(
 ) -> Result<Fetched> {
     let (instance, gateway) = (&mut request.instance, &request.caller.gateway);
     if request.parts.method == axum::http::Method::HEAD {
-        return Err(ApiError::new(405, "HEAD would discard the fetched records"));
+        return Err(ApiError::MethodNotAllowed(
+            "HEAD would discard the fetched records".into(),
+        ));
     }
     let format = instance.format;
     let accepted = EmbeddedFormat::named_in(request.parts.headers.get(ACCEPT));
     if !accepted.is_empty() && !accepted.contains(&format) {
         let message = format!("Accept: the instance returns {}", format.media_type());
-        return Err(ApiError::new(40601, message));
+        return Err(ApiError::FormatNotAcceptable(message));
     }
     let timeout_ms = query.timeout.and_then(|ms| u64::try_from(ms).ok());
     let timeout = timeout_ms.map_or(instance.poll_timeout, Duration::from_millis);
@@ -162,7 +164,7 @@ fn embed(
             let (id, payload) = framing::split(bytes).ok_or("it has no schema id")?;
             let schema = schemas.and_then(|schemas| schemas.local_schema(id));
             let schema = schema.ok_or_else(|| format!("schema {id} does not exist"))?;
-            let decoded = schema.map_err(|error| error.message)?.decode(payload);
+            let decoded = schema.map_err(|error| error.to_string())?.decode(payload);
             RawValue::from_string(decoded.map_err(|error| error.0)?)
         }
     };

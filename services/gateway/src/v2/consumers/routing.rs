@@ -104,14 +104,11 @@ impl<T: DeserializeOwned + Send> FromRequest<Arc<Gateway>> for InstanceRequest<T
 
 async fn acquire(instance: SharedInstance) -> Result<OwnedMutexGuard<Instance>> {
     let locked = tokio::time::timeout(LOCK_TIMEOUT, instance.lock_owned()).await;
-    locked.map_err(|_| ApiError::new(429, "the instance is busy with other requests"))
+    locked.map_err(|_| ApiError::TooManyRequests("the instance is busy with other requests".into()))
 }
 
 fn not_found() -> ApiError {
-    ApiError::new(
-        40403,
-        "the consumer instance does not exist; create it again",
-    )
+    ApiError::InstanceNotFound("the consumer instance does not exist; create it again".into())
 }
 
 async fn forward(caller: &Caller, key: &str, parts: &Parts, body: Bytes) -> Result<Response> {
@@ -128,7 +125,7 @@ async fn forward(caller: &Caller, key: &str, parts: &Parts, body: Bytes) -> Resu
             request = request.header(name, value);
         }
     }
-    let failure = |error| ApiError::new(50301, format!("the instance's replica failed: {error}"));
+    let failure = |error| ApiError::Unavailable(format!("the instance's replica failed: {error}"));
     let response = request.body(body).timeout(FORWARD_TIMEOUT).send().await;
     let response = response.map_err(failure)?;
     let (status, content_type) = (
