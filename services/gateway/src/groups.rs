@@ -42,7 +42,7 @@ pub async fn lags<'a>(kafka: &Client, group: &'a DescribedGroup) -> Result<Vec<P
     let isolation = Isolation::ReadUncommitted;
     let mut ends = list_offsets(kafka, &partitions, OffsetSpec::Latest, isolation).await?;
     let lags = partitions.into_iter().map(|partition| PartitionLag {
-        committed: committed.get(&partition).map(|it| it.offset),
+        committed: committed.get(&partition).map(|committed| committed.offset),
         end_offset: ends.remove(&partition).and_then(Result::ok),
         member: members.get(&partition).copied(),
         partition,

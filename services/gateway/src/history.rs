@@ -92,7 +92,7 @@ impl History {
         let seconds = (time_ms - self.previous.0).max(1) as f64 / 1000.0;
         let mut sample = Sample {
             time_ms,
-            under_replicated: scrapes.values().map(|it| it.under_replicated).sum(),
+            under_replicated: scrapes.values().map(|scrape| scrape.under_replicated).sum(),
             ..Sample::default()
         };
         let (mut produce, mut fetch, mut has_rates) = (Buckets::new(), Buckets::new(), false);
@@ -103,9 +103,9 @@ impl History {
             has_rates = true;
             // A sum falls when a broker restarts or a topic is deleted.
             let rate = |field: fn(&Scrape) -> f64| (field(new) - field(old)).max(0.0) / seconds;
-            sample.produced_bytes_per_second += rate(|it| it.produced_bytes);
-            sample.fetched_bytes_per_second += rate(|it| it.fetched_bytes);
-            sample.produced_records_per_second += rate(|it| it.produced_records);
+            sample.produced_bytes_per_second += rate(|scrape| scrape.produced_bytes);
+            sample.fetched_bytes_per_second += rate(|scrape| scrape.fetched_bytes);
+            sample.produced_records_per_second += rate(|scrape| scrape.produced_records);
             add_increase(&mut produce, &old.produce_durations, &new.produce_durations);
             add_increase(&mut fetch, &old.fetch_durations, &new.fetch_durations);
         }
@@ -115,7 +115,7 @@ impl History {
         sample.fetch_p99_ms = quantile_ms(&fetch, 0.99);
         self.samples.extend(has_rates.then_some(sample));
         self.samples
-            .retain(|it| it.time_ms > time_ms - RETENTION_MS);
+            .retain(|sample| sample.time_ms > time_ms - RETENTION_MS);
         self.samples
             .drain(..self.samples.len().saturating_sub(MAX_SAMPLES));
         self.previous = (time_ms, scrapes);
@@ -136,7 +136,7 @@ impl History {
 fn expire(lags: &mut LagSeries, time_ms: i64) {
     let limit = MAX_SAMPLES.min(MAX_LAG_POINTS / lags.len().max(1));
     lags.retain(|_, samples| {
-        samples.retain(|it| it.time_ms > time_ms - RETENTION_MS);
+        samples.retain(|sample| sample.time_ms > time_ms - RETENTION_MS);
         samples.drain(..samples.len().saturating_sub(limit));
         !samples.is_empty()
     });
@@ -201,7 +201,9 @@ fn label(mut labels: &str, wanted: &str) -> Option<String> {
         loop {
             value.push(match chars.next()? {
                 '"' => break,
-                '\\' => chars.next().map(|it| if it == 'n' { '\n' } else { it })?,
+                '\\' => chars
+                    .next()
+                    .map(|escaped| if escaped == 'n' { '\n' } else { escaped })?,
                 other => other,
             });
         }

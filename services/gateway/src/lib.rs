@@ -43,7 +43,7 @@ struct Gateway {
     sessions: auth::Sessions,
     cookies: auth::CookieCipher,
     outbound: http::Outbound,
-    consumers: v2::Instances,
+    consumers: v2::ConsumerInstances,
     registry: Option<Arc<registry::Registry>>,
     history: Mutex<history::History>,
     metrics: metrics::Metrics,

@@ -100,7 +100,10 @@ pub(crate) fn scrape(gateway: &Gateway) -> String {
         (&metrics.scrape_errors, gateway.history.lock().errors.len()),
         (&metrics.registry_ready, state.is_some().into()),
         (&metrics.registry_writer, is_writer.into()),
-        (&metrics.schema_versions, state.map_or(0, |it| it.count())),
+        (
+            &metrics.schema_versions,
+            state.map_or(0, |state| state.count()),
+        ),
     ] {
         gauge.set(value as i64);
     }

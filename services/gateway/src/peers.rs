@@ -33,7 +33,10 @@ pub fn router() -> Router<Arc<Gateway>> {
 
 async fn claims(State(gateway): State<Arc<Gateway>>, path: PathParams) -> StatusCode {
     let is_claimed = match path.text("resource") {
-        REGISTRY_WRITER => gateway.registry.as_ref().is_some_and(|it| it.is_writer()),
+        REGISTRY_WRITER => gateway
+            .registry
+            .as_ref()
+            .is_some_and(|registry| registry.is_writer()),
         key => gateway.consumers.contains(key),
     };
     match is_claimed {

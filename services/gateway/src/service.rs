@@ -31,7 +31,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         sessions: auth::Sessions::default(),
         cookies: auth::CookieCipher::new(config.session_secret.as_ref())?,
         outbound: Outbound::new(&config.tls)?,
-        consumers: v2::Instances::default(),
+        consumers: v2::ConsumerInstances::default(),
         registry: config.store.take().map(registry::Registry::start),
         history: Default::default(),
         metrics: Default::default(),
@@ -99,7 +99,7 @@ fn probes() -> Router<Arc<Gateway>> {
     let ready = async |State(gateway): State<Arc<Gateway>>| match gateway
         .registry
         .as_ref()
-        .map(|it| it.local_state())
+        .map(|registry| registry.local_state())
     {
         Some(Err(error)) => (error.status(), format!("{error}\n")),
         _ => (axum::http::StatusCode::OK, "ready\n".to_owned()),

@@ -158,7 +158,7 @@ async fn describe(caller: Caller) -> Result<Json<Overview>> {
         }
     }
     let brokers = cluster.brokers.into_iter().map(|broker| {
-        let mut nodes = balancer.iter().flat_map(|it| &it.nodes);
+        let mut nodes = balancer.iter().flat_map(|balancer| &balancer.nodes);
         let (replicas, leaders) = counts.remove(&broker.id).unwrap_or_default();
         BrokerSummary {
             state: match nodes
@@ -171,7 +171,7 @@ async fn describe(caller: Caller) -> Result<Json<Overview>> {
             },
             disks: dirs
                 .remove(&broker.id)
-                .map(|it| it.into_iter().map(disk).collect()),
+                .map(|dirs| dirs.into_iter().map(disk).collect()),
             id: broker.id,
             host: broker.host,
             port: broker.port,
@@ -195,7 +195,7 @@ async fn describe(caller: Caller) -> Result<Json<Overview>> {
 
 fn disk(dir: LogDir) -> Disk {
     Disk {
-        size_bytes: dir.replicas.iter().map(|it| it.size_bytes).sum(),
+        size_bytes: dir.replicas.iter().map(|replica| replica.size_bytes).sum(),
         error: (!dir.error.is_none()).then(|| dir.error.message()),
         path: dir.path,
         total_bytes: dir.total_bytes,
@@ -215,7 +215,7 @@ async fn describe_rebalancing(
         adding: reassignment.adding,
         removing: reassignment.removing,
     });
-    let nodes = balancer.iter().flat_map(|it| &it.nodes);
+    let nodes = balancer.iter().flat_map(|balancer| &balancer.nodes);
     let drains = nodes
         .filter(|node| node.state == BrokerState::Draining)
         .map(|node| Drain {
@@ -225,7 +225,7 @@ async fn describe_rebalancing(
             blocker: node.blocker.clone(),
         });
     Ok(Rebalancing {
-        is_enabled: balancer.map(|it| it.is_enabled),
+        is_enabled: balancer.map(|balancer| balancer.is_enabled),
         moves: moves.take(MAX_LISTED_MOVES).collect(),
         total_moves,
         drains: drains.collect(),

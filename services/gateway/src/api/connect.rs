@@ -106,7 +106,7 @@ async fn clusters(caller: &Caller, operation: AclOperation) -> Result<Vec<Connec
             url: url.trim().trim_end_matches('/').to_owned(),
             username: setting("username"),
             password: setting("password"),
-            is_read_only: setting("read.only").is_some_and(|it| it.trim() != "false"),
+            is_read_only: setting("read.only").is_some_and(|flag| flag.trim() != "false"),
         })
     });
     Ok(clusters.collect())

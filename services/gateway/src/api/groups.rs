@@ -1,7 +1,7 @@
 //! Consumer groups: members, lag over time, and resetting offsets.
 
 use super::PartitionRef;
-use crate::auth::{Caller, Reader};
+use crate::auth::{Caller, ReadOnlyCaller};
 use crate::error::{ApiError, Result};
 use crate::groups::{PartitionLag, find_group, lags, total_lag};
 use crate::history::LagSample;
@@ -149,12 +149,12 @@ async fn list(caller: Caller) -> Result<Json<Vec<GroupSummary>>> {
 async fn describe(caller: Caller, path: PathParams) -> Result<Json<GroupDetails>> {
     let group = find_group(caller.kafka(), path.text("group")).await?;
     let lags = lags(caller.kafka(), &group).await?;
-    let offsets = Vec::from_iter(lags.iter().map(|it| OffsetDetails {
-        partition: PartitionRef::from(&it.partition),
-        committed: it.committed,
-        end_offset: it.end_offset,
-        lag: it.lag(),
-        member_id: it.member.map(|member| member.id.clone()),
+    let offsets = Vec::from_iter(lags.iter().map(|entry| OffsetDetails {
+        partition: PartitionRef::from(&entry.partition),
+        committed: entry.committed,
+        end_offset: entry.end_offset,
+        lag: entry.lag(),
+        member_id: entry.member.map(|member| member.id.clone()),
     }));
     let members = group.members.into_iter().map(|member| MemberDetails {
         assignment: member.assignment.iter().map(PartitionRef::from).collect(),
@@ -165,7 +165,7 @@ async fn describe(caller: Caller, path: PathParams) -> Result<Json<GroupDetails>
     });
     Ok(Json(GroupDetails {
         members: members.collect(),
-        lag: offsets.iter().filter_map(|it| it.lag).sum(),
+        lag: offsets.iter().filter_map(|offset| offset.lag).sum(),
         offsets,
         name: group.name,
         state: group.state.name(),
@@ -189,7 +189,7 @@ async fn lag_history(caller: Caller, path: PathParams) -> Result<Json<LagHistory
     // The brokers' metric covers only the partitions that have a replica on the coordinator.
     let is_metric_complete = lags.iter().all(|PartitionLag { partition: tp, .. }| {
         let partition = metadata.partition(&tp.topic, tp.partition);
-        partition.is_some_and(|it| it.replicas.contains(&group.coordinator.broker))
+        partition.is_some_and(|partition| partition.replicas.contains(&group.coordinator.broker))
     });
     let mut history = caller.gateway.history.lock();
     let lag = lags.iter().filter_map(PartitionLag::lag).sum();
@@ -203,7 +203,7 @@ async fn lag_history(caller: Caller, path: PathParams) -> Result<Json<LagHistory
 }
 
 async fn reset(
-    Reader(caller): Reader,
+    ReadOnlyCaller(caller): ReadOnlyCaller,
     path: PathParams,
     Body(request): Body<ResetRequest>,
 ) -> Result<Json<Vec<OffsetChange>>> {
@@ -225,7 +225,7 @@ async fn reset(
     }
     let changes = targets.iter().map(|(tp, target)| OffsetChange {
         partition: PartitionRef::from(tp),
-        current: committed.get(tp).map(|it| it.offset),
+        current: committed.get(tp).map(|current| current.offset),
         target: target.offset,
     });
     Ok(Json(changes.collect()))
@@ -242,7 +242,13 @@ impl ResetRequest {
             };
         };
         let topic = find_topic(kafka, name).await?;
-        let all = || topic.partitions.iter().map(|it| it.id).collect();
+        let all = || {
+            topic
+                .partitions
+                .iter()
+                .map(|partition| partition.id)
+                .collect()
+        };
         let ids = self.partitions.clone().unwrap_or_else(all).into_iter();
         ids.map(|id| find_partition(&topic, id).map(|_| TopicPartition::new(&**name, id)))
             .collect()
@@ -276,7 +282,10 @@ impl ResetRequest {
                 ResetTarget::Earliest => first,
                 ResetTarget::Latest => end,
                 ResetTarget::Offset => value,
-                ResetTarget::Timestamp => *at_time.get(&tp).filter(|it| **it >= 0).unwrap_or(&end),
+                ResetTarget::Timestamp => *at_time
+                    .get(&tp)
+                    .filter(|offset| **offset >= 0)
+                    .unwrap_or(&end),
                 ResetTarget::Shift => committed.get(&tp)?.offset.saturating_add(value),
             };
             Some((tp, CommittedOffset::at(target.max(first).min(end))))

@@ -3,7 +3,7 @@
 use crate::auth::Caller;
 use crate::error::Result;
 use crate::http::{Input, Operation, Output, PathParams, Query, Routes};
-use crate::records::{Progress, Purpose, RecordView, Scan, ScanQuery};
+use crate::records::{Progress, RecordView, Scan, ScanKind, ScanQuery};
 use axum::Json;
 use axum::http::HeaderMap;
 use axum::response::sse::{Event, Sse};
@@ -32,16 +32,16 @@ struct RecordPage {
     progress: Progress,
 }
 
-struct Events(BoxStream<'static, Result<Event, axum::Error>>);
+struct EventStream(BoxStream<'static, Result<Event, axum::Error>>);
 
-impl IntoResponse for Events {
+impl IntoResponse for EventStream {
     fn into_response(self) -> Response {
         // nginx would otherwise hold events back.
         ([("x-accel-buffering", "no")], Sse::new(self.0)).into_response()
     }
 }
 
-impl Output for Events {
+impl Output for EventStream {
     fn describe(operation: &mut Operation) {
         operation.response::<String>("200", &["text/event-stream"]);
     }
@@ -54,7 +54,7 @@ async fn read(
     path: PathParams,
     Query(query): Query<ScanQuery>,
 ) -> Result<Json<RecordPage>> {
-    let mut scan = Scan::open(caller, path.text("topic"), &query, Purpose::Read).await?;
+    let mut scan = Scan::open(caller, path.text("topic"), &query, ScanKind::Read).await?;
     let mut records = Vec::new();
     while !scan.is_done() {
         records.extend(scan.step().await?);
@@ -67,8 +67,8 @@ async fn search(
     caller: Caller,
     path: PathParams,
     Query(query): Query<ScanQuery>,
-) -> Result<Events> {
-    open_stream(caller, path.text("topic"), &query, Purpose::Search).await
+) -> Result<EventStream> {
+    open_stream(caller, path.text("topic"), &query, ScanKind::Search).await
 }
 
 async fn tail(
@@ -76,10 +76,10 @@ async fn tail(
     path: PathParams,
     headers: HeaderMap,
     Query(mut query): Query<ScanQuery>,
-) -> Result<Events> {
-    let last_id = headers.get("last-event-id").and_then(|it| it.to_str().ok());
+) -> Result<EventStream> {
+    let last_id = headers.get("last-event-id").and_then(|id| id.to_str().ok());
     query.cursor = last_id.map(str::to_owned).or(query.cursor);
-    open_stream(caller, path.text("topic"), &query, Purpose::Tail).await
+    open_stream(caller, path.text("topic"), &query, ScanKind::Tail).await
 }
 
 /// The scan runs only while the client reads, and ends when the client disconnects.
@@ -87,10 +87,10 @@ async fn open_stream(
     caller: Caller,
     topic: &str,
     query: &ScanQuery,
-    purpose: Purpose,
-) -> Result<Events> {
+    kind: ScanKind,
+) -> Result<EventStream> {
     let stop = caller.gateway.stop.clone();
-    let scan = Scan::open(caller, topic, query, purpose).await?;
+    let scan = Scan::open(caller, topic, query, kind).await?;
     let first = progress_event(&scan);
     let steps = stream::unfold(Some((scan, Instant::now())), move |state| async move {
         let (mut scan, mut reported_at) = state?;
@@ -99,10 +99,10 @@ async fn open_stream(
             Err(error) => return Some((vec![event("error", &error.body())], None)),
         };
         let mut events = Vec::from_iter(records.iter().map(|record| event("record", record)));
-        let interval = match purpose {
+        let interval = match kind {
             // A client that resumes from the last id then gets few records twice.
-            Purpose::Tail if !records.is_empty() => Duration::ZERO,
-            Purpose::Tail => IDLE_PROGRESS_INTERVAL,
+            ScanKind::Tail if !records.is_empty() => Duration::ZERO,
+            ScanKind::Tail => IDLE_PROGRESS_INTERVAL,
             _ => PROGRESS_INTERVAL,
         };
         if scan.is_done() || reported_at.elapsed() >= interval {
@@ -112,7 +112,9 @@ async fn open_stream(
         Some((events, (!scan.is_done()).then_some((scan, reported_at))))
     });
     let events = stream::iter([first]).chain(steps.flat_map(stream::iter));
-    Ok(Events(events.take_until(stop.cancelled_owned()).boxed()))
+    Ok(EventStream(
+        events.take_until(stop.cancelled_owned()).boxed(),
+    ))
 }
 
 fn event(name: &str, data: &impl Serialize) -> Result<Event, axum::Error> {

@@ -159,7 +159,7 @@ async fn list_quotas(caller: Caller) -> Result<Json<Vec<Quotas>>> {
 async fn set_quotas(caller: Caller, Body(request): Body<Quotas>) -> Result<NoContent> {
     let entity = request.entity.into_iter();
     let entity = entity
-        .map(|(kind, name)| (kind, name.map(|it| it.0)))
+        .map(|(kind, name)| (kind, name.map(|name| name.0)))
         .collect();
     let changes = Vec::from_iter(request.values.into_iter().map(|(name, value)| match value {
         Some(value) => QuotaChange::Set(name, value),

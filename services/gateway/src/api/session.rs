@@ -1,7 +1,7 @@
 //! Logging in to the console with a password, and logging out.
 
 use crate::Gateway;
-use crate::auth::{Credentials, Login, Reader};
+use crate::auth::{Credentials, Login, ReadOnlyCaller};
 use crate::error::{ApiError, Result};
 use crate::http::{
     Input, NoContent, Operation, RequestContext, Routes, parse_json, read_body, require_json,
@@ -45,7 +45,7 @@ struct PasswordLogin {
     password: String,
 }
 
-impl Input for Result<Reader> {}
+impl Input for Result<ReadOnlyCaller> {}
 impl Input for Extension<Arc<RequestContext>> {}
 
 impl Input for PasswordLogin {
@@ -65,11 +65,11 @@ impl FromRequest<Arc<Gateway>> for PasswordLogin {
 
 async fn describe(
     State(gateway): State<Arc<Gateway>>,
-    caller: Result<Reader>,
+    caller: Result<ReadOnlyCaller>,
 ) -> Result<Json<SessionInfo>> {
     let config = &gateway.config;
     let session = match caller {
-        Ok(Reader(caller)) => Some(caller.session),
+        Ok(ReadOnlyCaller(caller)) => Some(caller.session),
         // During an outage, a user who is logged in should not be asked for a password.
         Err(error) if config.requires_login && error.status() != StatusCode::UNAUTHORIZED => {
             return Err(error);

@@ -68,10 +68,13 @@ async fn list(caller: Caller) -> Result<Json<Vec<TopicSummary>>> {
     let summaries = topics?.into_iter().map(|topic| TopicSummary {
         is_internal: topic.is_internal,
         partitions: topic.partitions.len(),
-        replication_factor: topic.partitions.first().map_or(0, |it| it.replicas.len()),
+        replication_factor: topic
+            .partitions
+            .first()
+            .map_or(0, |first| first.replicas.len()),
         under_replicated: topic.partitions.iter().filter(is_under_replicated).count(),
         offline: topic.partitions.iter().filter(is_offline).count(),
-        size_bytes: sizes.get(&*topic.name).map(|it| it.values().sum()),
+        size_bytes: sizes.get(&*topic.name).map(|sizes| sizes.values().sum()),
         name: topic.name,
     });
     Ok(Json(summaries.collect()))
@@ -80,8 +83,11 @@ async fn list(caller: Caller) -> Result<Json<Vec<TopicSummary>>> {
 async fn describe(caller: Caller, path: PathParams) -> Result<Json<TopicDetails>> {
     let topic = find_topic(caller.kafka(), path.text("topic")).await?;
     let name = |id| TopicPartition::new(&*topic.name, id);
-    let online = topic.partitions.iter().filter(|it| !is_offline(it));
-    let online = Vec::from_iter(online.map(|it| name(it.id)));
+    let online = topic
+        .partitions
+        .iter()
+        .filter(|partition| !is_offline(partition));
+    let online = Vec::from_iter(online.map(|partition| name(partition.id)));
     let list = |spec| list_offsets(caller.kafka(), &online, spec, Isolation::ReadUncommitted);
     let (starts, ends, sizes) = tokio::join!(
         list(OffsetSpec::Earliest),

@@ -39,11 +39,11 @@ async fn list(caller: Caller) -> Result<Json<Vec<TransactionSummary>>> {
         .kafka()
         .list_transactions(&TransactionFilter::default())
         .await?;
-    let summaries = listed.into_iter().map(|it| TransactionSummary {
-        id: it.transactional_id,
-        state: it.state,
-        coordinator: it.coordinator,
-        producer_id: it.producer_id,
+    let summaries = listed.into_iter().map(|transaction| TransactionSummary {
+        id: transaction.transactional_id,
+        state: transaction.state,
+        coordinator: transaction.coordinator,
+        producer_id: transaction.producer_id,
     });
     Ok(Json(summaries.collect()))
 }

@@ -32,7 +32,7 @@ pub struct Caller {
 }
 
 /// The caller of a request that changes nothing, whatever its method.
-pub struct Reader(pub Caller);
+pub struct ReadOnlyCaller(pub Caller);
 
 impl Caller {
     pub fn kafka(&self) -> &Client {
@@ -78,13 +78,13 @@ impl Caller {
 }
 
 impl Input for Caller {}
-impl Input for Reader {}
+impl Input for ReadOnlyCaller {}
 
 impl FromRequestParts<Arc<Gateway>> for Caller {
     type Rejection = ApiError;
 
     async fn from_request_parts(parts: &mut Parts, gateway: &Arc<Gateway>) -> Result<Caller> {
-        let Reader(caller) = Reader::from_request_parts(parts, gateway).await?;
+        let ReadOnlyCaller(caller) = ReadOnlyCaller::from_request_parts(parts, gateway).await?;
         if !parts.method.is_safe() {
             caller.check_writable()?;
         }
@@ -92,10 +92,13 @@ impl FromRequestParts<Arc<Gateway>> for Caller {
     }
 }
 
-impl FromRequestParts<Arc<Gateway>> for Reader {
+impl FromRequestParts<Arc<Gateway>> for ReadOnlyCaller {
     type Rejection = ApiError;
 
-    async fn from_request_parts(parts: &mut Parts, gateway: &Arc<Gateway>) -> Result<Reader> {
+    async fn from_request_parts(
+        parts: &mut Parts,
+        gateway: &Arc<Gateway>,
+    ) -> Result<ReadOnlyCaller> {
         let (config, context) = (&gateway.config, RequestContext::of(&parts.extensions)?);
         let mut is_console = parts.headers.contains_key(CONSOLE_HEADER);
         let credentials = if !config.requires_login {
@@ -111,7 +114,7 @@ impl FromRequestParts<Arc<Gateway>> for Reader {
             let message = "authentication is required; use HTTP Basic or a bearer token";
             return Err(ApiError::Unauthenticated(message.into()));
         };
-        Ok(Reader(Caller {
+        Ok(ReadOnlyCaller(Caller {
             gateway: gateway.clone(),
             session: gateway.sessions.open(config, credentials).await?,
             context,

@@ -33,7 +33,7 @@ const MAX_RETURN_PATH_BYTES: usize = 2000;
 
 /// A login in progress. Its cookie ties the provider's response to the browser that started it.
 #[derive(Serialize, Deserialize)]
-struct Attempt {
+struct LoginAttempt {
     state: String,
     verifier: String,
     redirect_url: String,
@@ -41,7 +41,7 @@ struct Attempt {
 }
 
 #[derive(Deserialize)]
-struct Provider {
+struct ProviderEndpoints {
     authorization_endpoint: String,
     token_endpoint: String,
 }
@@ -82,7 +82,7 @@ async fn login(
 ) -> Result<Redirect> {
     let oidc = settings(&gateway)?;
     let own_url = || format!("{}/api/oidc/callback", context.base_url);
-    let attempt = Attempt {
+    let attempt = LoginAttempt {
         state: random_text()?,
         verifier: random_text()?,
         redirect_url: oidc.redirect_url.clone().unwrap_or_else(own_url),
@@ -110,7 +110,7 @@ fn console_path(path: &str) -> String {
 async fn authorization_url(
     gateway: &Gateway,
     oidc: &OidcConfig,
-    attempt: &Attempt,
+    attempt: &LoginAttempt,
 ) -> anyhow::Result<String> {
     let challenge = ring::digest::digest(&ring::digest::SHA256, attempt.verifier.as_bytes());
     let parameters = [
@@ -134,7 +134,7 @@ async fn callback(
 ) -> Result<Redirect> {
     let oidc = settings(&gateway)?;
     let attempt = cookie::find(&headers, ATTEMPT_COOKIE)
-        .and_then(|text| gateway.cookies.open::<Attempt>(ATTEMPT_COOKIE, text))
+        .and_then(|text| gateway.cookies.open::<LoginAttempt>(ATTEMPT_COOKIE, text))
         .filter(|attempt| Some(&attempt.state) == query.state.as_ref());
     context.set_cookie(format!("{ATTEMPT_COOKIE}=; Max-Age=0"));
     let finish = async {
@@ -195,7 +195,7 @@ pub async fn refresh_if_due(
     login
 }
 
-async fn discover(gateway: &Gateway, oidc: &OidcConfig) -> anyhow::Result<Provider> {
+async fn discover(gateway: &Gateway, oidc: &OidcConfig) -> anyhow::Result<ProviderEndpoints> {
     let url = format!("{}/.well-known/openid-configuration", oidc.issuer);
     let provider = fetch(gateway.outbound.client.get(url)).await;
     provider.context("cannot read the provider's configuration")

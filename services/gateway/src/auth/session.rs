@@ -40,12 +40,12 @@ const PERMISSION_LIFETIME: Duration = Duration::from_secs(5);
 const MAX_CACHED_PERMISSIONS: usize = 1000;
 
 pub struct Sessions {
-    slots: Mutex<HashMap<String, (Instant, Arc<Slot>)>>,
+    slots: Mutex<HashMap<String, (Instant, Arc<SessionSlot>)>>,
     logins: Semaphore,
 }
 
 /// A session and the time of its next login. It is locked during that login.
-type Slot = tokio::sync::Mutex<Option<(Arc<Session>, Instant)>>;
+type SessionSlot = tokio::sync::Mutex<Option<(Arc<Session>, Instant)>>;
 
 pub struct Session {
     pub credentials: Credentials,
@@ -102,11 +102,11 @@ impl Sessions {
         opened.await.unwrap_or_else(|_| Err(timed_out()))
     }
 
-    fn slot(&self, fingerprint: String) -> Arc<Slot> {
+    fn slot(&self, fingerprint: String) -> Arc<SessionSlot> {
         let mut slots = self.slots.lock();
         if slots.len() >= MAX_SESSIONS && !slots.contains_key(&fingerprint) {
             // Slots without a session go first, so that failed logins do not close valid sessions.
-            let has_session = |slot: &Slot| slot.try_lock().is_ok_and(|slot| slot.is_some());
+            let has_session = |slot: &SessionSlot| slot.try_lock().is_ok_and(|slot| slot.is_some());
             let evicted = slots
                 .iter()
                 .min_by_key(|(_, (at, slot))| (has_session(slot), *at));
@@ -137,7 +137,7 @@ impl Sessions {
             logged_in_at: Instant::now(),
             expires_at_ms: credentials.expires_at_ms(),
             credentials,
-            producer: previous.map(|it| it.producer.clone()).unwrap_or_default(),
+            producer: previous.map(|old| old.producer.clone()).unwrap_or_default(),
             idle_fetch_clients: Mutex::default(),
             permissions: Mutex::default(),
         })
@@ -210,7 +210,7 @@ impl Session {
         if self
             .cached(None)
             .flatten()
-            .is_some_and(|it| it.contains(operation))
+            .is_some_and(|allowed| allowed.contains(operation))
         {
             return Ok(true);
         }

@@ -204,7 +204,10 @@ mod tests {
 
     fn error(text: &str) -> String {
         let result = Config::new(&Properties::parse(text));
-        result.err().map(|it| format!("{it:#}")).unwrap_or_default()
+        result
+            .err()
+            .map(|error| format!("{error:#}"))
+            .unwrap_or_default()
     }
 
     #[test]

@@ -124,8 +124,10 @@ impl<T: DeserializeOwned> FromRequest<Arc<Gateway>> for Body<T> {
 
 /// Rejects the content types that an HTML form can send, among others.
 pub fn require_json(headers: &HeaderMap) -> Result<()> {
-    let content_type = headers.get(CONTENT_TYPE).and_then(|it| it.to_str().ok());
-    let media_type = content_type.and_then(|it| it.split(';').next());
+    let content_type = headers
+        .get(CONTENT_TYPE)
+        .and_then(|value| value.to_str().ok());
+    let media_type = content_type.and_then(|text| text.split(';').next());
     let media_type = media_type.unwrap_or_default().trim().to_ascii_lowercase();
     let is_json = matches!(
         &*media_type,

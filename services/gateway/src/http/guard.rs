@@ -27,7 +27,7 @@ const CONTENT_SECURITY_POLICY: &str = "default-src 'self'; img-src 'self' data:;
     frame-ancestors 'none'; base-uri 'none'; form-action 'self'; object-src 'none'";
 
 #[derive(Clone, Copy)]
-pub struct Site {
+pub struct ListenerInfo {
     pub is_https: bool,
     pub is_loopback: bool,
 }
@@ -56,18 +56,22 @@ impl RequestContext {
     }
 }
 
-pub fn protect(router: Router<Arc<Gateway>>, gateway: &Arc<Gateway>, site: Site) -> Router {
+pub fn protect(
+    router: Router<Arc<Gateway>>,
+    gateway: &Arc<Gateway>,
+    listener: ListenerInfo,
+) -> Router {
     router
         .fallback(async || ApiError::NotFound("no such resource; see /openapi.json".into()))
         .method_not_allowed_fallback(async || {
             ApiError::MethodNotAllowed("the method is not allowed here".into())
         })
-        .layer(from_fn_with_state((gateway.clone(), site), handle))
+        .layer(from_fn_with_state((gateway.clone(), listener), handle))
         .with_state(gateway.clone())
 }
 
 async fn handle(
-    State((gateway, site)): State<(Arc<Gateway>, Site)>,
+    State((gateway, listener)): State<(Arc<Gateway>, ListenerInfo)>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -75,12 +79,12 @@ async fn handle(
     let route = request.extensions().get::<MatchedPath>().cloned();
     let is_console = request.headers().contains_key(CONSOLE_HEADER);
     let context = Arc::new(RequestContext {
-        base_url: base_url(request.headers(), site),
+        base_url: base_url(request.headers(), listener),
         body_memory: OnceLock::new(),
         cookies: Mutex::default(),
     });
     request.extensions_mut().insert(context.clone());
-    let checked = check_host(request.headers(), &gateway.config, site)
+    let checked = check_host(request.headers(), &gateway.config, listener)
         .and_then(|()| check_origin(&method, request.uri(), request.headers()));
     let mut response = match checked {
         Ok(()) => next.run(request).await,
@@ -104,7 +108,7 @@ async fn handle(
         headers.insert(header::WWW_AUTHENTICATE, challenge);
     }
     let cookies = std::mem::take(&mut *context.cookies.lock());
-    for cookie in cookies.into_iter().filter_map(|it| it.try_into().ok()) {
+    for cookie in cookies.into_iter().filter_map(|text| text.try_into().ok()) {
         headers.append(header::SET_COOKIE, cookie);
     }
     let is_known = ["GET", "POST", "PUT", "PATCH", "DELETE"].contains(&method.as_str());
@@ -127,22 +131,22 @@ fn public_host(headers: &HeaderMap) -> &str {
     host.unwrap_or("localhost")
 }
 
-fn base_url(headers: &HeaderMap, site: Site) -> String {
-    let is_https = site.is_https || text(headers, "x-forwarded-proto") == Some("https");
+fn base_url(headers: &HeaderMap, listener: ListenerInfo) -> String {
+    let is_https = listener.is_https || text(headers, "x-forwarded-proto") == Some("https");
     let scheme = if is_https { "https" } else { "http" };
     format!("{scheme}://{}", public_host(headers))
 }
 
-fn check_host(headers: &HeaderMap, config: &Config, site: Site) -> Result<()> {
+fn check_host(headers: &HeaderMap, config: &Config, listener: ListenerInfo) -> Result<()> {
     let host = headers.get(header::HOST);
-    let host = host.map_or("localhost", |it| it.to_str().unwrap_or_default());
+    let host = host.map_or("localhost", |value| value.to_str().unwrap_or_default());
     let name = match host.rsplit_once(':') {
         Some((name, port)) if !port.ends_with(']') => name,
         _ => host,
     };
     let is_named = |other: &str| other == "*" || other.eq_ignore_ascii_case(name);
     // Rebinding needs a name that the attacker controls, so addresses are always safe.
-    let is_allowed = (config.allowed_hosts.is_empty() && !site.is_loopback)
+    let is_allowed = (config.allowed_hosts.is_empty() && !listener.is_loopback)
         || is_named("localhost")
         || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
         || config.allowed_hosts.iter().any(|other| is_named(other))
@@ -161,7 +165,7 @@ fn check_origin(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<()> {
         (Some(site), _) => matches!(site, "same-origin" | "none"),
         // Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost.
         (None, Some(origin)) => {
-            let origin = origin.to_str().ok().and_then(|it| it.split_once("://"));
+            let origin = origin.to_str().ok().and_then(|url| url.split_once("://"));
             let host = origin.and_then(|(_, rest)| rest.split('/').next());
             host.is_some_and(|host| host.eq_ignore_ascii_case(public_host(headers)))
         }

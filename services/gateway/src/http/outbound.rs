@@ -59,7 +59,9 @@ impl Outbound {
         addresses.dedup();
         // A dual-stack server has two addresses, and must be counted once.
         let is_ipv4 = addresses.first().is_some_and(SocketAddr::is_ipv4);
-        let servers = addresses.iter().filter(|it| it.is_ipv4() == is_ipv4);
+        let servers = addresses
+            .iter()
+            .filter(|address| address.is_ipv4() == is_ipv4);
         let mut pinned = self.pinned.lock();
         if pinned.len() > MAX_CLIENTS {
             pinned.clear();

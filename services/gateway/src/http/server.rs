@@ -1,6 +1,6 @@
 //! Accepts connections, with or without TLS.
 
-use super::guard::{self, Site};
+use super::guard::{self, ListenerInfo};
 use crate::Gateway;
 use anyhow::{Context as _, bail};
 use axum::Router;
@@ -58,7 +58,7 @@ pub fn load_certificates(gateway: &Gateway) -> anyhow::Result<Option<Arc<Certifi
 pub struct Listener {
     sockets: Vec<TcpListener>,
     certificates: Option<Arc<Certificates>>,
-    site: Site,
+    info: ListenerInfo,
 }
 
 impl Listener {
@@ -91,15 +91,15 @@ impl Listener {
         Ok(Listener {
             sockets,
             certificates: certificates.filter(|_| is_https).cloned(),
-            site: Site {
+            info: ListenerInfo {
                 is_https,
-                is_loopback: addresses.iter().all(|it| it.ip().is_loopback()),
+                is_loopback: addresses.iter().all(|address| address.ip().is_loopback()),
             },
         })
     }
 
     pub fn spawn(self, gateway: &Arc<Gateway>, router: Router<Arc<Gateway>>, tasks: &TaskTracker) {
-        let router = guard::protect(router, gateway, self.site);
+        let router = guard::protect(router, gateway, self.info);
         for socket in self.sockets {
             let server = Server {
                 router: router.clone(),

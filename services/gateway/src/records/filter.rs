@@ -93,7 +93,7 @@ impl Filter {
     pub fn matches(&self, record: &ConsumerRecord, schemas: Option<&Registry>) -> bool {
         if let Some(header) = &self.header
             && !(record.headers.iter())
-                .any(|(name, it)| header.matches_header(&name, it.as_deref()))
+                .any(|(name, value)| header.matches_header(&name, value.as_deref()))
         {
             return false;
         }
@@ -111,7 +111,10 @@ impl Filter {
         self.value
             .as_ref()
             .is_none_or(|text| text.find(&value).is_some())
-            && self.field.as_ref().is_none_or(|it| it.matches_json(&value))
+            && self
+                .field
+                .as_ref()
+                .is_none_or(|field| field.matches_json(&value))
     }
 }
 

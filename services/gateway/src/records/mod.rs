@@ -8,7 +8,7 @@ mod start;
 
 pub use payload::{Encoding, RecordView};
 pub use produce::{Destination, Encoder, SchemaChoice};
-pub use scan::{Progress, Purpose, Scan};
+pub use scan::{Progress, Scan, ScanKind};
 pub use start::ScanQuery;
 
 use crate::error::{ApiError, Result};
@@ -49,9 +49,9 @@ pub async fn list_offsets(
     spec: OffsetSpec,
     isolation: Isolation,
 ) -> Result<BTreeMap<TopicPartition, Result<i64>>> {
-    let requested = Vec::from_iter(partitions.iter().map(|it| (it.clone(), spec)));
+    let requested = Vec::from_iter(partitions.iter().map(|tp| (tp.clone(), spec)));
     let found = kafka.list_offsets(&requested, isolation).await?.into_iter();
-    let found = found.map(|(tp, found)| (tp, found.map(|it| it.offset).map_err(Into::into)));
+    let found = found.map(|(tp, found)| (tp, found.map(|found| found.offset).map_err(Into::into)));
     Ok(found.collect())
 }
 

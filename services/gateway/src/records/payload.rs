@@ -78,11 +78,13 @@ impl RecordView {
 
     /// The approximate size in JSON.
     pub fn size_bytes(&self) -> usize {
-        let size = |payload: &Option<Payload>| payload.as_ref().map_or(0, |it| it.data.len()) + 64;
+        let size = |payload: &Option<Payload>| {
+            payload.as_ref().map_or(0, |payload| payload.data.len()) + 64
+        };
         let headers = self
             .headers
             .iter()
-            .map(|it| it.name.len() + size(&it.value));
+            .map(|header| header.name.len() + size(&header.value));
         size(&self.key) + size(&self.value) + headers.sum::<usize>()
     }
 }

@@ -27,7 +27,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_RESULT_BYTES: usize = 16 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum Purpose {
+pub enum ScanKind {
     Read,
     Search,
     Tail,
@@ -60,7 +60,7 @@ pub struct Scan {
     caller: Caller,
     client: Client,
     consumer: Consumer,
-    purpose: Purpose,
+    kind: ScanKind,
     filter: Filter,
     encoding: Encoding,
     limit: usize,
@@ -80,10 +80,9 @@ impl Scan {
         caller: Caller,
         topic: &str,
         query: &ScanQuery,
-        purpose: Purpose,
+        kind: ScanKind,
     ) -> Result<Scan> {
-        let (limit, filter, is_tail) =
-            (query.limit()?, Filter::new(query), purpose == Purpose::Tail);
+        let (limit, filter, is_tail) = (query.limit()?, Filter::new(query), kind == ScanKind::Tail);
         let topic = find_topic(caller.kafka(), topic).await?;
         let read = millrace_client::admin::AclOperation::Read;
         if caller.session.may_on_topic(&topic.name, read).await? == Some(false) {
@@ -119,16 +118,16 @@ impl Scan {
             .filter(|(_, range)| is_tail || !range.is_empty());
         consumer.assign(
             open.clone()
-                .map(|(tp, it)| (tp.clone(), StartPosition::Offset(it.start))),
+                .map(|(tp, range)| (tp.clone(), StartPosition::Offset(range.start))),
         );
         let lengths = ranges.values().map(|range| range.end - range.start);
         Ok(Scan {
             ends: open
-                .map(|(tp, it)| (tp.clone(), if is_tail { i64::MAX } else { it.end }))
+                .map(|(tp, range)| (tp.clone(), if is_tail { i64::MAX } else { range.end }))
                 .collect(),
             positions: ranges
                 .iter()
-                .map(|(tp, it)| (tp.partition, it.start))
+                .map(|(tp, range)| (tp.partition, range.start))
                 .collect(),
             progress: Progress {
                 total_records: if is_tail { 0 } else { lengths.sum() },
@@ -143,7 +142,7 @@ impl Scan {
             caller,
             client,
             consumer,
-            purpose,
+            kind,
             filter,
         })
     }
@@ -176,7 +175,7 @@ impl Scan {
         self.progress.reason = self.reason();
         if self.is_done() {
             matches.extend(self.newest.take().unwrap_or_default().into_values());
-        } else if self.purpose != Purpose::Read && self.newest.is_none() {
+        } else if self.kind != ScanKind::Read && self.newest.is_none() {
             self.held_bytes = 0;
         }
         Ok(matches)
@@ -216,7 +215,9 @@ impl Scan {
             while newest.len() > self.limit
                 || (self.held_bytes > MAX_RESULT_BYTES && newest.len() > 1)
             {
-                self.held_bytes -= newest.pop_first().map_or(0, |(_, it)| it.size_bytes());
+                self.held_bytes -= newest
+                    .pop_first()
+                    .map_or(0, |(_, oldest)| oldest.size_bytes());
             }
             self.progress.matched_records = newest.len();
         }
@@ -238,9 +239,9 @@ impl Scan {
     }
 
     fn reason(&self) -> Option<Reason> {
-        let (config, is_read) = (&self.caller.gateway.config, self.purpose == Purpose::Read);
+        let (config, is_read) = (&self.caller.gateway.config, self.kind == ScanKind::Read);
         let elapsed = self.started_at.elapsed();
-        if self.purpose == Purpose::Tail {
+        if self.kind == ScanKind::Tail {
             None
         } else if self.ends.is_empty() {
             Some(Reason::End)
@@ -261,7 +262,7 @@ impl Scan {
 impl Drop for Scan {
     fn drop(&mut self) {
         // A tail leaves a long poll on its connections, which would delay the next scan.
-        if self.purpose != Purpose::Tail {
+        if self.kind != ScanKind::Tail {
             self.caller.session.return_fetch_client(self.client.clone());
         }
     }

@@ -104,7 +104,11 @@ impl ScanQuery {
         }
         let ids = match self.partition {
             Some(id) => vec![id],
-            None => topic.partitions.iter().map(|it| it.id).collect(),
+            None => topic
+                .partitions
+                .iter()
+                .map(|partition| partition.id)
+                .collect(),
         };
         let partition =
             |id| find_partition(topic, id).map(|_| TopicPartition::new(&*topic.name, id));

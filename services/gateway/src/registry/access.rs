@@ -102,7 +102,8 @@ pub async fn retain_readable<T>(
     let (topics, mut hidden) = (Vec::from_iter(topics), BTreeSet::new());
     for topics in topics.chunks(TOPICS_PER_REQUEST) {
         for (topic, result) in caller.kafka().authorized_topic_operations(topics).await? {
-            if result.is_err_and(|it| it.code() == Some(ErrorCode::TopicAuthorizationFailed)) {
+            if result.is_err_and(|error| error.code() == Some(ErrorCode::TopicAuthorizationFailed))
+            {
                 hidden.insert(topic);
             }
         }

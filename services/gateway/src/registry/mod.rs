@@ -23,7 +23,7 @@ pub use writer::execute_forwarded;
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use millrace_schema::Schema;
-use model::{Command, Compiler, Registration, State, VersionRef};
+use model::{Command, Registration, SchemaCache, State, VersionRef};
 use std::sync::Arc;
 use store::Store;
 use tokio::sync::Semaphore;
@@ -33,7 +33,7 @@ const MAX_CONCURRENT_ANALYSES: usize = 4;
 
 pub struct Registry {
     store: Arc<Store>,
-    compiler: Arc<Compiler>,
+    cache: Arc<SchemaCache>,
     writer: writer::Writer,
     analyses: Arc<Semaphore>,
 }
@@ -42,7 +42,7 @@ impl Registry {
     pub fn start(config: StoreConfig) -> Arc<Registry> {
         Arc::new(Registry {
             store: Store::start(config),
-            compiler: Arc::default(),
+            cache: Arc::default(),
             writer: writer::Writer::default(),
             analyses: Arc::new(Semaphore::new(MAX_CONCURRENT_ANALYSES)),
         })
@@ -88,27 +88,27 @@ impl Registry {
     pub fn local_schema(&self, id: i32) -> Option<Result<Arc<Schema>>> {
         let state = self.local_state().ok()?;
         let version = state.versions_of_id(id).next()?;
-        Some(self.compiler.stored(&state, version))
+        Some(self.cache.get_or_parse(&state, version))
     }
 
     pub async fn schema(&self, id: i32) -> Result<Arc<Schema>> {
         let state = self.state_with(id).await?;
-        self.compiler.stored(&state, state.by_id(id)?)
+        self.cache.get_or_parse(&state, state.by_id(id)?)
     }
 
     /// Runs CPU-bound work outside the runtime's threads.
     async fn analyze<T: Send + 'static>(
         &self,
         state: Arc<State>,
-        work: impl FnOnce(&State, &Compiler) -> Result<T> + Send + 'static,
+        work: impl FnOnce(&State, &SchemaCache) -> Result<T> + Send + 'static,
     ) -> Result<T> {
-        let (permit, compiler) = (
+        let (permit, cache) = (
             self.analyses.clone().acquire_owned().await,
-            self.compiler.clone(),
+            self.cache.clone(),
         );
         let work = move || {
             let _permit = permit;
-            work(&state, &compiler)
+            work(&state, &cache)
         };
         tokio::task::spawn_blocking(work).await?
     }
@@ -122,12 +122,12 @@ impl Registry {
     ) -> Result<(i32, i32)> {
         access::require_read(caller, subject).await?;
         let wanted = version
-            .filter(|it| *it != -1)
+            .filter(|number| *number != -1)
             .map_or(VersionRef::Latest, VersionRef::Number);
         self.read(|state| {
             state
                 .version(subject, wanted, false)
-                .map(|it| (it.id, it.version))
+                .map(|stored| (stored.id, stored.version))
         })
         .await
     }
@@ -137,8 +137,8 @@ impl Registry {
         let state = self.state_with(id).await?;
         let version = state
             .versions_of_id(id)
-            .find(|it| it.subject == subject)
-            .map(|it| it.version);
+            .find(|stored| stored.subject == subject)
+            .map(|stored| stored.version);
         let is_readable = crate::error::unless_denied(access::require_read(caller, subject).await)?;
         Ok(is_readable.and(version))
     }

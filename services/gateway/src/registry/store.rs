@@ -78,8 +78,11 @@ impl Store {
                 .await
                 .map_err(unavailable)?
                 .max(min_offset);
-            let has_reached =
-                |it: &Result<Snapshot, _>| it.as_ref().map_or(true, |it| it.next_offset >= end);
+            let has_reached = |latest: &Result<Snapshot, _>| {
+                latest
+                    .as_ref()
+                    .map_or(true, |snapshot| snapshot.next_offset >= end)
+            };
             let _ = self.snapshots.subscribe().wait_for(has_reached).await;
             self.state()
         });
@@ -186,10 +189,12 @@ impl Store {
             .admin
             .describe_configs(&ConfigResource::topic(name))
             .await?;
-        let policy = settings.into_iter().find(|it| it.name == "cleanup.policy");
+        let policy = settings
+            .into_iter()
+            .find(|setting| setting.name == "cleanup.policy");
         let is_compacted = policy
-            .and_then(|it| it.value)
-            .is_some_and(|it| it == "compact");
+            .and_then(|setting| setting.value)
+            .is_some_and(|policy| policy == "compact");
         ensure!(is_compacted, "{name} must have cleanup.policy=compact");
         Ok(topic.id)
     }
@@ -224,7 +229,8 @@ impl Store {
             results = self.admin.create_topics(&[topic], false).await?;
         }
         for result in results {
-            if result.as_ref().err().and_then(|it| it.code()) != Some(ErrorCode::TopicAlreadyExists)
+            if result.as_ref().err().and_then(|error| error.code())
+                != Some(ErrorCode::TopicAlreadyExists)
             {
                 result.with_context(|| format!("cannot create {name}"))?;
             }

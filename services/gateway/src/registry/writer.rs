@@ -116,8 +116,10 @@ impl Registry {
             self.read(|state| Ok(state.clone())).await.ok()?,
             command.clone(),
         );
-        let find = self.analyze(state, move |state, compiler| match &*command {
-            Command::Register(it) => Ok(it.existing(state, compiler, &it.candidate(state)?)),
+        let find = self.analyze(state, move |state, cache| match &*command {
+            Command::Register(registration) => {
+                Ok(registration.existing(state, cache, &registration.candidate(state)?))
+            }
             _ => Ok(None),
         });
         find.await.ok()?
@@ -156,7 +158,7 @@ impl Registry {
         };
         let state = self.store.catch_up(producer.end_offset).await;
         let state = state.map_err(Failure::NotCommitted)?;
-        let plan = self.analyze(state, move |state, compiler| command.plan(state, compiler));
+        let plan = self.analyze(state, move |state, cache| command.plan(state, cache));
         let plan = plan.await.map_err(Failure::Rejected)?;
         if !plan.changes.is_empty() {
             let topic = &self.store.config.topic;
@@ -205,7 +207,7 @@ async fn commit(
             .map_err(|error| Failure::Rejected(ApiError::Internal(error.to_string())))?;
         if value
             .as_ref()
-            .is_some_and(|it| it.len() > MAX_RECORD_BYTES / 2)
+            .is_some_and(|value| value.len() > MAX_RECORD_BYTES / 2)
         {
             return Err(Failure::Rejected(ApiError::InvalidSchema(
                 "invalid schema: it is too large".into(),

@@ -85,8 +85,8 @@ async fn list_brokers(caller: Caller) -> Result<V2<BrokerIds>> {
 async fn list_topics(caller: Caller) -> Result<V2<Vec<String>>> {
     let topics = caller.kafka().list_topics().await?.into_iter();
     Ok(V2(topics
-        .filter(|it| !it.is_internal)
-        .map(|it| it.name)
+        .filter(|topic| !topic.is_internal)
+        .map(|topic| topic.name)
         .collect()))
 }
 
@@ -98,7 +98,7 @@ async fn get_topic(caller: Caller, path: PathParams) -> Result<V2<TopicMetadata>
         configs: configs
             .into_iter()
             .flatten()
-            .map(|it| (it.name, it.value))
+            .map(|setting| (setting.name, setting.value))
             .collect(),
         partitions: topic.partitions.iter().map(describe).collect(),
         name: topic.name,

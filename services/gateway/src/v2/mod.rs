@@ -4,7 +4,7 @@ mod consumers;
 mod metadata;
 mod produce;
 
-pub use consumers::Instances;
+pub use consumers::ConsumerInstances;
 
 use crate::http::{Operation, Output, Routes};
 use axum::Json;
@@ -63,12 +63,14 @@ impl EmbeddedFormat {
 
     /// Returns the formats that a `Content-Type` or `Accept` header names.
     fn named_in(header: Option<&HeaderValue>) -> Vec<EmbeddedFormat> {
-        let text = header.and_then(|it| it.to_str().ok()).unwrap_or_default();
+        let text = header
+            .and_then(|value| value.to_str().ok())
+            .unwrap_or_default();
         let text = text.to_ascii_lowercase();
         Vec::from_iter(
             Self::ALL
                 .into_iter()
-                .filter(|it| text.contains(it.media_type())),
+                .filter(|format| text.contains(format.media_type())),
         )
     }
 

@@ -74,24 +74,24 @@ where
     deserializer.deserialize_seq(Items(Vec::new()))
 }
 
-pub struct Batch(EmbeddedFormat, Bytes);
+pub struct ProduceBody(EmbeddedFormat, Bytes);
 
-impl Input for Batch {
+impl Input for ProduceBody {
     fn describe(operation: &mut Operation) {
         let media_types = EmbeddedFormat::ALL.map(EmbeddedFormat::media_type);
         operation.body::<ProduceRequest>(&media_types, true);
     }
 }
 
-impl FromRequest<Arc<Gateway>> for Batch {
+impl FromRequest<Arc<Gateway>> for ProduceBody {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<Batch> {
+    async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<ProduceBody> {
         require_json(request.headers())?;
         let content_type = request.headers().get(CONTENT_TYPE);
         let format = EmbeddedFormat::named_in(content_type).pop();
         let text = content_type
-            .and_then(|it| it.to_str().ok())
+            .and_then(|value| value.to_str().ok())
             .unwrap_or_default();
         if format.is_none() && text.contains("vnd.") && !text.starts_with(MEDIA_TYPE) {
             let formats = "json, binary, avro, protobuf or jsonschema";
@@ -99,7 +99,7 @@ impl FromRequest<Arc<Gateway>> for Batch {
             return Err(ApiError::UnsupportedMediaType(message));
         }
         let body = read_body(request, gateway, gateway.config.max_request_bytes).await?;
-        Ok(Batch(format.unwrap_or_default(), body))
+        Ok(ProduceBody(format.unwrap_or_default(), body))
     }
 }
 
@@ -132,8 +132,12 @@ impl Output for ProduceResponse {
     }
 }
 
-pub async fn produce(caller: Caller, path: PathParams, batch: Batch) -> Result<ProduceResponse> {
-    let Batch(format, body) = batch;
+pub async fn produce(
+    caller: Caller,
+    path: PathParams,
+    batch: ProduceBody,
+) -> Result<ProduceResponse> {
+    let ProduceBody(format, body) = batch;
     let request: ProduceRequest = parse_json(&body)?;
     let partition = path.optional("partition").map(|_| path.number("partition"));
     let partition = partition.transpose()?;

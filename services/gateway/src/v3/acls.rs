@@ -67,7 +67,7 @@ fn parse<T>(field: &str, text: Option<&str>, from_name: fn(&str) -> Option<T>) -
 
 impl AclQuery {
     fn filter(self, default: Option<&str>) -> Result<AclFilter> {
-        let text = |name: Option<Name>| name.map(|it| it.0).filter(|it| !it.is_empty());
+        let text = |name: Option<Name>| name.map(|name| name.0).filter(|text| !text.is_empty());
         let resource_type = self.resource_type.as_deref().or(default);
         let pattern_type = self.pattern_type.as_deref().or(default);
         let operation = self.operation.as_deref().or(default);

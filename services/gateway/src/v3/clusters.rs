@@ -80,7 +80,11 @@ fn broker_resource(cluster: &Cluster, broker: DescribedBroker) -> Resource<Kafka
 
 async fn list_brokers(cluster: Cluster) -> Result<Json<List<KafkaBroker>>> {
     let brokers = cluster.kafka().describe_cluster(false).await?.brokers;
-    Ok(cluster.list(brokers.into_iter().map(|it| broker_resource(&cluster, it))))
+    Ok(cluster.list(
+        brokers
+            .into_iter()
+            .map(|broker| broker_resource(&cluster, broker)),
+    ))
 }
 
 /// Returns the broker that the path names.

@@ -83,13 +83,13 @@ enum ConfigOperation {
 }
 
 /// The owner of the settings.
-struct Target {
+struct ConfigOwner {
     resource: ConfigResource,
     kind: &'static str,
     path: String,
 }
 
-async fn target(cluster: &Cluster) -> Result<Target> {
+async fn find_owner(cluster: &Cluster) -> Result<ConfigOwner> {
     let (resource_type, name, kind, path) = if cluster.path.optional("topic").is_some() {
         let name = cluster.topic().await?.name;
         let path = format!("/topics/{name}/configs");
@@ -121,7 +121,7 @@ async fn target(cluster: &Cluster) -> Result<Target> {
         kind: resource_type,
         name,
     };
-    Ok(Target {
+    Ok(ConfigOwner {
         resource,
         kind,
         path,
@@ -129,11 +129,11 @@ async fn target(cluster: &Cluster) -> Result<Target> {
 }
 
 async fn list_configs(cluster: Cluster) -> Result<Json<List<KafkaConfig>>> {
-    let Target {
+    let ConfigOwner {
         resource,
         kind,
         path,
-    } = target(&cluster).await?;
+    } = find_owner(&cluster).await?;
     let mut entries = cluster.kafka().describe_configs(&resource).await?;
     entries.sort_by(|a, b| a.name.cmp(&b.name));
     let is_topic = resource.kind == ResourceType::Topic;
@@ -187,7 +187,7 @@ async fn alter(
     changes: &[AlterConfig],
     validate_only: bool,
 ) -> Result<NoContent> {
-    let resource = target(cluster).await?.resource;
+    let resource = find_owner(cluster).await?.resource;
     cluster
         .kafka()
         .alter_configs(&resource, changes, validate_only)
@@ -205,9 +205,9 @@ async fn reset_config(cluster: Cluster) -> Result<NoContent> {
 }
 
 async fn alter_configs(cluster: Cluster, Body(request): Body<ConfigChanges>) -> Result<NoContent> {
-    let changes = Vec::from_iter(request.data.into_iter().map(|it| {
-        let is_set = it.operation != Some(ConfigOperation::Delete);
-        change(it.name.0, it.value.filter(|_| is_set))
+    let changes = Vec::from_iter(request.data.into_iter().map(|setting| {
+        let is_set = setting.operation != Some(ConfigOperation::Delete);
+        change(setting.name.0, setting.value.filter(|_| is_set))
     }));
     alter(&cluster, &changes, request.validate_only.unwrap_or(false)).await
 }

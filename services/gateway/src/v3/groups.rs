@@ -216,7 +216,7 @@ async fn list_members(cluster: Cluster) -> Result<Json<List<KafkaConsumer>>> {
         group
             .members
             .iter()
-            .map(|it| member_resource(&cluster, &group, it)),
+            .map(|member| member_resource(&cluster, &group, member)),
     ))
 }
 
@@ -253,8 +253,8 @@ async fn list_assignments(cluster: Cluster) -> Result<Json<List<KafkaConsumerAss
 }
 
 async fn get_assignment(cluster: Cluster) -> Result<Json<Resource<KafkaConsumerAssignment>>> {
-    cluster.select(assignments(&cluster).await?, |it| {
-        (&it.topic_name, it.partition_id)
+    cluster.select(assignments(&cluster).await?, |assignment| {
+        (&assignment.topic_name, assignment.partition_id)
     })
 }
 
@@ -264,17 +264,17 @@ async fn lag_resources(
     group: &DescribedGroup,
 ) -> Result<Vec<Resource<KafkaConsumerLag>>> {
     let mut lags = lags(cluster.kafka(), group).await?;
-    lags.sort_by_key(|it| std::cmp::Reverse(it.lag()));
-    let resource = |it: &PartitionLag| {
-        let (topic, id) = (&it.partition.topic, it.partition.partition);
+    lags.sort_by_key(|entry| std::cmp::Reverse(entry.lag()));
+    let resource = |entry: &PartitionLag| {
+        let (topic, id) = (&entry.partition.topic, entry.partition.partition);
         let fields = KafkaConsumerLag {
             consumer_group_id: group.name.clone(),
             topic_name: topic.to_string(),
             partition_id: id,
-            current_offset: it.committed?,
-            log_end_offset: it.end_offset?,
-            lag: it.lag()?,
-            member: it.member.map(MemberIds::new).unwrap_or_default(),
+            current_offset: entry.committed?,
+            log_end_offset: entry.end_offset?,
+            lag: entry.lag()?,
+            member: entry.member.map(MemberIds::new).unwrap_or_default(),
         };
         let path = format!("{}/lags/{topic}/partitions/{id}", group_path(group));
         Some(cluster.resource(&path, fields))
@@ -288,14 +288,14 @@ async fn list_lags(cluster: Cluster) -> Result<Json<List<KafkaConsumerLag>>> {
 
 async fn get_lag(cluster: Cluster) -> Result<Json<Resource<KafkaConsumerLag>>> {
     let lags = lag_resources(&cluster, &cluster.group().await?).await?;
-    cluster.select(lags, |it| (&it.topic_name, it.partition_id))
+    cluster.select(lags, |lag| (&lag.topic_name, lag.partition_id))
 }
 
 async fn get_lag_summary(cluster: Cluster) -> Result<Json<Resource<KafkaConsumerGroupLagSummary>>> {
     let group = cluster.group().await?;
     let lags = lag_resources(&cluster, &group).await?;
-    let total_lag = lags.iter().map(|it| it.fields.lag).sum();
-    let largest = lags.into_iter().next().map(|it| it.fields);
+    let total_lag = lags.iter().map(|entry| entry.fields.lag).sum();
+    let largest = lags.into_iter().next().map(|entry| entry.fields);
     let largest =
         largest.ok_or_else(|| ApiError::NotFound("the group has no committed offsets".into()))?;
     let partition = format!(

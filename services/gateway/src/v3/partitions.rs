@@ -119,7 +119,8 @@ fn replica_resource(
 async fn list_partitions(cluster: Cluster) -> Result<Json<List<KafkaPartition>>> {
     let topic = cluster.topic().await?;
     let partitions = topic.partitions.iter();
-    Ok(cluster.list(partitions.map(|it| partition_resource(&cluster, &topic.name, it))))
+    Ok(cluster
+        .list(partitions.map(|partition| partition_resource(&cluster, &topic.name, partition))))
 }
 
 async fn get_partition(cluster: Cluster) -> Result<Json<Resource<KafkaPartition>>> {
@@ -156,8 +157,10 @@ async fn list_broker_replicas(cluster: Cluster) -> Result<Json<List<KafkaReplica
         let hosted = topic
             .partitions
             .iter()
-            .filter(|it| it.replicas.contains(&broker));
-        replicas.extend(hosted.map(|it| replica_resource(&cluster, &topic.name, it, broker)));
+            .filter(|partition| partition.replicas.contains(&broker));
+        replicas.extend(
+            hosted.map(|partition| replica_resource(&cluster, &topic.name, partition, broker)),
+        );
     }
     Ok(cluster.list(replicas))
 }

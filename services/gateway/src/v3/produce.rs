@@ -119,14 +119,14 @@ struct WrittenData {
     schema_version: Option<i32>,
 }
 
-struct Pending {
+struct PendingRecord {
     delivery: Result<Delivery>,
     timestamp_ms: i64,
     key: Option<WrittenData>,
     value: Option<WrittenData>,
 }
 
-pub struct Records {
+pub struct RecordStream {
     chunks: BodyDataStream,
     splitter: ObjectSplitter,
     gateway: Arc<Gateway>,
@@ -134,18 +134,18 @@ pub struct Records {
     memory: Option<tokio::sync::OwnedSemaphorePermit>,
 }
 
-impl Input for Records {
+impl Input for RecordStream {
     fn describe(operation: &mut Operation) {
         operation.body::<RecordRequest>(&["application/json"], true);
     }
 }
 
-impl FromRequest<Arc<Gateway>> for Records {
+impl FromRequest<Arc<Gateway>> for RecordStream {
     type Rejection = ApiError;
 
-    async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<Records> {
+    async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<RecordStream> {
         require_json(request.headers())?;
-        Ok(Records {
+        Ok(RecordStream {
             chunks: request.into_body().into_data_stream(),
             splitter: ObjectSplitter::default(),
             gateway: gateway.clone(),
@@ -154,7 +154,7 @@ impl FromRequest<Arc<Gateway>> for Records {
     }
 }
 
-impl Records {
+impl RecordStream {
     async fn next(&mut self) -> Result<Option<Bytes>> {
         let limit = self.gateway.config.max_request_bytes;
         loop {
@@ -205,21 +205,21 @@ impl Records {
     }
 }
 
-pub struct Results(axum::body::Body);
+pub struct ResultStream(axum::body::Body);
 
-impl IntoResponse for Results {
+impl IntoResponse for ResultStream {
     fn into_response(self) -> Response {
         ([(CONTENT_TYPE, "application/json")], self.0).into_response()
     }
 }
 
-impl Output for Results {
+impl Output for ResultStream {
     fn describe(operation: &mut Operation) {
         operation.response::<RecordResult>("200", &["application/json"]);
     }
 }
 
-pub async fn produce(cluster: Cluster, mut records: Records) -> Result<Results> {
+pub async fn produce(cluster: Cluster, mut records: RecordStream) -> Result<ResultStream> {
     let empty = || ApiError::invalid("body", "expected a record");
     let first = parse_json(&records.next().await?.ok_or_else(empty)?)?;
     let destination = Destination::open(cluster.caller, cluster.path.text("topic")).await;
@@ -231,14 +231,14 @@ pub async fn produce(cluster: Cluster, mut records: Records) -> Result<Results> 
         let line = serde_json::to_string(&result).map(|json| json + "\r\n");
         Some((line, (results, destination)))
     });
-    Ok(Results(axum::body::Body::from_stream(lines)))
+    Ok(ResultStream(axum::body::Body::from_stream(lines)))
 }
 
 async fn send_all(
     destination: Arc<Destination>,
     first: RecordRequest,
-    mut records: Records,
-    pending: mpsc::Sender<Result<Pending>>,
+    mut records: RecordStream,
+    pending: mpsc::Sender<Result<PendingRecord>>,
 ) {
     let mut result = send(&destination, first).await;
     while pending.send(result.map_err(shorten)).await.is_ok() {
@@ -262,15 +262,16 @@ fn shorten(error: ApiError) -> ApiError {
     error.map_message(|message| message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].into())
 }
 
-async fn send(destination: &Destination, request: RecordRequest) -> Result<Pending> {
+async fn send(destination: &Destination, request: RecordRequest) -> Result<PendingRecord> {
     let mut record = destination.record(request.partition_id)?;
     let timestamp = request
         .timestamp
         .map(|text| text.parse::<jiff::Timestamp>())
         .transpose();
     let timestamp = timestamp.map_err(|error| ApiError::invalid("timestamp", error))?;
-    let timestamp_ms =
-        timestamp.map_or_else(millrace_process::clock::now_ms, |it| it.as_millisecond());
+    let timestamp_ms = timestamp.map_or_else(millrace_process::clock::now_ms, |time| {
+        time.as_millisecond()
+    });
     if timestamp_ms < 0 {
         return Err(ApiError::invalid("timestamp", "expected a time after 1970"));
     }
@@ -292,7 +293,7 @@ async fn send(destination: &Destination, request: RecordRequest) -> Result<Pendi
     (record.key, key) = encode(destination, "key", request.key).await?.unzip();
     (record.value, value) = encode(destination, "value", request.value).await?.unzip();
     let delivery = destination.send(vec![record]).await.swap_remove(0);
-    Ok(Pending {
+    Ok(PendingRecord {
         delivery,
         timestamp_ms,
         key,
@@ -322,7 +323,7 @@ async fn encode(
         Some(DataType::Json) => Encoder::Json,
         Some(DataType::String) => Encoder::Text,
         data_type => {
-            let subject = request.subject.map(|it| it.0);
+            let subject = request.subject.map(|name| name.0);
             let choice = SchemaChoice {
                 format: data_type.map(|data_type| match data_type {
                     DataType::Protobuf => Format::Protobuf,
@@ -367,7 +368,7 @@ async fn encode(
     Ok(Some((bytes, written)))
 }
 
-async fn finish(destination: &Destination, pending: Result<Pending>) -> RecordResult {
+async fn finish(destination: &Destination, pending: Result<PendingRecord>) -> RecordResult {
     let written = async {
         let pending = pending?;
         let metadata = destination.wait(pending.delivery).await?;

@@ -69,12 +69,12 @@ struct PartitionCount {
     partitions_count: i32,
 }
 
-struct Created {
+struct CreatedTopic {
     topic: Resource<KafkaTopic>,
     is_validation: bool,
 }
 
-impl IntoResponse for Created {
+impl IntoResponse for CreatedTopic {
     fn into_response(self) -> Response {
         if self.is_validation {
             return Json(self.topic).into_response();
@@ -84,7 +84,7 @@ impl IntoResponse for Created {
     }
 }
 
-impl Output for Created {
+impl Output for CreatedTopic {
     fn describe(operation: &mut Operation) {
         for status in ["200", "201"] {
             operation.response::<Resource<KafkaTopic>>(status, &["application/json"]);
@@ -112,7 +112,10 @@ fn named_resource(
 }
 
 fn resource(cluster: &Cluster, topic: Topic) -> Resource<KafkaTopic> {
-    let replicas = topic.partitions.first().map_or(0, |it| it.replicas.len());
+    let replicas = topic
+        .partitions
+        .first()
+        .map_or(0, |first| first.replicas.len());
     let mut resource = named_resource(cluster, topic.name, topic.partitions.len(), replicas);
     resource.fields.is_internal = topic.is_internal;
     resource
@@ -179,13 +182,13 @@ impl CreateTopic {
                 .map_err(too_large("replication_factor"))?,
             assignment: assignment.collect::<Option<_>>().ok_or_else(gap)?,
             configs: configs
-                .map(|it| (it.name.0, it.value.map(|it| it.0)))
+                .map(|setting| (setting.name.0, setting.value.map(|value| value.0)))
                 .collect(),
         })
     }
 }
 
-async fn create_topic(cluster: Cluster, Body(request): Body<CreateTopic>) -> Result<Created> {
+async fn create_topic(cluster: Cluster, Body(request): Body<CreateTopic>) -> Result<CreatedTopic> {
     let is_validation = request.validate_only.unwrap_or(false);
     let new = [request.into_new_topic()?];
     for result in cluster.kafka().create_topics(&new, is_validation).await? {
@@ -205,12 +208,12 @@ async fn create_topic(cluster: Cluster, Body(request): Body<CreateTopic>) -> Res
         None => {
             let partitions = new
                 .partitions
-                .map_or(new.assignment.len(), |it| it as usize);
+                .map_or(new.assignment.len(), |count| count as usize);
             let replicas = new.replication_factor.unwrap_or(0) as usize;
             named_resource(&cluster, new.name, partitions, replicas)
         }
     };
-    Ok(Created {
+    Ok(CreatedTopic {
         topic,
         is_validation,
     })
@@ -229,7 +232,8 @@ async fn add_partitions(
     for result in cluster.kafka().create_partitions(&change, false).await? {
         result?;
     }
-    let has_grown = |it: Option<&Topic>| it.is_none_or(|it| it.partitions.len() >= total as usize);
+    let has_grown =
+        |topic: Option<&Topic>| topic.is_none_or(|topic| topic.partitions.len() >= total as usize);
     cluster.await_topic(&topic.name, has_grown).await;
     let mut resource = resource(&cluster, topic);
     resource.fields.partitions_count = total as usize;
@@ -246,7 +250,7 @@ async fn delete_topic(cluster: Cluster) -> Result<NoContent> {
         result?;
     }
     cluster
-        .await_topic(&name, |it| it.is_none_or(|it| it.id != id))
+        .await_topic(&name, |topic| topic.is_none_or(|topic| topic.id != id))
         .await;
     Ok(NoContent)
 }

@@ -145,7 +145,7 @@ fn formatted(
     let mut version = stored.clone();
     if query.format.as_deref() == Some("serialized")
         && stored.definition.format == Format::Protobuf
-        && let Schema::Protobuf(schema) = &*registry.compiler.stored(state, stored)?
+        && let Schema::Protobuf(schema) = &*registry.cache.get_or_parse(state, stored)?
     {
         version.definition.text = schema.serialized();
     }

@@ -47,14 +47,14 @@ async fn contexts(_: Caller) -> Result<V1<[&'static str; 1]>> {
 
 async fn list(caller: Caller, Query(query): Query<ListQuery>) -> Result<V1<Vec<SubjectVersion>>> {
     let state = snapshot(&caller).await?;
-    let mut versions = Vec::from_iter(state.all(true).filter(|it| query.selects(it)));
+    let mut versions = Vec::from_iter(state.all(true).filter(|version| query.selects(version)));
     if query.latest_only.0 {
         let subjects = versions.chunk_by(|a, b| a.subject == b.subject);
         versions = subjects
             .filter_map(|versions| versions.last().copied())
             .collect();
     }
-    access::retain_readable(&caller, &mut versions, |it| &it.subject).await?;
+    access::retain_readable(&caller, &mut versions, |version| &version.subject).await?;
     Ok(query.page(versions.into_iter().cloned()))
 }
 
@@ -82,16 +82,18 @@ async fn find_versions(
     let id = path.number("id")?;
     let versions = Registry::of(caller)?.read(|state| {
         state.by_id(id)?;
-        let selected = state.versions_of_id(id).filter(|it| query.selects(it));
+        let selected = state
+            .versions_of_id(id)
+            .filter(|version| query.selects(version));
         Ok(selected
-            .map(|it| VersionName {
-                subject: it.subject.clone(),
-                version: it.version,
+            .map(|version| VersionName {
+                subject: version.subject.clone(),
+                version: version.version,
             })
             .collect())
     });
     let mut versions: Vec<VersionName> = versions.await?;
-    access::retain_readable(caller, &mut versions, |it| &it.subject).await?;
+    access::retain_readable(caller, &mut versions, |version| &version.subject).await?;
     Ok(versions)
 }
 
@@ -110,5 +112,5 @@ async fn subjects(
 ) -> Result<V1<Vec<String>>> {
     let mut versions = find_versions(&caller, &path, &query).await?;
     versions.dedup_by(|a, b| a.subject == b.subject);
-    Ok(query.page(versions.into_iter().map(|it| it.subject)))
+    Ok(query.page(versions.into_iter().map(|version| version.subject)))
 }

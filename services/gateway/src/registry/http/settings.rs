@@ -98,7 +98,7 @@ async fn set_config(
     update
         .compatibility
         .iter_mut()
-        .for_each(|it| it.make_ascii_uppercase());
+        .for_each(|level| level.make_ascii_uppercase());
     let level = update
         .compatibility
         .as_deref()

@@ -1,7 +1,7 @@
 //! Subjects, their versions, and compatibility checks.
 
 use super::{Flag, ListQuery, ReadQuery, SchemaText, V1, formatted, snapshot};
-use crate::auth::{Caller, Reader};
+use crate::auth::{Caller, ReadOnlyCaller};
 use crate::error::{ApiError, Result};
 use crate::http::{Body, PathParams, Query, Routes};
 use crate::registry::model::{
@@ -92,14 +92,14 @@ impl SchemaRequest {
     fn registration(self, path: &PathParams, query: &ReadQuery) -> Result<Registration> {
         // Dropping a rule could disable the encryption of a field without anyone noticing.
         let mut rules = self.rule_set.iter().flat_map(|kinds| kinds.values());
-        if rules.any(|it| it.as_array().is_some_and(|it| !it.is_empty())) {
+        if rules.any(|list| list.as_array().is_some_and(|list| !list.is_empty())) {
             return Err(ApiError::InvalidSchema(
                 "ruleSet: rules are not supported".into(),
             ));
         }
         Ok(Registration {
             // Clients send 0 or -1 for an absent number, and `false` for an absent flag.
-            normalize: query.normalize.and_then(|it| it.0.then_some(true)),
+            normalize: query.normalize.and_then(|flag| flag.0.then_some(true)),
             id: self.id.filter(|id| *id > 0),
             version: self.version.filter(|version| *version > 0),
             ..Registration::new(path.text("subject"), self.definition)
@@ -119,12 +119,12 @@ async fn list_subjects(caller: Caller, Query(query): Query<ListQuery>) -> Result
     let mut subjects = Vec::from_iter(
         state
             .all(true)
-            .filter(|it| query.selects(it))
-            .map(|it| &it.subject),
+            .filter(|version| query.selects(version))
+            .map(|version| &version.subject),
     );
     subjects.dedup();
-    subjects.retain(|it| !query.deleted_only.0 || state.require_subject(it, false).is_err());
-    access::retain_readable(&caller, &mut subjects, |it| it).await?;
+    subjects.retain(|name| !query.deleted_only.0 || state.require_subject(name, false).is_err());
+    access::retain_readable(&caller, &mut subjects, |name| name).await?;
     Ok(query.page(subjects.into_iter().cloned()))
 }
 
@@ -136,8 +136,10 @@ async fn list_versions(
     let (registry, subject) = readable(&caller, &path).await?;
     let versions = registry.read(|state| {
         state.require_subject(subject, query.with_deleted())?;
-        let selected = state.versions(subject, true).filter(|it| query.selects(it));
-        Ok(query.page(selected.map(|it| it.version)))
+        let selected = state
+            .versions(subject, true)
+            .filter(|version| query.selects(version));
+        Ok(query.page(selected.map(|stored| stored.version)))
     });
     versions.await
 }
@@ -172,14 +174,14 @@ async fn referrers(caller: Caller, path: PathParams) -> Result<V1<BTreeSet<i32>>
     let ids = registry.read(|state| {
         Ok(state
             .referrers(state.version(subject, wanted, true)?, false)
-            .map(|it| it.id)
+            .map(|referrer| referrer.id)
             .collect())
     });
     ids.await.map(V1)
 }
 
 async fn look_up(
-    Reader(caller): Reader,
+    ReadOnlyCaller(caller): ReadOnlyCaller,
     path: PathParams,
     Query(query): Query<ReadQuery>,
     Body(request): Body<SchemaRequest>,
@@ -192,11 +194,11 @@ async fn look_up(
         Err(outage) => (registry.local_state()?, Some(outage)),
     };
     let missing = ApiError::SchemaNotFound(format!("subject {subject} does not have this schema"));
-    let found = registry.analyze(state.clone(), move |state, compiler| {
+    let found = registry.analyze(state.clone(), move |state, cache| {
         state.require_subject(&registration.subject, with_deleted)?;
         let candidate = registration.candidate(state)?;
         registration
-            .find(state, compiler, &candidate, with_deleted)
+            .find(state, cache, &candidate, with_deleted)
             .cloned()
             .ok_or(missing)
     });
@@ -216,7 +218,7 @@ async fn register(
 }
 
 async fn check(
-    Reader(caller): Reader,
+    ReadOnlyCaller(caller): ReadOnlyCaller,
     path: PathParams,
     Query(query): Query<ReadQuery>,
     Body(request): Body<SchemaRequest>,
@@ -228,7 +230,7 @@ async fn check(
         .transpose()?;
     let registration = request.registration(&path, &query)?;
     access::require_references(&caller, &registration).await?;
-    let messages = registry.analyze(registry.current_state().await?, move |state, compiler| {
+    let messages = registry.analyze(registry.current_state().await?, move |state, cache| {
         let subject = &registration.subject;
         let only = match wanted.map(|wanted| state.version(subject, wanted, false)) {
             // Build pipelines check against the latest version before there is one.
@@ -237,7 +239,7 @@ async fn check(
         };
         violations(
             state,
-            compiler,
+            cache,
             subject,
             &registration.candidate(state)?.schema,
             only,

@@ -1,6 +1,6 @@
 //! The compatibility levels.
 
-use super::{Compiler, State, SubjectVersion};
+use super::{SchemaCache, State, SubjectVersion};
 use crate::error::{ApiError, Result};
 use millrace_schema::Schema;
 use schemars::JsonSchema;
@@ -58,7 +58,7 @@ impl Level {
 /// Reports the violations for the newest version that has any.
 pub fn violations(
     state: &State,
-    compiler: &Compiler,
+    cache: &SchemaCache,
     subject: &str,
     new: &Schema,
     only: Option<&SubjectVersion>,
@@ -71,7 +71,7 @@ pub fn violations(
         None => state.versions(subject, false).rev().take(count).collect(),
     };
     for version in versions {
-        let (old, mut found) = (compiler.stored(state, version)?, Vec::new());
+        let (old, mut found) = (cache.get_or_parse(state, version)?, Vec::new());
         let old_name = format!("version {}", version.version);
         for (is_checked, reader, writer, reader_name, writer_name) in [
             (

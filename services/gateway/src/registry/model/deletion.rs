@@ -13,8 +13,8 @@ pub fn plan(
     state.require_subject(subject, true)?;
     require_writable(state, Some(subject))?;
     let targets = select(state, subject, version, is_permanent)?;
-    let is_target = |it: &SubjectVersion| {
-        it.subject == subject && targets.iter().any(|other| other.version == it.version)
+    let is_target = |stored: &SubjectVersion| {
+        stored.subject == subject && targets.iter().any(|other| other.version == stored.version)
     };
     for target in &targets {
         // The id of a soft-deleted version must stay usable, and so must its references.
@@ -56,7 +56,7 @@ pub fn plan(
         );
         changes.extend(state.own_mode(name).map(|_| Change::Mode(owned(), None)));
     }
-    let versions = targets.iter().map(|it| it.version).collect();
+    let versions = targets.iter().map(|target| target.version).collect();
     Ok(Plan {
         changes,
         outcome: Outcome { id: 0, versions },

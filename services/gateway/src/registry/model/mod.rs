@@ -1,7 +1,7 @@
 //! The registry's data and rules, without I/O.
 
+mod cache;
 mod compatibility;
-mod compiler;
 mod deletion;
 mod record;
 mod registration;
@@ -9,8 +9,8 @@ mod state;
 #[cfg(test)]
 mod tests;
 
+pub use cache::SchemaCache;
 pub use compatibility::{Level, violations};
-pub use compiler::Compiler;
 pub use record::Change;
 pub use registration::Registration;
 pub use state::{State, VersionRef};
@@ -163,7 +163,7 @@ impl Command {
         }
     }
 
-    pub fn plan(&self, state: &State, compiler: &Compiler) -> Result<Plan> {
+    pub fn plan(&self, state: &State, cache: &SchemaCache) -> Result<Plan> {
         if let Some(subject) = self.subject()
             && (subject.len() > MAX_SUBJECT_BYTES || subject.contains(char::is_control))
         {
@@ -173,7 +173,7 @@ impl Command {
             )));
         }
         let change = match self {
-            Command::Register(registration) => return registration.plan(state, compiler),
+            Command::Register(registration) => return registration.plan(state, cache),
             Command::Delete {
                 subject,
                 version,
@@ -195,11 +195,14 @@ impl Command {
                 mode,
                 is_forced,
             } => {
-                let is_in_scope = |it: &str| subject.as_deref().is_none_or(|subject| subject == it);
+                let is_in_scope =
+                    |name: &str| subject.as_deref().is_none_or(|subject| subject == name);
                 if *mode == Some(Mode::Import)
                     && !is_forced
                     && state.mode(subject.as_deref()) != Mode::Import
-                    && state.all(false).any(|it| is_in_scope(&it.subject))
+                    && state
+                        .all(false)
+                        .any(|version| is_in_scope(&version.subject))
                 {
                     return Err(not_permitted(
                         "schemas exist already; add force=true to import",

@@ -61,9 +61,9 @@ impl Change {
             magic: 1,
         };
         let (key, value) = match self.clone() {
-            Change::Version(it) => (
-                schema_key(&it.subject, it.version),
-                Some(serde_json::to_value(it)?),
+            Change::Version(stored) => (
+                schema_key(&stored.subject, stored.version),
+                Some(serde_json::to_value(stored)?),
             ),
             Change::RemoveVersion(subject, version) => (schema_key(&subject, version), None),
             Change::DeleteUpTo(subject, version) => {
@@ -72,11 +72,11 @@ impl Change {
             }
             Change::Config(subject, config) => (
                 Key::Config { subject, magic: 0 },
-                config.map(|it| json!(it)),
+                config.map(|config| json!(config)),
             ),
             Change::Mode(subject, mode) => (
                 Key::Mode { subject, magic: 0 },
-                mode.map(|it| json!({"mode": it})),
+                mode.map(|mode| json!({"mode": mode})),
             ),
             Change::Barrier => (
                 Key::Noop {
@@ -92,7 +92,7 @@ impl Change {
         };
         Ok((
             serde_json::to_vec(&key)?,
-            value.map(|it| it.to_string().into_bytes()),
+            value.map(|json| json.to_string().into_bytes()),
         ))
     }
 
@@ -119,7 +119,7 @@ impl Change {
                 Change::Config(subject, value.map(serde_json::from_slice).transpose()?)
             }
             (Key::Mode { subject, .. }, value) => {
-                Change::Mode(subject, value.map(|it| field(it, "mode")).transpose()?)
+                Change::Mode(subject, value.map(|json| field(json, "mode")).transpose()?)
             }
             (
                 Key::Noop {

@@ -1,8 +1,8 @@
 //! Registering a schema, and finding one that is registered.
 
-use super::compiler::{self, invalid};
+use super::cache::{self, invalid};
 use super::{
-    Change, Compiler, Definition, Mode, Outcome, Plan, State, SubjectVersion, not_permitted,
+    Change, Definition, Mode, Outcome, Plan, SchemaCache, State, SubjectVersion, not_permitted,
     require_writable, violations,
 };
 use crate::error::{ApiError, Result};
@@ -58,14 +58,14 @@ impl Registration {
         for reference in &mut definition.references {
             // An import includes soft-deleted versions, which other ones may refer to.
             let with_deleted = self.id.is_some() && reference.version > 0;
-            reference.version = compiler::resolve(state, reference, with_deleted)?.version;
+            reference.version = cache::resolve(state, reference, with_deleted)?.version;
         }
-        let schema = compiler::parse(state, &definition)?;
+        let schema = cache::parse(state, &definition)?;
         let is_normalized = self
             .normalize
             .or(state.config(Some(&self.subject)).normalize)
             == Some(true);
-        definition.text = spelling(&schema, is_normalized);
+        definition.text = stored_text(&schema, is_normalized);
         if is_normalized {
             definition.references.sort();
         }
@@ -80,13 +80,14 @@ impl Registration {
     pub fn find<'a>(
         &self,
         state: &'a State,
-        compiler: &Compiler,
+        cache: &SchemaCache,
         candidate: &Candidate,
         with_deleted: bool,
     ) -> Option<&'a SubjectVersion> {
         let versions = || state.versions(&self.subject, with_deleted).rev();
-        let identical = versions().find(|it| it.definition == candidate.definition);
-        let is_equivalent = |it: &&SubjectVersion| candidate.is_equivalent(state, compiler, it);
+        let identical = versions().find(|stored| stored.definition == candidate.definition);
+        let is_equivalent =
+            |stored: &&SubjectVersion| candidate.is_equivalent(state, cache, stored);
         identical.or_else(|| versions().take(MAX_PARSED_VERSIONS).find(is_equivalent))
     }
 
@@ -94,10 +95,10 @@ impl Registration {
     pub fn existing(
         &self,
         state: &State,
-        compiler: &Compiler,
+        cache: &SchemaCache,
         candidate: &Candidate,
     ) -> Option<Outcome> {
-        let known = self.find(state, compiler, candidate, false)?;
+        let known = self.find(state, cache, candidate, false)?;
         let is_same = self.id.is_none_or(|id| id == known.id)
             && self.version.is_none_or(|version| version == known.version);
         is_same.then(|| Outcome {
@@ -106,9 +107,9 @@ impl Registration {
         })
     }
 
-    pub fn plan(&self, state: &State, compiler: &Compiler) -> Result<Plan> {
+    pub fn plan(&self, state: &State, cache: &SchemaCache) -> Result<Plan> {
         let (subject, candidate) = (&self.subject, self.candidate(state)?);
-        if let Some(outcome) = self.existing(state, compiler, &candidate) {
+        if let Some(outcome) = self.existing(state, cache, &candidate) {
             return Ok(Plan {
                 changes: Vec::new(),
                 outcome,
@@ -118,12 +119,12 @@ impl Registration {
         let last = state
             .versions(subject, true)
             .next_back()
-            .map_or(0, |it| it.version);
+            .map_or(0, |last| last.version);
         let exhausted = || not_permitted("no higher id or version is available");
         let version = self.version.or(last.checked_add(1)).ok_or_else(exhausted)?;
         let id = match (state.mode(Some(subject)), self.id) {
             (Mode::Import, Some(id)) => self
-                .check_import(state, compiler, &candidate, id)
+                .check_import(state, cache, &candidate, id)
                 .map(|()| id)?,
             (Mode::Import, None) => return Err(not_permitted("id: required in the mode IMPORT")),
             (_, Some(_)) => return Err(not_permitted("id: allowed only in the mode IMPORT")),
@@ -131,7 +132,7 @@ impl Registration {
                 return Err(invalid(format!("its version must follow version {last}")));
             }
             (_, None) => {
-                let violations = violations(state, compiler, subject, &candidate.schema, None)?;
+                let violations = violations(state, cache, subject, &candidate.schema, None)?;
                 if !violations.is_empty() {
                     let message = format!("the schema is incompatible with subject {subject}");
                     return Err(ApiError::IncompatibleSchema(format!(
@@ -141,8 +142,8 @@ impl Registration {
                 }
                 let same = state
                     .all(true)
-                    .find(|it| it.definition == candidate.definition);
-                same.map(|it| it.id)
+                    .find(|stored| stored.definition == candidate.definition);
+                same.map(|stored| stored.id)
                     .or(state.max_id.checked_add(1))
                     .ok_or_else(exhausted)?
             }
@@ -168,21 +169,21 @@ impl Registration {
     fn check_import(
         &self,
         state: &State,
-        compiler: &Compiler,
+        cache: &SchemaCache,
         candidate: &Candidate,
         id: i32,
     ) -> Result<()> {
         if state
             .by_id(id)
-            .is_ok_and(|it| !candidate.is_equivalent(state, compiler, it))
+            .is_ok_and(|stored| !candidate.is_equivalent(state, cache, stored))
         {
             return Err(not_permitted(format!("id: {id} belongs to another schema")));
         }
         let mut versions = state.versions(&self.subject, true);
-        match versions.find(|it| Some(it.version) == self.version && it.id != id) {
-            Some(it) => Err(not_permitted(format!(
+        match versions.find(|stored| Some(stored.version) == self.version && stored.id != id) {
+            Some(stored) => Err(not_permitted(format!(
                 "version: {} has the id {}",
-                it.version, it.id
+                stored.version, stored.id
             ))),
             None => Ok(()),
         }
@@ -190,21 +191,21 @@ impl Registration {
 }
 
 impl Candidate {
-    fn is_equivalent(&self, state: &State, compiler: &Compiler, stored: &SubjectVersion) -> bool {
+    fn is_equivalent(&self, state: &State, cache: &SchemaCache, stored: &SubjectVersion) -> bool {
         let mut references = stored.definition.references.clone();
         if self.is_normalized {
             references.sort();
         }
         let is_same = |schema: std::sync::Arc<Schema>| {
-            spelling(&schema, self.is_normalized) == self.definition.text
+            stored_text(&schema, self.is_normalized) == self.definition.text
         };
         stored.definition.format == self.definition.format
             && references == self.definition.references
-            && compiler.stored(state, stored).is_ok_and(is_same)
+            && cache.get_or_parse(state, stored).is_ok_and(is_same)
     }
 }
 
-fn spelling(schema: &Schema, is_normalized: bool) -> String {
+fn stored_text(schema: &Schema, is_normalized: bool) -> String {
     match is_normalized {
         true => schema.normalized(),
         false => schema.canonical().to_owned(),

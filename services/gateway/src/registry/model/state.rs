@@ -66,7 +66,7 @@ impl State {
             Change::DeleteUpTo(subject, last) => {
                 let deleted = self
                     .versions(&subject, false)
-                    .filter(|it| it.version <= last);
+                    .filter(|stored| stored.version <= last);
                 for version in Vec::from_iter(deleted.cloned()) {
                     let offset = version.offset;
                     self.apply(
@@ -103,8 +103,8 @@ impl State {
     pub fn all(&self, with_deleted: bool) -> impl Iterator<Item = &SubjectVersion> {
         self.by_subject
             .values()
-            .map(|it| &**it)
-            .filter(move |it| with_deleted || !it.deleted)
+            .map(Arc::as_ref)
+            .filter(move |version| with_deleted || !version.deleted)
     }
 
     pub fn versions<'a>(
@@ -113,8 +113,8 @@ impl State {
         with_deleted: bool,
     ) -> impl DoubleEndedIterator<Item = &'a SubjectVersion> + use<'a> {
         let range = (subject.to_owned(), i32::MIN)..=(subject.to_owned(), i32::MAX);
-        let versions = self.by_subject.range(range).map(|(_, it)| &**it);
-        versions.filter(move |it| with_deleted || !it.deleted)
+        let versions = self.by_subject.range(range).map(|(_, version)| &**version);
+        versions.filter(move |version| with_deleted || !version.deleted)
     }
 
     pub fn require_subject(&self, subject: &str, with_deleted: bool) -> Result<()> {
@@ -137,8 +137,8 @@ impl State {
             VersionRef::Number(number) => {
                 let found = self.by_subject.get(&(subject.to_owned(), number));
                 found
-                    .map(|it| &**it)
-                    .filter(|it| with_deleted || !it.deleted)
+                    .map(Arc::as_ref)
+                    .filter(|version| with_deleted || !version.deleted)
             }
         };
         found.ok_or_else(|| {
@@ -150,8 +150,8 @@ impl State {
     pub fn versions_of_id(&self, id: i32) -> impl Iterator<Item = &SubjectVersion> {
         let from_id = self.by_id.range((id, String::new(), i32::MIN)..);
         from_id
-            .map(|(_, it)| &**it)
-            .take_while(move |it| it.id == id)
+            .map(|(_, version)| &**version)
+            .take_while(move |version| version.id == id)
     }
 
     pub fn by_id(&self, id: i32) -> Result<&SubjectVersion> {
@@ -167,7 +167,9 @@ impl State {
     ) -> impl Iterator<Item = &'a SubjectVersion> {
         self.all(with_deleted).filter(|version| {
             let mut references = version.definition.references.iter();
-            references.any(|it| it.subject == target.subject && it.version == target.version)
+            references.any(|reference| {
+                reference.subject == target.subject && reference.version == target.version
+            })
         })
     }
 
@@ -177,7 +179,7 @@ impl State {
 
     /// Returns the settings that apply, which always include a level.
     pub fn config(&self, subject: Option<&str>) -> SubjectConfig {
-        let [own, global] = [subject, None].map(|it| self.own_config(it).unwrap_or_default());
+        let [own, global] = [subject, None].map(|scope| self.own_config(scope).unwrap_or_default());
         SubjectConfig {
             level: own.level.or(global.level).or(Some(self.default_level)),
             normalize: own.normalize.or(global.normalize),

@@ -20,17 +20,20 @@ impl Fixture {
     }
 
     fn run(&mut self, command: Command) -> Result<Outcome, u32> {
-        let plan = command.plan(&self.state(), &Compiler::default());
+        let plan = command.plan(&self.state(), &SchemaCache::default());
         let plan = plan.map_err(|error| error.code())?;
-        self.log
-            .extend(plan.changes.iter().map(|it| it.encode().expect("JSON")));
+        self.log.extend(
+            plan.changes
+                .iter()
+                .map(|change| change.encode().expect("JSON")),
+        );
         Ok(plan.outcome)
     }
 
     fn register(&mut self, subject: &str, text: &str) -> Result<(i32, i32), u32> {
         let registration = Registration::new(subject, Definition::new(Format::Avro, text));
         self.run(Command::Register(registration))
-            .map(|it| (it.id, it.versions[0]))
+            .map(|outcome| (outcome.id, outcome.versions[0]))
     }
 
     fn delete(&mut self, subject: &str, is_permanent: bool) -> Result<Vec<i32>, u32> {
@@ -40,7 +43,7 @@ impl Fixture {
             version: None,
             is_permanent,
         })
-        .map(|it| it.versions)
+        .map(|outcome| outcome.versions)
     }
 
     fn set_level(&mut self, level: Level) {
@@ -173,7 +176,10 @@ fn import_keeps_ids_and_cannot_overwrite_them() {
     };
     assert_eq!(registry.run(import(INT, 70, 3)), Err(42205));
     registry.run(mode(Mode::Import)).expect("empty");
-    assert_eq!(registry.run(import(INT, 70, 3)).map(|it| it.id), Ok(70));
+    assert_eq!(
+        registry.run(import(INT, 70, 3)).map(|outcome| outcome.id),
+        Ok(70)
+    );
     assert_eq!(registry.run(import(LONG, 70, 4)), Err(42205));
     assert_eq!(registry.run(import(LONG, 71, 3)), Err(42205));
     registry.run(mode(Mode::ReadWrite)).expect("always allowed");

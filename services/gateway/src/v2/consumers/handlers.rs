@@ -88,7 +88,7 @@ impl Partitions {
     fn list(&self) -> Vec<TopicPartition> {
         let partitions = self.partitions.iter();
         partitions
-            .map(|it| TopicPartition::new(&*it.topic.0, it.partition))
+            .map(|name| TopicPartition::new(&*name.topic.0, name.partition))
             .collect()
     }
 }
@@ -99,8 +99,10 @@ impl Offsets {
             .offsets
             .iter()
             .enumerate()
-            .map(|(index, it)| match it.offset {
-                0.. if it.offset != i64::MAX => Ok(TopicPartition::new(&*it.topic.0, it.partition)),
+            .map(|(index, entry)| match entry.offset {
+                0.. if entry.offset != i64::MAX => {
+                    Ok(TopicPartition::new(&*entry.topic.0, entry.partition))
+                }
                 _ => Err(ApiError::invalid(
                     format!("offsets[{index}].offset"),
                     "out of range",
@@ -126,7 +128,7 @@ impl CreateInstance {
                 "fetch.min.bytes",
                 self.fetch_min_bytes
                     .clone()
-                    .filter(|it| *it != -1 && *it != "-1"),
+                    .filter(|bytes| *bytes != -1 && *bytes != "-1"),
             ),
             (
                 "isolation.level",
@@ -209,7 +211,7 @@ pub async fn subscribe(mut request: InstanceRequest<Subscription>) -> Result<NoC
             return Ok(NoContent);
         }
         (Some(topics), None) => {
-            TopicSubscription::Named(topics.into_iter().map(|it| it.0).collect())
+            TopicSubscription::Named(topics.into_iter().map(|name| name.0).collect())
         }
         (None, Some(Name(pattern))) => {
             let mut builder = regex::RegexBuilder::new(&format!("^(?:{pattern})$"));
@@ -236,7 +238,7 @@ pub async fn get_subscription(request: InstanceRequest) -> Result<V2<Subscriptio
                 .instance
                 .assignment()
                 .iter()
-                .map(|it| it.topic.to_string()),
+                .map(|tp| tp.topic.to_string()),
         );
         topics.dedup();
     }
@@ -261,9 +263,9 @@ pub async fn get_assignments(request: InstanceRequest) -> Result<V2<Partitions>>
         .instance
         .assignment()
         .into_iter()
-        .map(|it| PartitionName {
-            topic: Name(it.topic.to_string()),
-            partition: it.partition,
+        .map(|tp| PartitionName {
+            topic: Name(tp.topic.to_string()),
+            partition: tp.partition,
         });
     Ok(V2(Partitions {
         partitions: partitions.collect(),
@@ -307,7 +309,7 @@ pub async fn commit(mut request: InstanceRequest<Offsets>) -> Result<NoContent<2
     let partitions = request.body.partitions()?.into_iter();
     let offsets = partitions.zip(request.body.offsets).map(|(tp, processed)| {
         let mut next = CommittedOffset::at(processed.offset + 1);
-        next.metadata = processed.metadata.map(|it| it.0).unwrap_or_default();
+        next.metadata = processed.metadata.map(|text| text.0).unwrap_or_default();
         (tp, next)
     });
     request.instance.commit(offsets.collect()).await?;
@@ -317,7 +319,7 @@ pub async fn commit(mut request: InstanceRequest<Offsets>) -> Result<NoContent<2
 /// Without partitions, returns all offsets of the group. Many clients cannot send a body with GET.
 pub async fn get_offsets(request: InstanceRequest<Partitions>) -> Result<V2<Offsets>> {
     let (partitions, group) = (request.body.list(), &request.instance.group.group);
-    let partitions = Some(&*partitions).filter(|it| !it.is_empty());
+    let partitions = Some(&*partitions).filter(|list| !list.is_empty());
     let committed = request
         .caller
         .kafka()

@@ -102,7 +102,7 @@ impl Instance {
         let starts = partitions.into_iter().map(|tp| {
             let offset = positions
                 .get(&tp)
-                .or(committed.get(&tp).map(|it| &it.offset));
+                .or(committed.get(&tp).map(|committed| &committed.offset));
             let start = match (offset, self.config.reset) {
                 (Some(offset), _) => StartPosition::Offset(*offset),
                 (None, OffsetReset::Earliest) => StartPosition::Earliest,

@@ -66,9 +66,9 @@ type SharedInstance = Arc<tokio::sync::Mutex<Instance>>;
 /// This replica's instances and their last use. A key is a hash of the user, the group and the
 /// name, so a user cannot address the instances of another.
 #[derive(Default)]
-pub struct Instances(Mutex<HashMap<String, (Instant, SharedInstance)>>);
+pub struct ConsumerInstances(Mutex<HashMap<String, (Instant, SharedInstance)>>);
 
-impl Instances {
+impl ConsumerInstances {
     pub fn count(&self) -> usize {
         self.0.lock().len()
     }

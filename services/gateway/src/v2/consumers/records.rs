@@ -47,15 +47,15 @@ struct FetchedRecord {
     offset: i64,
 }
 
-pub struct Fetched(EmbeddedFormat, Vec<FetchedRecord>);
+pub struct FetchResponse(EmbeddedFormat, Vec<FetchedRecord>);
 
-impl IntoResponse for Fetched {
+impl IntoResponse for FetchResponse {
     fn into_response(self) -> Response {
         ([(CONTENT_TYPE, self.0.media_type())], Json(self.1)).into_response()
     }
 }
 
-impl Output for Fetched {
+impl Output for FetchResponse {
     fn describe(operation: &mut Operation) {
         let media_types = EmbeddedFormat::ALL.map(EmbeddedFormat::media_type);
         operation.response::<Vec<FetchedRecord>>("200", &media_types);
@@ -65,7 +65,7 @@ impl Output for Fetched {
 pub async fn fetch(
     Query(query): Query<FetchQuery>,
     mut request: InstanceRequest,
-) -> Result<Fetched> {
+) -> Result<FetchResponse> {
     let (instance, gateway) = (&mut request.instance, &request.caller.gateway);
     if request.parts.method == axum::http::Method::HEAD {
         return Err(ApiError::MethodNotAllowed(
@@ -83,13 +83,13 @@ pub async fn fetch(
     let deadline = Instant::now() + timeout.clamp(MIN_TIMEOUT, MAX_TIMEOUT);
     let max_bytes = query.max_bytes.filter(|bytes| *bytes > 0);
     let max_bytes = max_bytes
-        .map_or(usize::MAX, |it| it as usize)
+        .map_or(usize::MAX, |bytes| bytes as usize)
         .min(MAX_RESPONSE_BYTES);
     let (schemas, mut has_caught_up) = (gateway.registry.as_deref(), false);
     loop {
         let wait = deadline.saturating_duration_since(Instant::now());
         let Some(polled) = gateway.stop.run_until_cancelled(instance.poll(wait)).await else {
-            return Ok(Fetched(format, Vec::new()));
+            return Ok(FetchResponse(format, Vec::new()));
         };
         let mut polled = polled?;
         let (records, failure) = convert_some(&polled, format, schemas, max_bytes);
@@ -102,7 +102,7 @@ pub async fn fetch(
             }
             (Some(error), _) => return Err(error),
             (None, _) if records.is_empty() && Instant::now() < deadline => {}
-            (None, _) => return Ok(Fetched(format, records)),
+            (None, _) => return Ok(FetchResponse(format, records)),
         }
     }
 }
@@ -120,14 +120,15 @@ fn convert_some(
         if (total_bytes > max_bytes || json_bytes > MAX_RESPONSE_BYTES) && !records.is_empty() {
             break;
         }
-        let embed = |bytes: Option<&[u8]>| bytes.map(|it| embed(it, format, schemas)).transpose();
+        let embed =
+            |bytes: Option<&[u8]>| bytes.map(|bytes| embed(bytes, format, schemas)).transpose();
         let (topic, partition, offset) = (record.topic.clone(), record.partition, record.offset);
         match (embed(record.key.as_deref()), embed(record.value.as_deref())) {
             (Ok(key), Ok(value)) => {
                 json_bytes += key
                     .iter()
                     .chain(&value)
-                    .map(|it| it.get().len())
+                    .map(|json| json.get().len())
                     .sum::<usize>();
                 records.push(FetchedRecord {
                     topic,

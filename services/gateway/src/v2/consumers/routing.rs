@@ -118,7 +118,7 @@ async fn forward(caller: &Caller, key: &str, parts: &Parts, body: Bytes) -> Resu
     let owner = peers::find_owner(&caller.gateway, key)
         .await
         .ok_or_else(not_found)?;
-    let path = parts.uri.path_and_query().map_or("/", |it| it.as_str());
+    let path = parts.uri.path_and_query().map_or("/", |path| path.as_str());
     let mut request = peers::forward(caller, &owner, parts.method.clone(), path);
     for name in [ACCEPT, CONTENT_TYPE] {
         if let Some(value) = parts.headers.get(&name) {
@@ -139,6 +139,6 @@ async fn forward(caller: &Caller, key: &str, parts: &Parts, body: Bytes) -> Resu
         .into_response();
     response
         .headers_mut()
-        .extend(content_type.map(|it| (CONTENT_TYPE, it)));
+        .extend(content_type.map(|value| (CONTENT_TYPE, value)));
     Ok(response)
 }

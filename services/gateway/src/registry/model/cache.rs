@@ -12,20 +12,20 @@ use std::sync::Arc;
 const MAX_CACHED_BYTES: usize = 8 << 20;
 
 /// What a schema counts for in addition to its source.
-const ENTRY_BYTES: usize = 2048;
+const ENTRY_OVERHEAD_BYTES: usize = 2048;
 
 #[derive(Default)]
-pub struct Compiler(Mutex<Cache>);
+pub struct SchemaCache(Mutex<Entries>);
 
 #[derive(Default)]
-struct Cache {
+struct Entries {
     /// By the topic id and offset of a record. An import can give a removed id another schema.
     schemas: HashMap<(u128, i64), Result<Arc<Schema>>>,
     bytes: usize,
 }
 
-impl Compiler {
-    pub fn stored(&self, state: &State, version: &SubjectVersion) -> Result<Arc<Schema>> {
+impl SchemaCache {
+    pub fn get_or_parse(&self, state: &State, version: &SubjectVersion) -> Result<Arc<Schema>> {
         let key = (state.topic_id, version.offset);
         if let Some(schema) = self.0.lock().schemas.get(&key) {
             return schema.clone();
@@ -35,13 +35,16 @@ impl Compiler {
             dependencies(state, &version.definition)?,
         );
         let schema = parse_with(definition, &dependencies).map(Arc::new);
-        let bytes =
-            dependencies.iter().map(|it| it.text.len()).sum::<usize>() + definition.text.len();
+        let bytes = dependencies
+            .iter()
+            .map(|dependency| dependency.text.len())
+            .sum::<usize>()
+            + definition.text.len();
         let mut cache = self.0.lock();
         if cache.bytes > MAX_CACHED_BYTES {
-            *cache = Cache::default();
+            *cache = Entries::default();
         }
-        cache.bytes += bytes + ENTRY_BYTES;
+        cache.bytes += bytes + ENTRY_OVERHEAD_BYTES;
         cache.schemas.insert(key, schema.clone());
         schema
     }
@@ -77,12 +80,15 @@ pub fn resolve<'a>(
 fn dependencies(state: &State, root: &Definition) -> Result<Vec<Dependency>> {
     let (mut ordered, mut seen, mut bytes) = (Vec::new(), HashSet::new(), 0);
     // A reference is visited twice: to add its own references, and then to add itself.
-    let mut pending = Vec::from_iter(root.references.iter().rev().map(|it| (it, false)));
+    let mut pending = Vec::from_iter(root.references.iter().rev().map(|direct| (direct, false)));
     while let Some((reference, is_expanded)) = pending.pop() {
         if !is_expanded && !seen.insert(&reference.name) {
             continue;
         }
-        let own = root.references.iter().find(|it| it.name == reference.name);
+        let own = root
+            .references
+            .iter()
+            .find(|own| own.name == reference.name);
         let target = &resolve(state, own.unwrap_or(reference), true)?.definition;
         if is_expanded {
             ordered.push(Dependency {
@@ -103,7 +109,7 @@ fn dependencies(state: &State, root: &Definition) -> Result<Vec<Dependency>> {
             )));
         }
         pending.push((reference, true));
-        pending.extend(target.references.iter().rev().map(|it| (it, false)));
+        pending.extend(target.references.iter().rev().map(|nested| (nested, false)));
     }
     Ok(ordered)
 }
