@@ -8,11 +8,12 @@ use tokio::task::AbortHandle;
 
 const MAX_CONNECTIONS: usize = 64;
 
-/// The tasks that serve connections, oldest first.
+/// The peer address and the task of each open connection, oldest first.
 #[derive(Default)]
 pub(crate) struct OpenConnections(Vec<(IpAddr, AbortHandle)>);
 
 impl OpenConnections {
+    /// Adds a connection. If that exceeds the limit, closes another one by aborting its task.
     pub fn insert(&mut self, peer: IpAddr, task: AbortHandle) {
         self.0.retain(|(_, task)| !task.is_finished());
         self.0.push((peer, task));

@@ -1,4 +1,8 @@
-//! Serves the console's files. `tools/console.sh build` creates them.
+//! Serves the console, a single-page application, below `/ui/`.
+//!
+//! `tools/console.sh build` creates its files, and Cargo embeds them in the binary. For
+//! development, `console.directory` serves them from disk instead. A path such as `/ui/topics`
+//! names no file and gets `index.html`, so that links to the console's pages work.
 
 use crate::Gateway;
 use crate::error::{ApiError, Result};

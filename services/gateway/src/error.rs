@@ -13,6 +13,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::fmt::Display;
 
+/// The result of a handler, or of any step that can fail a request.
 pub type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 /// The body of every error response.

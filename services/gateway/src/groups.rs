@@ -1,4 +1,7 @@
-//! A consumer group's members and lag, for all APIs.
+//! Looks up consumer groups and computes their lag, for the v3 API and the console.
+//!
+//! A partition's lag is its high watermark minus the group's committed offset. The two come from
+//! separate requests, and a group can commit any offset, so a negative difference counts as zero.
 
 use crate::error::{ApiError, Result};
 use crate::records::list_offsets;
@@ -7,6 +10,8 @@ use millrace_client::consumer::Isolation;
 use millrace_client::{Client, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// Describes a group. Brokers report an unknown group with an error or with the state `Dead`, and
+/// both become [`ApiError::NotFound`].
 pub async fn find_group(kafka: &Client, name: &str) -> Result<DescribedGroup> {
     match kafka.describe_group(name).await.map_err(ApiError::from) {
         Ok(group) if group.state != GroupState::Dead => Ok(group),
@@ -17,7 +22,7 @@ pub async fn find_group(kafka: &Client, name: &str) -> Result<DescribedGroup> {
     }
 }
 
-/// A partition that is assigned to a member, or has a committed offset.
+/// A group's progress in a partition that is assigned to a member or has a committed offset.
 pub struct PartitionLag<'a> {
     pub partition: TopicPartition,
     pub committed: Option<i64>,
@@ -50,7 +55,8 @@ pub async fn lags<'a>(kafka: &Client, group: &'a DescribedGroup) -> Result<Vec<P
     Ok(lags.collect())
 }
 
-/// Returns `None` if the group has no committed offset in an existing partition.
+/// Sums a group's lag over the partitions that have a committed offset and a known end offset.
+/// Returns `None` if there is no such partition.
 pub async fn total_lag(kafka: &Client, group: &str) -> Result<Option<i64>> {
     let committed = kafka.list_group_offsets(group, None).await?;
     let partitions = Vec::from_iter(committed.keys().cloned());

@@ -1,4 +1,9 @@
 //! The last hour of the brokers' metrics, for the console's charts.
+//!
+//! [`scrape_loop`] reads the Prometheus endpoint of every broker at a fixed interval. The increase
+//! of the counters and histograms between two scrapes, summed over the brokers, gives one
+//! [`Sample`] of rates and latency percentiles. Each replica keeps its own history in memory, so
+//! the charts need no Prometheus server, and are empty after a restart.
 
 use crate::Gateway;
 use crate::http::{Endpoint, read_response};
@@ -17,6 +22,7 @@ const MAX_LAG_POINTS: usize = 1_000_000;
 const MAX_SCRAPE_BYTES: usize = 16 << 20;
 const SCRAPE_TIMEOUT: Duration = Duration::from_secs(5);
 
+/// The cluster's throughput and request latency during the scrape interval that ends at `time_ms`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, JsonSchema)]
 pub struct Sample {
     time_ms: i64,
@@ -30,18 +36,22 @@ pub struct Sample {
     under_replicated: f64,
 }
 
+/// A consumer group's total lag, in records, at one time.
 #[derive(Clone, Serialize, JsonSchema)]
 pub struct LagSample {
     pub time_ms: i64,
     pub lag: i64,
 }
 
+/// The time series behind the console's charts, each with its oldest sample first.
 #[derive(Default)]
 pub struct History {
     pub samples: VecDeque<Sample>,
     /// The failures of the last scrape.
     pub errors: Vec<String>,
+    /// Each group's lag according to the brokers' metrics.
     lags: LagSeries,
+    /// Lags that the console's requests computed, for groups that the metrics cover only in part.
     observed_lags: LagSeries,
     /// The time of the last scrape, and its result for each broker address.
     previous: (i64, HashMap<String, Scrape>),
@@ -74,7 +84,8 @@ impl History {
             .collect()
     }
 
-    /// Adds a lag that a request has computed, unless there is a recent one, and returns all.
+    /// Records a lag that a request has computed, unless the previous one is less than half an
+    /// `interval` old. Returns all lags that were recorded for the group in this way.
     pub fn observe_lag(&mut self, group: &str, lag: i64, interval: Duration) -> Vec<LagSample> {
         let time_ms = now_ms();
         let samples = self.observed_lags.entry(group.to_owned()).or_default();
@@ -148,7 +159,7 @@ fn add_increase(sum: &mut Buckets, old: &Buckets, new: &Buckets) {
     }
 }
 
-/// Interpolates within a bucket, as Prometheus does.
+/// Estimates a quantile of a histogram by interpolating within a bucket, as Prometheus does.
 fn quantile_ms(buckets: &Buckets, quantile: f64) -> Option<f64> {
     let rank = quantile * buckets.values().next_back().filter(|total| **total > 0.0)?;
     let (mut lower, mut below) = (0.0, 0.0);
@@ -162,6 +173,7 @@ fn quantile_ms(buckets: &Buckets, quantile: f64) -> Option<f64> {
     Some(lower)
 }
 
+/// Extracts the metrics for the charts from Prometheus's text format.
 fn parse(text: &str) -> Scrape {
     let mut scrape = Scrape::default();
     for (series, value) in text.lines().filter_map(|line| line.rsplit_once(' ')) {

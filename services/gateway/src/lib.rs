@@ -1,9 +1,18 @@
 //! The gateway: a REST API, a schema registry and a web console in front of a Kafka cluster.
 //!
+//! The gateway is an ordinary client of the brokers, and keeps nothing on disk. Several gateway
+//! processes, called *replicas*, can run behind one load balancer. The *caller* is the user who
+//! sent an HTTP request. `docs/design/gateway.md` gives the reasons for the design.
+//!
+//! A request passes through `http`, which accepts the connection and rejects cross-site requests,
+//! and `auth`, which logs in to the brokers as the caller. A handler in one of the modules below
+//! then serves it. The handlers share `records`, `groups` and `error`, and use `peers` to forward a
+//! request to another replica.
+//!
 //! | Module | Serves |
 //! |---|---|
 //! | `v2`, `v3` | Confluent's REST Proxy APIs |
-//! | `api` | Stateless reads, search, live tail, and what else the console needs |
+//! | `api` | Stateless reads, search, live tail, and the console's summaries and actions |
 //! | `registry` | Confluent's Schema Registry API |
 //! | `console` | The console's files |
 //!

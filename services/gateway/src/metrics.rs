@@ -1,4 +1,7 @@
-//! The gateway's own Prometheus metrics.
+//! The gateway's own Prometheus metrics, which are served on `metrics.listener`.
+//!
+//! Requests update the counters and histograms as they run. The gauges are computed from the
+//! gateway's state at each scrape.
 
 use crate::Gateway;
 use prometheus_client::metrics::counter::Counter;
@@ -10,6 +13,7 @@ use std::time::Duration;
 
 type Labels<const N: usize> = [(&'static str, String); N];
 
+/// The metrics of one replica. [`Metrics::encode`] has the name and description of each.
 pub struct Metrics {
     requests: Family<Labels<3>, Counter>,
     durations: Family<Labels<2>, Histogram, fn() -> Histogram>,
@@ -47,7 +51,7 @@ impl Default for Metrics {
 }
 
 impl Metrics {
-    /// `route` is a path template, so that callers cannot add label values.
+    /// Counts a response. `route` is a path template, so that callers cannot add label values.
     pub fn record_request(&self, method: &str, route: &str, status: u16, duration: Duration) {
         let (method, route) = (("method", method.to_owned()), ("route", route.to_owned()));
         let labels = [method.clone(), route.clone()];

@@ -31,6 +31,7 @@ pub fn router() -> Router<Arc<Gateway>> {
         .route(REGISTRY_PATH, post(registry::execute_forwarded))
 }
 
+/// Tells a peer whether this replica holds a resource.
 async fn claims(State(gateway): State<Arc<Gateway>>, path: PathParams) -> StatusCode {
     let is_claimed = match path.text("resource") {
         REGISTRY_WRITER => gateway
@@ -45,6 +46,7 @@ async fn claims(State(gateway): State<Arc<Gateway>>, path: PathParams) -> Status
     }
 }
 
+/// Asks all peers at once, and returns the first one that claims `resource`.
 pub async fn find_owner(gateway: &Gateway, resource: &str) -> Option<Endpoint> {
     let path = &format!("/internal/claims/{resource}");
     let probes = FuturesUnordered::new();

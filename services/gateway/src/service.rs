@@ -1,4 +1,8 @@
 //! Assembles the routes, starts the listeners and background tasks, and shuts them down.
+//!
+//! There are three kinds of listener: for the REST APIs and the console, for the schema registry,
+//! and for metrics. All of them serve `/healthz` and `/readyz`. A replica is ready once its
+//! registry has loaded the schemas, or at once if the registry is disabled.
 
 use crate::config::Config;
 

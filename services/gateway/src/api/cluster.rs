@@ -1,4 +1,8 @@
-//! The overview: brokers, disks, rebalancing and the last hour's metrics.
+//! Serves the console's overview: brokers, disks, rebalancing and the last hour's metrics.
+//!
+//! The overview combines the cluster's metadata with each broker's log directories and the state of
+//! the balancer. Parts that the caller may not see are null, so that the rest of the page still
+//! works. The metrics come from [`crate::history`].
 
 use super::PartitionRef;
 use crate::auth::Caller;
@@ -14,7 +18,7 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// A page is shown without the disks of a broker that takes longer.
+/// Time for a broker to describe its log directories. After it, the response omits its disks.
 const LOG_DIRS_TIMEOUT: Duration = Duration::from_secs(2);
 const CONCURRENT_BROKERS: usize = 64;
 const MAX_LISTED_MOVES: usize = 100;
@@ -28,7 +32,7 @@ pub fn add_routes(routes: &mut Routes) {
     );
 }
 
-/// The counts cover the topics that the caller may describe.
+/// A summary of the cluster. The counts cover only the topics that the caller may describe.
 #[derive(Serialize, JsonSchema)]
 struct Overview {
     cluster_id: String,
@@ -75,6 +79,7 @@ struct Rebalancing {
     drains: Vec<Drain>,
 }
 
+/// A partition reassignment in progress.
 #[derive(Serialize, JsonSchema)]
 struct Move {
     #[serde(flatten)]
@@ -84,6 +89,7 @@ struct Move {
     removing: Vec<i32>,
 }
 
+/// The progress of moving all replicas off a broker.
 #[derive(Serialize, JsonSchema)]
 struct Drain {
     broker: i32,

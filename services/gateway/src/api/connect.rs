@@ -1,7 +1,8 @@
-//! The connectors of the configured Connect clusters.
+//! Lets the console list and control connectors, by calling the REST API of each Connect cluster in
+//! the `connect.*` settings. Connector settings that look like secrets are masked.
 //!
 //! Connect does not know Kafka's users, so the gateway calls it with configured credentials. The
-//! caller needs DescribeConfigs on the Kafka cluster to look, and AlterConfigs to change anything.
+//! caller needs DescribeConfigs on the Kafka cluster to read, and AlterConfigs to change anything.
 
 use crate::auth::Caller;
 use crate::config::Settings;
@@ -85,6 +86,7 @@ struct TaskStatus {
     trace: Option<String>,
 }
 
+/// Returns the configured Connect clusters, if the caller has `operation` on the Kafka cluster.
 async fn clusters(caller: &Caller, operation: AclOperation) -> Result<Vec<ConnectCluster>> {
     caller.require_on_cluster(operation).await?;
     let mut properties = caller.gateway.config.connect.clone();

@@ -1,4 +1,7 @@
-//! Consumer groups: members, lag over time, and resetting offsets.
+//! Serves the console's pages for consumer groups: members, lag over time, and resetting offsets.
+//!
+//! A reset computes a target offset for each partition, and commits the targets on behalf of the
+//! group, which must have no members. A preview returns the same targets without committing them.
 
 use super::PartitionRef;
 use crate::auth::{Caller, ReadOnlyCaller};
@@ -17,7 +20,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// The list is returned after this time, with the lags that are known by then.
+/// Time for computing the lags in the list of groups. Lags that are not known by then are null.
 const LIST_LAG_TIMEOUT: Duration = Duration::from_millis(700);
 const CONCURRENT_GROUPS: usize = 16;
 
@@ -254,7 +257,7 @@ impl ResetRequest {
             .collect()
     }
 
-    /// Each target is limited to the offsets that its partition has.
+    /// Computes the new offset of each selected partition, clamped to its start and end offsets.
     async fn targets(&self, kafka: &Client, committed: &Offsets) -> Result<Offsets> {
         let value = match (self.to, self.value) {
             (ResetTarget::Earliest | ResetTarget::Latest, _) => 0,

@@ -1,5 +1,8 @@
-//! Millrace's own API below `/api`: reading records without a consumer group, and the summaries
-//! and actions that the console needs beyond version 3.
+//! Millrace's own API below `/api`, for the features that Confluent's APIs lack.
+//!
+//! `records` reads topics without a consumer group. The other modules serve the console. They
+//! combine several Kafka requests into the data for a page, and offer actions such as resetting
+//! offsets. Where version 3 of the REST Proxy API has an operation, the console uses that instead.
 
 mod cluster;
 mod connect;

@@ -1,4 +1,8 @@
-//! Reading, searching and tailing a topic.
+//! The routes for reading, searching and tailing a topic.
+//!
+//! Each request drives one [`Scan`]. A read collects the records into one JSON response. A search
+//! or a tail streams them as server-sent events, mixed with progress events. The id of a progress
+//! event is the scan's cursor, so a client that reconnects to a tail resumes from there.
 
 use crate::auth::Caller;
 use crate::error::Result;
@@ -32,6 +36,7 @@ struct RecordPage {
     progress: Progress,
 }
 
+/// A response of server-sent events.
 struct EventStream(BoxStream<'static, Result<Event, axum::Error>>);
 
 impl IntoResponse for EventStream {
@@ -82,7 +87,8 @@ async fn tail(
     open_stream(caller, path.text("topic"), &query, ScanKind::Tail).await
 }
 
-/// The scan runs only while the client reads, and ends when the client disconnects.
+/// Starts a scan and streams its results. The scan advances only while the client reads, and is
+/// dropped when the client disconnects.
 async fn open_stream(
     caller: Caller,
     topic: &str,

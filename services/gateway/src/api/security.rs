@@ -1,4 +1,7 @@
-//! SCRAM users and client quotas.
+//! Lets the console manage SCRAM users (KIP-554) and client quotas (KIP-546).
+//!
+//! Kafka stores one credential for each user and SCRAM mechanism. These routes treat them as one
+//! user: a deletion removes all of them, and by default a new password replaces all of them.
 
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
@@ -77,6 +80,7 @@ async fn list_users(caller: Caller) -> Result<Json<Vec<User>>> {
     users.collect::<Result<_>>().map(Json)
 }
 
+/// Returns the mechanisms for which a user has a credential. An unknown user has none.
 async fn mechanisms(caller: &Caller, name: &str) -> Result<Vec<ScramMechanism>> {
     let mut users = caller
         .kafka()

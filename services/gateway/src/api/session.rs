@@ -1,4 +1,8 @@
 //! Logging in to the console with a password, and logging out.
+//!
+//! A login tests the password against the brokers, and then stores it in the encrypted [`Login`]
+//! cookie. Logging out only clears that cookie. `GET /api/session` also works without a login, so
+//! that the console can find out which ways to log in it should offer.
 
 use crate::Gateway;
 use crate::auth::{Credentials, Login, ReadOnlyCaller};
@@ -13,7 +17,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
-/// The caller is not authenticated yet, so the usual limit does not apply.
+/// The largest login request. It is small, because its sender is not authenticated yet.
 const MAX_LOGIN_BYTES: usize = 16 * 1024;
 
 pub fn add_routes(routes: &mut Routes) {

@@ -1,4 +1,7 @@
-//! Summaries of topics and their partitions.
+//! Serves the console's list of topics, and the partitions of one topic.
+//!
+//! The responses add sizes from the brokers' log directories to the metadata, and for a single
+//! topic also each partition's offsets. The offsets of an unreachable partition are null.
 
 use super::cluster::{is_offline, is_under_replicated, log_dirs};
 use crate::auth::Caller;

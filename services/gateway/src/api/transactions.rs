@@ -1,4 +1,7 @@
-//! Transactions.
+//! Lets the console list, describe and abort transactions (KIP-664).
+//!
+//! To abort a transaction, the gateway fences its producer by initializing the same transactional
+//! id. The coordinator then aborts the open transaction, as it does when a producer restarts.
 
 use super::PartitionRef;
 use crate::auth::Caller;

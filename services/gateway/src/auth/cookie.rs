@@ -1,4 +1,8 @@
 //! The console's login, kept in an encrypted cookie so that every replica can serve it.
+//!
+//! The login is serialized as JSON, encrypted with AES-256-GCM, and split over the cookies
+//! `millrace_session_0`, `millrace_session_1` and so on. Its expiry time is part of the encrypted
+//! data, so a client cannot extend it.
 
 use super::{Credentials, random_bytes, random_text};
 use crate::error::{ApiError, Result};
@@ -22,6 +26,8 @@ const LIFETIME_MS: i64 = 8 * 60 * 60 * 1000;
 const PART_BYTES: usize = 3800;
 const MAX_PARTS: usize = 4;
 
+/// Encrypts and authenticates cookies with a key that is derived from `session.secret`. Without
+/// that setting the key is random, and only this process can read its cookies.
 pub struct CookieCipher(LessSafeKey);
 
 impl CookieCipher {
@@ -33,7 +39,8 @@ impl CookieCipher {
         Ok(CookieCipher(LessSafeKey::new(UnboundKey::from(key))))
     }
 
-    /// The result opens only under the same `name`.
+    /// Encrypts the value of the cookie `name`. The name is authenticated too, so that one kind of
+    /// cookie cannot be passed off as another.
     pub fn seal(&self, name: &str, value: &impl Serialize) -> Result<String> {
         let nonce = random_bytes::<NONCE_LEN>()?;
         let mut bytes =
@@ -46,6 +53,7 @@ impl CookieCipher {
         Ok(URL_SAFE_NO_PAD.encode([&nonce[..], &bytes].concat()))
     }
 
+    /// Decrypts the result of [`Self::seal`]. Returns `None` if the text, name or key differs.
     pub fn open<T: DeserializeOwned>(&self, name: &str, text: &str) -> Option<T> {
         let mut bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
         let (nonce, sealed) = bytes.split_first_chunk_mut::<NONCE_LEN>()?;
@@ -54,6 +62,7 @@ impl CookieCipher {
     }
 }
 
+/// Returns the value of a request's cookie.
 pub fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     let lines = headers
         .get_all(COOKIE)
@@ -63,6 +72,8 @@ pub fn find<'a>(headers: &'a HeaderMap, name: &str) -> Option<&'a str> {
     cookies.find_map(|cookie| cookie.trim().strip_prefix(name)?.strip_prefix('='))
 }
 
+/// The content of the session cookie: a console user's credentials and, after an OIDC login, the
+/// token for renewing them.
 #[derive(Serialize, Deserialize)]
 pub struct Login {
     pub credentials: Credentials,
@@ -101,6 +112,7 @@ impl Login {
     }
 }
 
+/// Spreads `text` over the numbered cookies, and removes the cookies that it does not need.
 fn set_parts(context: &RequestContext, mut text: &str) {
     for part in 0..MAX_PARTS {
         let value;

@@ -1,4 +1,8 @@
 //! A caller's credentials, and their translation to SASL.
+//!
+//! HTTP Basic becomes a SCRAM or PLAIN login, as `client.sasl.mechanism` selects, and a bearer
+//! token becomes an OAUTHBEARER login. The gateway reads a token's JWT claims to learn its user and
+//! its expiry time, but only the brokers verify the token.
 
 use super::digest;
 use crate::config::{Config, PasswordMechanism};
@@ -14,6 +18,7 @@ use tokio::sync::watch;
 
 const MAX_PASSWORD_BYTES: usize = 1024;
 
+/// The password or token that a caller has presented. It is not necessarily valid.
 #[derive(Clone, Serialize, Deserialize)]
 pub enum Credentials {
     /// The brokers' listener does not authenticate.
@@ -51,7 +56,7 @@ impl Credentials {
         }
     }
 
-    /// Identifies the credentials, including their secret.
+    /// Returns a hash that covers the password or token. Equal fingerprints share a session.
     pub fn fingerprint(&self) -> String {
         match self {
             Credentials::Anonymous => String::new(),
@@ -86,6 +91,7 @@ impl Credentials {
         Some((self.claims()["exp"].as_f64()? * 1000.0) as i64)
     }
 
+    /// Returns the unverified claims of a JWT, or null for any other credentials.
     fn claims(&self) -> Value {
         let Credentials::Token(token) = self else {
             return Value::Null;

@@ -1,5 +1,10 @@
 //! Identifies the caller of a request. The brokers check the credentials; the gateway has no users
 //! or roles of its own.
+//!
+//! A handler requires authentication by taking a [`Caller`] argument. That extractor reads the
+//! [`Credentials`] from the `Authorization` header, or else from the console's [`Login`] cookie. It
+//! then gets a [`Session`], whose broker connections are logged in with those credentials. If the
+//! brokers' listener does not use SASL, all callers share one anonymous session.
 
 mod cookie;
 mod credentials;
@@ -22,7 +27,8 @@ use millrace_client::Client;
 use millrace_client::admin::AclOperation;
 use std::sync::Arc;
 
-/// An authenticated caller. In read-only mode, this extractor rejects every method but GET.
+/// The authenticated sender of a request, with its broker connections. In read-only mode, this
+/// extractor accepts only HTTP's safe methods, such as GET.
 #[derive(Clone)]
 pub struct Caller {
     pub gateway: Arc<Gateway>,
@@ -31,10 +37,12 @@ pub struct Caller {
     is_read_only: bool,
 }
 
-/// The caller of a request that changes nothing, whatever its method.
+/// Extracts a [`Caller`] without the check for read-only mode. It is for POST requests that may
+/// change nothing, such as a preview. The handler calls [`Caller::check_writable`] before a change.
 pub struct ReadOnlyCaller(pub Caller);
 
 impl Caller {
+    /// Returns a client that is logged in as the caller, for metadata and admin requests.
     pub fn kafka(&self) -> &Client {
         &self.session.admin
     }
@@ -61,7 +69,8 @@ impl Caller {
         }
     }
 
-    /// Authorizes access to data that the gateway holds or fetches itself.
+    /// Fails unless the caller's ACLs allow `operation` on the cluster. This protects data that no
+    /// broker authorizes, such as scraped metrics and connectors.
     pub async fn require_on_cluster(&self, operation: AclOperation) -> Result<()> {
         if self.session.may_on_cluster(operation).await? {
             return Ok(());

@@ -1,6 +1,10 @@
 //! Logging in to the console with OpenID Connect: the authorization code flow with PKCE (RFC 7636).
 //!
-//! The gateway uses only the access token, and the brokers validate it.
+//! `/api/oidc/login` stores a [`LoginAttempt`] in a cookie, and redirects the browser to the
+//! provider. The provider sends the browser back to `/api/oidc/callback` with a code. The gateway
+//! exchanges the code for tokens, and stores them in the [`Login`] cookie.
+//!
+//! The gateway ignores the ID token. It passes the access token to the brokers, which validate it.
 
 use super::{Credentials, Login, cookie, random_text};
 use crate::Gateway;

@@ -39,25 +39,32 @@ const MAX_IDLE_FETCH_CLIENTS: usize = 4;
 const PERMISSION_LIFETIME: Duration = Duration::from_secs(5);
 const MAX_CACHED_PERMISSIONS: usize = 1000;
 
+/// A bounded cache of this replica's sessions, with one for each set of credentials.
 pub struct Sessions {
+    /// The time of the last use and the slot, by the fingerprint of the credentials.
     slots: Mutex<HashMap<String, (Instant, Arc<SessionSlot>)>>,
     logins: Semaphore,
 }
 
-/// A session and the time of its next login. It is locked during that login.
+/// A session and the time when its next login is due. The slot is locked during a login, so that
+/// concurrent requests with the same credentials wait for it and share the new session.
 type SessionSlot = tokio::sync::Mutex<Option<(Arc<Session>, Instant)>>;
 
+/// The Kafka clients for credentials that a broker has accepted, and their cached permissions.
 pub struct Session {
     pub credentials: Credentials,
     pub cluster_id: String,
-    /// For short requests only, because a broker responds to a connection's requests in order.
+    /// The client for short requests. A broker responds to a connection's requests in order, so a
+    /// long poll here would delay all other requests of the session.
     pub admin: Client,
     logged_in_at: Instant,
     expires_at_ms: Option<i64>,
-    /// Passed on to the next session, so that its producer id lasts.
+    /// Created on first use. The session that replaces this one inherits the producer, so that each
+    /// login does not allocate a new producer id.
     producer: Arc<Mutex<Option<Arc<Producer>>>>,
     idle_fetch_clients: Mutex<Vec<Client>>,
-    /// By topic, or `None` for the cluster.
+    /// The authorized operations (KIP-430) and when they were fetched. The key is a topic, or
+    /// `None` for the cluster. The operations are `None` for a topic that does not exist.
     permissions: Mutex<HashMap<Option<String>, (Instant, Option<AuthorizedOperations>)>>,
 }
 
@@ -71,6 +78,8 @@ impl Default for Sessions {
 }
 
 impl Sessions {
+    /// Returns the session for the credentials, and logs in first if there is none or if its next
+    /// login is due. During an outage, the previous session stays in use for a grace period.
     pub async fn open(&self, config: &Config, credentials: Credentials) -> Result<Arc<Session>> {
         let slot = self.slot(credentials.fingerprint());
         let opened = tokio::time::timeout(LOGIN_TIMEOUT * 2, async {
@@ -219,7 +228,8 @@ impl Session {
         Ok(operations.contains(operation))
     }
 
-    /// Returns `None` if the caller may describe the topic and it does not exist.
+    /// Returns whether the caller's ACLs allow `operation` on the topic, or `None` if the caller
+    /// may describe the topic and it does not exist.
     pub async fn may_on_topic(&self, topic: &str, operation: AclOperation) -> Result<Option<bool>> {
         match self.cached(Some(topic)) {
             Some(Some(operations)) if operations.contains(operation) => return Ok(Some(true)),

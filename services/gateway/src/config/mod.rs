@@ -1,4 +1,8 @@
-//! The validated configuration.
+//! Parses and validates the gateway's properties at start-up. `table` lists the settings.
+//!
+//! There are two configurations for Kafka clients. `client.*` is for the callers' connections, and
+//! must not contain an identity, because each caller brings its own. `kafkastore.*` adds the
+//! identity with which the schema registry reads and writes its topic.
 
 mod table;
 
@@ -21,10 +25,13 @@ const KAFKA_TIMEOUT: Duration = Duration::from_secs(15);
 
 const MIN_SECRET_CHARS: usize = 32;
 
+/// The gateway's validated configuration. [`SETTINGS`] describes the settings behind the fields.
 pub struct Config {
-    /// The callers' connections, without a login.
+    /// The settings for the callers' broker connections. Each session adds its own SASL login.
     pub(crate) kafka: ClientConfig,
+    /// Whether the brokers' listener uses SASL, so that callers must authenticate.
     pub(crate) requires_login: bool,
+    /// `None` if only bearer tokens are accepted.
     pub(crate) password_mechanism: Option<PasswordMechanism>,
     pub(crate) listeners: Vec<Url>,
     pub(crate) registry_listeners: Vec<Url>,
@@ -40,6 +47,7 @@ pub struct Config {
     pub(crate) scrape_urls: Vec<Url>,
     pub(crate) scrape_interval: Duration,
     pub(crate) connect: Properties,
+    /// `None` if the schema registry is disabled. The registry takes the value when it starts.
     pub(crate) store: Option<StoreConfig>,
     pub(crate) max_request_bytes: usize,
     pub(crate) max_instances: usize,
@@ -49,12 +57,14 @@ pub struct Config {
     pub(crate) scan_timeout: Duration,
 }
 
+/// The SASL mechanism with which a caller's password is presented to the brokers.
 #[derive(Clone, Copy)]
 pub(crate) enum PasswordMechanism {
     Plain,
     Scram(ScramMechanism),
 }
 
+/// The OpenID Connect provider, and the console's registration as its client.
 pub(crate) struct OidcConfig {
     pub issuer: String,
     pub client_id: String,
@@ -64,7 +74,7 @@ pub(crate) struct OidcConfig {
 }
 
 impl Config {
-    /// Reads truststores and keystores, with blocking I/O.
+    /// Validates the properties. Reads truststores and keystores, with blocking I/O.
     pub fn new(properties: &Properties) -> anyhow::Result<Config> {
         let settings = Settings::new(properties)?;
         let millis = |name| settings.positive::<u32>(name).map(u64::from);
@@ -130,7 +140,7 @@ fn client_config(settings: &Settings, properties: &Properties) -> anyhow::Result
     Ok(config)
 }
 
-/// Also returns whether the listener uses SASL.
+/// Returns the settings for the callers' connections, and whether the brokers' listener uses SASL.
 fn caller_config(settings: &Settings) -> anyhow::Result<(ClientConfig, bool)> {
     let mut properties = settings.with_prefix("client.");
     let is_identity =

@@ -1,4 +1,7 @@
 //! The gateway's settings, with their defaults and descriptions, and their lookup.
+//!
+//! One table decides which names are accepted, supplies the defaults, and is the source of
+//! `docs/reference/gateway.md`, which `tests/reference.rs` generates.
 
 use anyhow::{Context as _, anyhow, bail};
 use millrace_client::properties::Properties;
@@ -69,6 +72,8 @@ pub const SETTINGS: &[(&str, &str, &str)] = &[
     ("log.format", "", "`text` or `json`. By default, text on a terminal and JSON otherwise."),
 ];
 
+/// Properties whose names are known and whose placeholders are resolved. The getters for single
+/// settings fall back to the defaults in [`SETTINGS`].
 pub struct Settings(Properties);
 
 impl Settings {

@@ -1,4 +1,8 @@
-//! Extractors for paths, queries and bodies. Their errors name the field.
+//! Extractors that parse a request's path, query and body into a handler's arguments.
+//!
+//! Unlike axum's own extractors, they fail with an [`ApiError`] that names the invalid field, and
+//! describe themselves in the OpenAPI document. Before a large body is read, its size is reserved
+//! from a budget that all requests share, so that concurrent uploads cannot exhaust the memory.
 
 use super::{Input, Operation, Output, RequestContext};
 use crate::Gateway;
@@ -26,7 +30,7 @@ const UNRESERVED_BYTES: usize = 32 * 1024;
 
 const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// A string that fits into every Kafka request.
+/// A string of at most [`MAX_NAME_BYTES`], which fits into any string field of Kafka's protocol.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
 #[serde(try_from = "String")]
 #[schemars(inline, description = "")]
@@ -43,6 +47,7 @@ impl TryFrom<String> for Name {
     }
 }
 
+/// The decoded values of a route's placeholders, such as `topic` in `/topics/{topic}`.
 pub struct PathParams(Vec<(String, String)>);
 
 impl PathParams {
@@ -79,6 +84,7 @@ impl<S: Send + Sync> FromRequestParts<S> for PathParams {
     }
 }
 
+/// A query string, deserialized into the fields of `T`.
 pub struct Query<T>(pub T);
 
 impl<T: JsonSchema> Input for Query<T> {
@@ -122,7 +128,8 @@ impl<T: DeserializeOwned> FromRequest<Arc<Gateway>> for Body<T> {
     }
 }
 
-/// Rejects the content types that an HTML form can send, among others.
+/// Fails unless the `Content-Type` is one that clients use for JSON. An HTML form cannot send any
+/// of those, so a form on another site cannot submit a body.
 pub fn require_json(headers: &HeaderMap) -> Result<()> {
     let content_type = headers
         .get(CONTENT_TYPE)
@@ -187,6 +194,7 @@ pub async fn read_body(request: Request, gateway: &Gateway, limit: usize) -> Res
     }
 }
 
+/// Parses a body, and treats an empty one as `{}`. An error names the path of the invalid field.
 pub fn parse_json<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
     let bytes = if bytes.is_empty() { b"{}" } else { bytes };
     let error = match serde_json::from_slice(bytes) {

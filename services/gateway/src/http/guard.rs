@@ -26,13 +26,15 @@ pub const CONSOLE_HEADER: &str = "x-millrace-console";
 const CONTENT_SECURITY_POLICY: &str = "default-src 'self'; img-src 'self' data:; \
     frame-ancestors 'none'; base-uri 'none'; form-action 'self'; object-src 'none'";
 
+/// The properties of a listener that determine a request's base URL and its accepted host names.
 #[derive(Clone, Copy)]
 pub struct ListenerInfo {
     pub is_https: bool,
     pub is_loopback: bool,
 }
 
-/// What lives for as long as a request is handled.
+/// State of one HTTP request: its base URL, the memory reserved for its body, and the cookies to
+/// set on the response.
 pub struct RequestContext {
     /// The scheme, host and port that the client used.
     pub base_url: String,
@@ -56,6 +58,7 @@ impl RequestContext {
     }
 }
 
+/// Wraps all routes in the middleware, and adds JSON errors for unknown paths and methods.
 pub fn protect(
     router: Router<Arc<Gateway>>,
     gateway: &Arc<Gateway>,
@@ -137,6 +140,7 @@ fn base_url(headers: &HeaderMap, listener: ListenerInfo) -> String {
     format!("{scheme}://{}", public_host(headers))
 }
 
+/// Prevents DNS rebinding, by rejecting a `Host` that is not a known name of the gateway.
 fn check_host(headers: &HeaderMap, config: &Config, listener: ListenerInfo) -> Result<()> {
     let host = headers.get(header::HOST);
     let host = host.map_or("localhost", |value| value.to_str().unwrap_or_default());
@@ -159,6 +163,8 @@ fn check_host(headers: &HeaderMap, config: &Config, listener: ListenerInfo) -> R
     is_allowed.then_some(()).ok_or_else(denial)
 }
 
+/// Prevents cross-site request forgery. Another site may only link to the console's pages or
+/// redirect to the OIDC callback. A request without any of the browsers' headers is accepted.
 fn check_origin(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<()> {
     let origin = headers.get(header::ORIGIN).or(headers.get(header::REFERER));
     let is_same_origin = match (text(headers, "sec-fetch-site"), origin) {

@@ -1,4 +1,11 @@
-//! The HTTP layer that all APIs share.
+//! The HTTP layer that all APIs share, built on hyper and axum. A request passes through:
+//!
+//! - `server`, which accepts connections and terminates TLS;
+//! - `routes`, which selects the handler, and also builds the OpenAPI document;
+//! - `guard`, which rejects requests from other web sites;
+//! - `extract`, which parses the path, query and body into the handler's arguments.
+//!
+//! `outbound` is the client for the gateway's own HTTP requests.
 
 mod extract;
 mod guard;

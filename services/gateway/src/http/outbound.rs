@@ -1,4 +1,8 @@
-//! HTTP requests to other servers. Their URLs come from the configuration, never from a caller.
+//! The gateway's own HTTP requests: to other replicas, the OIDC provider, Connect and the brokers'
+//! metrics. The configuration determines the servers, and a caller never does.
+//!
+//! One host name can stand for many servers, as a headless Service does in Kubernetes. To reach
+//! each of them, [`Outbound::resolve`] returns a client that is pinned to each address.
 
 use anyhow::{Context as _, ensure};
 use millrace_tls::ClientTlsSettings;
@@ -16,7 +20,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// Pods change their addresses, so the cache of clients is cleared at this size.
 const MAX_CLIENTS: usize = 2048;
 
+/// The HTTP clients for requests to other servers. They follow no redirects and use no proxy.
 pub struct Outbound {
+    /// The client for requests that any of a host's addresses can serve.
     pub client: Client,
     tls: Arc<rustls::ClientConfig>,
     pinned: Mutex<HashMap<(Url, SocketAddr), Client>>,
@@ -95,6 +101,7 @@ fn builder(tls: &rustls::ClientConfig) -> ClientBuilder {
         .timeout(REQUEST_TIMEOUT)
 }
 
+/// Reads a response's body, and fails as soon as it exceeds `limit` bytes.
 pub async fn read_response(
     mut response: reqwest::Response,
     limit: usize,

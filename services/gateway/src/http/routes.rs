@@ -1,5 +1,8 @@
 //! A router that also builds the OpenAPI document. The document is derived from the handlers'
 //! argument and result types, so it cannot disagree with them.
+//!
+//! Every argument type implements [`Input`], and every result type implements [`Output`]. When a
+//! handler is added to [`Routes`], each of its types adds its part to the route's [`Operation`].
 
 use crate::Gateway;
 use crate::error::{ErrorBody, Result};
@@ -26,18 +29,18 @@ struct Schemas {
     responses: SchemaGenerator,
 }
 
-/// The description of one operation.
+/// The OpenAPI description of one method on one path, while it is being built.
 pub struct Operation<'a> {
     json: Value,
     schemas: &'a mut Schemas,
 }
 
-/// A handler's argument.
+/// A handler's argument, which may add parameters or a request body to the OpenAPI operation.
 pub trait Input {
     fn describe(_: &mut Operation) {}
 }
 
-/// A handler's successful result.
+/// A handler's successful result, which adds its responses to the OpenAPI operation.
 pub trait Output {
     fn describe(operation: &mut Operation);
 }
@@ -101,7 +104,8 @@ impl<T: JsonSchema> Output for Json<T> {
     }
 }
 
-/// A handler with the arguments `A`.
+/// A handler that can be described, because the tuple `A` of its arguments consists of [`Input`]s
+/// and its result is an [`Output`].
 pub trait Signature<A> {
     fn describe(operation: &mut Operation);
 }
@@ -124,6 +128,7 @@ macro_rules! signatures {
 
 signatures!((A) (A B) (A B C) (A B C D) (A B C D E));
 
+/// Builds an axum router and its OpenAPI document together.
 pub struct Routes {
     router: Router<Arc<Gateway>>,
     paths: Value,

@@ -1,4 +1,8 @@
-//! Accepts connections, with or without TLS.
+//! The HTTP/1.1 server for the APIs and the console, with or without TLS.
+//!
+//! Each socket has a task that accepts a bounded number of connections, and each connection has a
+//! task of its own. Timeouts close the connections of idle and stalled clients. At shutdown, the
+//! sockets close at once, and each connection closes after its current response.
 
 use super::guard::{self, ListenerInfo};
 use crate::Gateway;
@@ -20,7 +24,7 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// Further connections wait in the kernel's backlog.
+/// The most open connections for each socket. Further ones wait in the kernel's backlog.
 const MAX_CONNECTIONS: usize = 4096;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -55,6 +59,7 @@ pub fn load_certificates(gateway: &Gateway) -> anyhow::Result<Option<Arc<Certifi
     Ok(Some(certificates))
 }
 
+/// The bound sockets for one URL of `listeners` or `schema.registry.listeners`.
 pub struct Listener {
     sockets: Vec<TcpListener>,
     certificates: Option<Arc<Certificates>>,

@@ -1,4 +1,8 @@
 //! Selects records by key, value, header or JSON field.
+//!
+//! Brokers cannot filter, so a scan fetches every record and tests it here. Most conditions are
+//! substring searches on bytes. A key or value that has a registered schema is first decoded to
+//! JSON, so that a search finds the text that the console shows.
 
 use super::{ScanQuery, payload};
 use crate::registry::Registry;
@@ -8,7 +12,7 @@ use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// A record must satisfy all conditions.
+/// The search conditions of a scan. A record matches if it satisfies all of them.
 pub struct Filter {
     key: Option<Finder<'static>>,
     value: Option<Finder<'static>>,
@@ -16,7 +20,8 @@ pub struct Filter {
     field: Option<Condition>,
 }
 
-/// `NAME` or `NAME=TEXT`.
+/// A condition on a header or a JSON field. `NAME` requires that it exists. `NAME=TEXT` requires
+/// that the header contains the text, or that the field equals it.
 struct Condition {
     name: String,
     text: Option<Finder<'static>>,

@@ -1,4 +1,8 @@
 //! Reading, rendering and producing records, for all APIs.
+//!
+//! A [`Scan`] reads a topic without a consumer group. `start` determines its offsets, `filter`
+//! selects its records, and `payload` renders them as text. In the other direction, `produce`
+//! encodes the JSON of a request and sends it. This file has the lookups of topics and offsets.
 
 mod filter;
 mod payload;

@@ -1,4 +1,9 @@
-//! Renders keys, values and headers as text.
+//! Renders keys, values and headers as text, for the results of a scan.
+//!
+//! A record does not state its format, so by default the format is detected. A key or value that
+//! starts with the id of a registered schema is decoded to JSON. Other printable UTF-8 is returned
+//! as it is, and everything else as base64. Rendering never fails: if bytes do not match their
+//! schema, they are returned as base64 together with the error.
 
 use crate::registry::Registry;
 use base64::Engine as _;
@@ -9,6 +14,8 @@ use schemars::JsonSchema;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
 
+/// How to render bytes. `auto` detects their format, `text` reads them as UTF-8 and replaces
+/// invalid sequences, and `base64` preserves them exactly.
 #[derive(Clone, Copy, Default, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Encoding {
@@ -18,6 +25,7 @@ pub enum Encoding {
     Base64,
 }
 
+/// A record whose key, value and headers are rendered as text.
 #[derive(Serialize, JsonSchema)]
 pub struct RecordView {
     partition: i32,
@@ -34,6 +42,7 @@ struct HeaderView {
     value: Option<Payload>,
 }
 
+/// A rendered key, value or header value.
 #[derive(Serialize, JsonSchema)]
 struct Payload {
     encoding: PayloadEncoding,
@@ -119,8 +128,10 @@ impl Payload {
     }
 }
 
-/// Returns `None` unless the bytes start with the id of a known schema. Many other values, such as
-/// small big-endian integers, also start with a zero byte.
+/// Decodes bytes with the schema that they name, and returns its id, its format and the JSON.
+///
+/// Returns `None` unless the bytes start with a zero byte and the id of a known schema. An unknown
+/// id is no error, because other values, such as small big-endian integers, also start with zero.
 pub(super) fn decode(
     bytes: &[u8],
     schemas: Option<&Registry>,

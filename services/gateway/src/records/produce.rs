@@ -1,4 +1,8 @@
-//! Converts the JSON of a request to keys and values, and sends records.
+//! The part of producing that the v2 and v3 APIs share.
+//!
+//! An [`Encoder`] converts each key and value from JSON to bytes, and a [`Destination`] sends the
+//! records with the producer of the caller's session. Queueing a record and waiting for its
+//! acknowledgement are separate steps, so that the producer can batch the records of a request.
 
 use super::find_topic;
 use crate::auth::Caller;
@@ -14,10 +18,15 @@ use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::sync::Arc;
 
+/// Converts a key or value in a request's JSON to the bytes of a record.
 pub enum Encoder {
+    /// Decodes a base64 string.
     Binary,
+    /// Keeps the JSON text as it is.
     Json,
+    /// Takes the UTF-8 bytes of a string.
     Text,
+    /// Encodes the value with a registered schema, and prefixes a zero byte and the schema's id.
     Schema {
         id: i32,
         version: Option<i32>,
@@ -36,7 +45,8 @@ pub struct SchemaChoice<'a> {
 }
 
 impl Encoder {
-    /// Registers the schema if it is given as text and is new.
+    /// Returns an encoder for the chosen schema. A schema that is given as text is registered,
+    /// unless the subject has it already.
     pub async fn with_schema(caller: &Caller, choice: SchemaChoice<'_>) -> Result<Encoder> {
         let (registry, subject) = (Registry::of(caller)?, choice.subject);
         let (id, version) = match (choice.id, choice.text) {
@@ -68,7 +78,7 @@ impl Encoder {
         })
     }
 
-    /// An error describes the problem, without the field's name.
+    /// Converts one key or value. An error lacks the name of the field, which the handler adds.
     pub fn encode(&self, json: Option<&RawValue>) -> Result<Option<Bytes>, String> {
         let Some(json) = json.map(RawValue::get) else {
             return Ok(None);
@@ -104,7 +114,7 @@ impl Encoder {
     }
 }
 
-/// An existing topic, and the caller's producer.
+/// The topic that a request writes to, together with the caller's producer.
 pub struct Destination {
     pub caller: Caller,
     pub topic: Arc<str>,
@@ -113,6 +123,7 @@ pub struct Destination {
 }
 
 impl Destination {
+    /// Checks that the topic exists and that the caller may write to it.
     pub async fn open(caller: Caller, topic: &str) -> Result<Destination> {
         let topic = find_topic(caller.kafka(), topic).await?;
         let write = millrace_client::admin::AclOperation::Write;
@@ -162,6 +173,7 @@ impl Destination {
         Ok(metadata)
     }
 
+    /// Converts a producer's error, and discards the producer unless only the record was at fault.
     fn handle_error(&self, error: millrace_client::Error) -> ApiError {
         if !matches!(
             error.code(),

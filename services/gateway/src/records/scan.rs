@@ -1,5 +1,11 @@
 //! A pass over a topic's records, outside any consumer group.
 //!
+//! [`Scan::open`] fixes a range of offsets in each partition, and assigns them to a consumer. Each
+//! [`Scan::step`] polls once and returns the matching records, until the ranges or a limit are
+//! exhausted. With `from=newest`, the matches are held back until the end, because a later record
+//! may displace them. The *cursor* lists the next offset of each partition, as in `0:15,1:7`. A
+//! client passes it back to continue, so the gateway keeps no state between requests.
+//!
 //! **Invariant:** the cursor is just after the last scanned record of each partition, so a scan
 //! that continues from it neither skips nor repeats a record.
 
@@ -16,7 +22,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 use tokio::sync::OwnedSemaphorePermit;
 
-/// The longest time for one step, and so between two progress reports.
+/// How long one step waits for records. A search can report its progress only between steps.
 const STEP_WAIT: Duration = Duration::from_millis(250);
 const PERMIT_WAIT: Duration = Duration::from_secs(1);
 
@@ -26,10 +32,14 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// The most rendered bytes that a read returns, or that any scan holds.
 const MAX_RESULT_BYTES: usize = 16 << 20;
 
+/// The kind of request that a scan serves, which determines when the scan ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum ScanKind {
+    /// Returns one response, so it has tighter limits on its time and on the size of its result.
     Read,
+    /// Streams the matches among the records that existed when it began.
     Search,
+    /// Streams matches as records arrive, and has no end offset or limit.
     Tail,
 }
 
@@ -43,6 +53,7 @@ pub enum Reason {
     Time,
 }
 
+/// How far a read, search or tail has come, and why it ended if it has.
 #[derive(Clone, Default, Serialize, JsonSchema)]
 pub struct Progress {
     scanned_records: u64,
@@ -50,12 +61,13 @@ pub struct Progress {
     matched_records: usize,
     /// An estimate of how many records the scan covers, or 0 for a tail.
     total_records: i64,
-    /// Continues after the scanned records.
+    /// Pass this as the parameter `cursor` to continue after the scanned records.
     pub cursor: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub reason: Option<Reason>,
 }
 
+/// A read, search or tail in progress. It counts against `scans.max` until it is dropped.
 pub struct Scan {
     caller: Caller,
     client: Client,
@@ -64,11 +76,13 @@ pub struct Scan {
     filter: Filter,
     encoding: Encoding,
     limit: usize,
+    /// The next offset to scan in each partition, from which the cursor is formatted.
     positions: BTreeMap<i32, i64>,
     /// The end offset of each unfinished partition.
     ends: BTreeMap<TopicPartition, i64>,
-    /// With `from=newest`, the best matches so far by timestamp, partition and offset.
+    /// With `from=newest`, the newest matches so far by timestamp, partition and offset.
     newest: Option<BTreeMap<(i64, i32, i64), RecordView>>,
+    /// The size of the rendered matches that have not been passed on to the client yet.
     held_bytes: usize,
     progress: Progress,
     started_at: Instant,

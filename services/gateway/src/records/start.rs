@@ -1,4 +1,8 @@
 //! The parameters of a scan, and the offsets that they select.
+//!
+//! A scan starts at its `cursor` if it has one, and otherwise at `timestamp`, `offset` or `from`.
+//! The start is clamped to the offsets that each partition has. Kafka cannot read backwards, so
+//! `from=newest` starts shortly before the end or, when searching with a filter, at the beginning.
 
 use super::{Encoding, find_partition, list_all_offsets};
 use crate::error::{ApiError, Result};
@@ -13,6 +17,7 @@ use std::ops::Range;
 const DEFAULT_LIMIT: usize = 100;
 const MAX_LIMIT: usize = 10_000;
 
+/// The query parameters of a read, search or tail.
 #[derive(Deserialize, JsonSchema)]
 pub struct ScanQuery {
     /// Reads only this partition.
@@ -42,6 +47,8 @@ pub struct ScanQuery {
     pub field: Option<String>,
 }
 
+/// Where a scan starts: `earliest` at the first record, and `latest` after the last one. `newest`
+/// selects the most recent matching records.
 #[derive(Clone, Copy, PartialEq, Eq, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Origin {

@@ -17,6 +17,7 @@ use std::collections::BTreeSet;
 const MAX_TOPIC_NAME_BYTES: usize = 249;
 const TOPICS_PER_REQUEST: usize = 1000;
 
+/// Returns the topic `T` of a subject that is named `T-key` or `T-value`.
 fn topic_of(subject: &str) -> Option<&str> {
     let topic = subject
         .strip_suffix("-value")
@@ -46,7 +47,8 @@ pub async fn require_read(caller: &Caller, subject: &str) -> Result<()> {
     )))
 }
 
-/// A reference reveals its subject's schema, and keeps it from being deleted.
+/// Requires read access to each subject that a schema refers to, because a reference reveals the
+/// other schema and keeps it from being deleted.
 pub async fn require_references(caller: &Caller, registration: &Registration) -> Result<()> {
     let references = registration.definition.references.iter();
     // A schema with more references is rejected later.

@@ -1,9 +1,14 @@
 //! A schema registry with Confluent's API. `docs/design/schema-registry.md` explains the design.
 //!
+//! A *subject*, such as `orders-value`, is a named sequence of schema *versions*. Each schema also
+//! has a global *id*, which serializers put in front of every key or value. All data is stored in
+//! one compacted topic, which every replica reads into memory. Any replica serves reads, and one
+//! replica at a time, the *writer*, appends changes.
+//!
 //! - `model`: the state, the topic's records, and the decision for each change. It has no I/O.
-//! - `store`: follows the topic, and appends to it in transactions.
-//! - `writer`: carries out a change, here or on the replica that is the writer.
-//! - `access`: who may read and write a subject.
+//! - `store`: follows the topic, and publishes snapshots of the state.
+//! - `writer`: commits a change in a transaction, or forwards it to the writer.
+//! - `access`: the permissions for reading and writing a subject.
 //! - `http`: the routes.
 //!
 //! **Invariant:** a change is decided on a state that includes every committed change, and it is
@@ -31,6 +36,8 @@ use tokio::sync::Semaphore;
 /// Parsing and comparing large schemas takes much CPU time and memory.
 const MAX_CONCURRENT_ANALYSES: usize = 4;
 
+/// This replica's schema registry. It serves the registry's routes, and supplies the schemas with
+/// which the other APIs encode and decode records.
 pub struct Registry {
     store: Arc<Store>,
     cache: Arc<SchemaCache>,
@@ -48,6 +55,7 @@ impl Registry {
         })
     }
 
+    /// Returns the gateway's registry, or an error if it is disabled.
     pub fn of(caller: &Caller) -> Result<&Arc<Registry>> {
         let message = "the schema registry is disabled; see schema.registry.listeners";
         let registry = caller.gateway.registry.as_ref();
@@ -75,7 +83,8 @@ impl Registry {
         }
     }
 
-    /// Returns a state that has the id. An id never changes its schema, so the local one may do.
+    /// Returns a state that contains the schema `id`. An id keeps its schema, so catching up with
+    /// the topic is necessary only if the local state lacks the id.
     async fn state_with(&self, id: i32) -> Result<Arc<State>> {
         let mut state = self.local_state()?;
         if state.by_id(id).is_err() {
@@ -85,6 +94,7 @@ impl Registry {
         Ok(state)
     }
 
+    /// Returns a parsed schema without any I/O, or `None` if this replica does not know the id.
     pub fn local_schema(&self, id: i32) -> Option<Result<Arc<Schema>>> {
         let state = self.local_state().ok()?;
         let version = state.versions_of_id(id).next()?;

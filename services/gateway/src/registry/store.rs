@@ -1,4 +1,9 @@
-//! Follows the `_schemas` topic, and publishes the state that its committed records add up to.
+//! Keeps this replica's copy of the registry's state up to date with the `_schemas` topic.
+//!
+//! A background task creates the topic if needed, and applies its committed records from the start.
+//! Once it has reached the end, it publishes a snapshot whenever its position advances. If reading
+//! fails, the registry is unavailable until the task has read the whole topic again. To see the
+//! changes that other replicas have acknowledged, a request calls [`Store::catch_up`].
 
 use super::model::{Change, Level, State};
 use crate::error::{ApiError, Result};
@@ -21,6 +26,7 @@ const DEFAULT_REPLICATION_FACTOR: usize = 3;
 /// Room for the largest schema, escaped for JSON.
 pub const MAX_RECORD_BYTES: usize = 4 << 20;
 
+/// The registry's topic, the client settings for accessing it, and the default compatibility level.
 pub struct StoreConfig {
     pub kafka: ClientConfig,
     pub topic: String,
@@ -35,10 +41,12 @@ struct Snapshot {
     next_offset: i64,
 }
 
+/// A handle to the task that reads the topic, from which requests get snapshots of the state.
 pub struct Store {
     pub config: StoreConfig,
     admin: Client,
-    /// An error until the topic has been read to its end.
+    /// The latest snapshot or, until the topic has been read to its end, the reason for its
+    /// absence.
     snapshots: watch::Sender<Result<Snapshot, String>>,
     /// When the last lookup of the end offset began, and its result. Locked during a lookup.
     end_offset: Mutex<Option<(Instant, i64)>>,
@@ -91,7 +99,8 @@ impl Store {
             .unwrap_or_else(|_| Err(unavailable("reading its latest changes timed out")))
     }
 
-    /// Concurrent callers share a lookup, provided that it began after they called.
+    /// Returns the topic's high watermark. Concurrent calls share a lookup, provided that it began
+    /// after they did.
     async fn end_offset(&self) -> Result<i64> {
         let called_at = Instant::now();
         let mut last = self.end_offset.lock().await;

@@ -1,4 +1,5 @@
-//! Carries out changes.
+//! Executes the commands that change the registry, one at a time. The writer catches up with the
+//! topic, plans a command on that state, and commits its records in one Kafka transaction.
 //!
 //! All replicas use the same transactional id, so only the one that initialized it last can commit.
 //! That replica is the writer. Another replica forwards a change to it, and takes the id over only
@@ -37,24 +38,29 @@ const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(10);
 
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
 
+/// This replica's role in writing. It has a producer while it considers itself the writer. A
+/// replica finds out that another one has taken over only when its next write fails.
 #[derive(Default)]
 pub struct Writer {
     /// Locked from the decision on a change until its commit.
-    producer: Arc<Mutex<Option<FencedProducer>>>,
+    producer: Arc<Mutex<Option<WriterProducer>>>,
     is_active: AtomicBool,
 }
 
-struct FencedProducer {
+/// The writer's producer, which the brokers fence when another replica takes over.
+struct WriterProducer {
     producer: TransactionalProducer,
     /// The offset after its last record. Unless it is fenced, no committed change follows.
     end_offset: i64,
 }
 
-/// Why an attempt failed.
+/// Why an attempt to execute a command failed, which determines whether it is retried.
 enum Failure {
+    /// Nothing was changed, and the error goes to the client without a retry.
     Rejected(ApiError),
     /// Nothing was changed, and another attempt may succeed.
     NotCommitted(ApiError),
+    /// The change may have been committed, so only an idempotent command can be retried.
     OutcomeUnknown(ApiError),
 }
 
@@ -63,6 +69,7 @@ impl Registry {
         self.writer.is_active.load(Ordering::Relaxed)
     }
 
+    /// Authorizes a command and executes it on the writer, retrying if the writer changes.
     pub(super) async fn execute(
         self: &Arc<Self>,
         caller: &Caller,
@@ -125,7 +132,8 @@ impl Registry {
         find.await.ok()?
     }
 
-    /// Runs in its own task, so that a client's disconnect cannot leave a transaction open.
+    /// Executes a command on this replica, which becomes the writer if necessary. The work runs in
+    /// its own task, so that a client's disconnect cannot leave a transaction open.
     async fn execute_here(self: &Arc<Self>, command: Arc<Command>) -> Result<Outcome, Failure> {
         let producer =
             tokio::time::timeout(RETRY_PERIOD, self.writer.producer.clone().lock_owned());
@@ -148,7 +156,7 @@ impl Registry {
 
     async fn decide_and_commit(
         &self,
-        producer: &mut Option<FencedProducer>,
+        producer: &mut Option<WriterProducer>,
         command: Arc<Command>,
     ) -> Result<Outcome, Failure> {
         self.local_state().map_err(Failure::Rejected)?;
@@ -167,7 +175,9 @@ impl Registry {
         Ok(plan.outcome)
     }
 
-    async fn take_over(&self) -> Result<FencedProducer, Failure> {
+    /// Fences the previous writer and commits a barrier record. A state that has reached the
+    /// barrier includes every change of the earlier writers.
+    async fn take_over(&self) -> Result<WriterProducer, Failure> {
         let store = &self.store.config;
         let config = ProducerConfig {
             transactional_id: Some(format!("millrace-schema-registry-{}", store.topic)),
@@ -187,14 +197,14 @@ impl Registry {
         };
         self.writer.is_active.store(true, Ordering::Relaxed);
         tracing::info!("this replica is now the schema registry's writer");
-        Ok(FencedProducer {
+        Ok(WriterProducer {
             producer,
             end_offset,
         })
     }
 }
 
-/// Returns the offset after the last record.
+/// Writes the changes in one transaction, and returns the offset after the last record.
 async fn commit(
     producer: &mut TransactionalProducer,
     topic: &str,

@@ -1,4 +1,7 @@
-//! Brokers, topics and partitions.
+//! The read-only v2 routes that describe brokers, topics and partitions.
+//!
+//! Each request fetches current metadata as its caller, so it shows only the topics that the caller
+//! may describe. The list of topics omits internal topics.
 
 use super::V2;
 use crate::auth::Caller;

@@ -1,4 +1,8 @@
 //! Version 2 of Confluent's REST Proxy API: metadata, producing and consumer groups.
+//!
+//! Keys and values are embedded in the JSON of requests and responses. The media type names their
+//! [`EmbeddedFormat`], as in `application/vnd.kafka.avro.v2+json`. Only `consumers` keeps state
+//! between requests.
 
 mod consumers;
 mod metadata;

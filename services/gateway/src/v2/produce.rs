@@ -1,4 +1,7 @@
-//! Producing a batch of records. If any record is invalid, none is sent.
+//! The v2 route that produces a batch of records.
+//!
+//! All records are encoded first, so if any record is invalid, none is sent. Sending is not atomic:
+//! the response has status 200, with an offset or an error for each record.
 
 use super::{EmbeddedFormat, MEDIA_TYPE};
 use crate::Gateway;
@@ -17,7 +20,8 @@ use serde_json::Value;
 use serde_json::value::RawValue;
 use std::sync::Arc;
 
-/// A record takes far more memory than the three bytes of its shortest JSON.
+/// The most records in one request. The limit on the body's size is not enough, because a record
+/// takes far more memory than the three bytes of its shortest JSON.
 const MAX_RECORDS: usize = 100_000;
 
 #[derive(Deserialize, JsonSchema)]
@@ -74,6 +78,8 @@ where
     deserializer.deserialize_seq(Items(Vec::new()))
 }
 
+/// The format that a request's `Content-Type` names, and its unparsed body. The handler parses the
+/// body, so that the keys and values can borrow from it.
 pub struct ProduceBody(EmbeddedFormat, Bytes);
 
 impl Input for ProduceBody {
@@ -103,6 +109,7 @@ impl FromRequest<Arc<Gateway>> for ProduceBody {
     }
 }
 
+/// The result of each record, and the ids of the schemas that encoded the keys and values.
 #[derive(Serialize, JsonSchema)]
 pub struct ProduceResponse {
     /// One result for each record, in the request's order.
@@ -191,7 +198,8 @@ pub async fn produce(
     })
 }
 
-/// `field` is `key` or `value`.
+/// Returns the encoder for all keys or all values of a request. `field` is `key` or `value`, and
+/// `is_used` says whether any record has that field.
 async fn encoder(
     destination: &Destination,
     format: EmbeddedFormat,

@@ -1,4 +1,8 @@
-//! ACLs.
+//! The v3 routes that list, create and delete ACLs.
+//!
+//! An ACL has no id, so requests select ACLs with a filter in the query, and the URL of an ACL is
+//! the filter that matches it. A deletion must state the resource type, pattern type, operation and
+//! permission, so that a request without parameters cannot delete every ACL.
 
 use super::{Cluster, Kind, List, Resource};
 use crate::error::{ApiError, Result};

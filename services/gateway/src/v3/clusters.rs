@@ -1,4 +1,7 @@
-//! The cluster and its brokers.
+//! The v3 routes that describe the cluster and its brokers, from Kafka's DescribeCluster.
+//!
+//! A gateway serves one cluster. Clients list the clusters to learn its id, which all other v3
+//! paths contain.
 
 use super::{Cluster, Kind, Link, List, Resource, not_found};
 use crate::error::Result;
@@ -14,6 +17,7 @@ pub fn add_routes(routes: &mut Routes) {
     routes.get("/brokers/{broker}", get_broker, "Describe a broker");
 }
 
+/// The root resource of the v3 API, which links to the cluster's other resources.
 #[derive(Serialize, JsonSchema)]
 pub struct KafkaCluster {
     controller: Option<Link>,

@@ -1,4 +1,7 @@
-//! The configuration of a topic, of a broker, or of all brokers. The path selects which.
+//! The v3 routes that read and change the settings of a topic, of a broker, or of all brokers.
+//!
+//! The same handlers serve all three, and the path selects the [`ConfigOwner`]. Changes are
+//! incremental: settings that a request does not name keep their values.
 
 use super::clusters::find_broker;
 use super::{Cluster, Kind, List, Resource, not_found};
@@ -82,7 +85,7 @@ enum ConfigOperation {
     Delete,
 }
 
-/// The owner of the settings.
+/// The topic, broker or cluster whose settings a request addresses, with their v3 kind and path.
 struct ConfigOwner {
     resource: ConfigResource,
     kind: &'static str,

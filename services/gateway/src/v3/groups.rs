@@ -1,4 +1,7 @@
-//! Consumer groups, their members and their lag.
+//! The read-only v3 routes for consumer groups, their members and their lag.
+//!
+//! Kafka describes a group as a whole, so a request for one member or partition fetches the group
+//! through [`crate::groups`], and selects the item from the result.
 
 use super::{Cluster, Kind, Link, List, Resource, not_found};
 use crate::error::{ApiError, Result};

@@ -1,4 +1,8 @@
 //! Version 3 of Confluent's REST Proxy API: administration, and producing single records.
+//!
+//! The API presents the cluster as linked resources below `/v3/clusters/{cluster_id}`. Each module
+//! defines the fields of its resources. This file adds the common envelope, [`Resource`] or
+//! [`List`], and builds the links from the URL that the client used.
 
 mod acls;
 mod clusters;
@@ -39,7 +43,8 @@ pub fn add_routes(routes: &mut Routes) {
     groups::add_routes(routes.section("REST Proxy v3: consumer groups", CLUSTER));
 }
 
-/// The caller and the path of a request below `/v3/clusters/{cluster_id}`.
+/// The caller and the path of a request below `/v3/clusters/{cluster_id}`. This extractor rejects
+/// the id of any other cluster.
 struct Cluster {
     caller: Caller,
     path: PathParams,
@@ -110,6 +115,7 @@ struct ListMetadata {
     next: Option<String>,
 }
 
+/// The absolute URL of a related resource.
 #[derive(Serialize, JsonSchema)]
 struct Link {
     related: String,
@@ -173,7 +179,7 @@ fn not_found(what: &str, name: impl std::fmt::Display) -> ApiError {
     ApiError::NotFound(format!("{what} {name} does not exist"))
 }
 
-/// This API's error code for a missing topic differs from that of version 2.
+/// Gives the error for a missing topic its number in version 3, which differs from version 2's.
 fn renumber_missing_topic(error: ApiError) -> ApiError {
     match error {
         ApiError::TopicNotFound(message) => ApiError::TopicNotFoundV3(message),

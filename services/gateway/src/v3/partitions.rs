@@ -1,4 +1,7 @@
-//! Partitions, their replicas and their reassignments.
+//! The read-only v3 routes for partitions, their replicas and their reassignments.
+//!
+//! Partitions and replicas come from the topics' metadata. Reassignments come from the cluster's
+//! list of those in progress, so a completed reassignment is reported as not found.
 
 use super::clusters::find_broker;
 use super::{Cluster, Kind, Link, List, Resource, not_found};

@@ -1,4 +1,6 @@
-//! Producing records. A request is one JSON object for each record, and so is the response.
+//! The v3 route that produces a stream of records. The request has one JSON object for each record,
+//! and so has the response. One task reads the request and queues its records in the producer,
+//! while the response's body waits for their acknowledgements.
 //!
 //! The response starts with the first record's result, and later results follow in order while the
 //! request is still being sent. Its status is therefore 200 even if a record fails; each result has
@@ -27,7 +29,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
 
-/// Many clients read the response only after sending the whole request, so many results must fit.
+/// The most results that are queued for the response. The limit is high, because many clients read
+/// the response only after sending the whole request.
 const MAX_PENDING_RESULTS: usize = 65_536;
 
 const MAX_MESSAGE_BYTES: usize = 512;
@@ -55,7 +58,7 @@ struct RecordHeader {
     value: Option<Box<RawValue>>,
 }
 
-/// Without a type or a schema, the data is encoded with the subject's latest schema.
+/// A key or value. Without a type or a schema, it is encoded with the subject's latest schema.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct RecordData {
@@ -119,6 +122,7 @@ struct WrittenData {
     schema_version: Option<i32>,
 }
 
+/// A record that awaits its acknowledgement, with the details to report in its result.
 struct PendingRecord {
     delivery: Result<Delivery>,
     timestamp_ms: i64,
@@ -126,11 +130,12 @@ struct PendingRecord {
     value: Option<WrittenData>,
 }
 
+/// A request's body, which yields one JSON object at a time while it is still arriving.
 pub struct RecordStream {
     chunks: BodyDataStream,
     splitter: ObjectSplitter,
     gateway: Arc<Gateway>,
-    /// The reservation for the largest record so far, in KiB.
+    /// The memory reserved for buffering an incomplete record, with one permit for each KiB.
     memory: Option<tokio::sync::OwnedSemaphorePermit>,
 }
 
@@ -194,7 +199,8 @@ impl RecordStream {
         }
     }
 
-    /// Does not wait, because streams that hold a reservation could deadlock.
+    /// Replaces the reservation with one for `bytes`. Fails if the memory is not available at once,
+    /// because streams that wait for each other's memory could deadlock.
     fn reserve(&mut self, bytes: usize) -> Result<()> {
         let (memory, kib) = (self.gateway.body_memory.clone(), (bytes / 1024) as u32);
         self.memory = None;
@@ -205,6 +211,7 @@ impl RecordStream {
     }
 }
 
+/// A response's body, which streams one line of JSON for each record.
 pub struct ResultStream(axum::body::Body);
 
 impl IntoResponse for ResultStream {
@@ -257,7 +264,7 @@ async fn send_all(
     }
 }
 
-/// An error may quote the request, and many results can be pending.
+/// Truncates an error's message, because it may quote the request and many results can be pending.
 fn shorten(error: ApiError) -> ApiError {
     error.map_message(|message| message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].into())
 }
@@ -301,7 +308,7 @@ async fn send(destination: &Destination, request: RecordRequest) -> Result<Pendi
     })
 }
 
-/// `field` is `key` or `value`.
+/// Encodes a key or value, and describes it for the response. `field` is `key` or `value`.
 async fn encode(
     destination: &Destination,
     field: &str,

@@ -1,8 +1,13 @@
 //! Splits a byte stream into JSON objects, in linear time however it is divided into chunks.
+//!
+//! The records of a v3 produce request have no delimiter. The splitter finds the end of each by
+//! counting the braces outside strings, and keeps its position between chunks. Trying to parse the
+//! buffer after each chunk would take quadratic time.
 
 use crate::error::{ApiError, Result};
 use bytes::{Buf as _, Bytes, BytesMut};
 
+/// Buffers the chunks of a stream, and yields each top-level JSON object once it is complete.
 #[derive(Default)]
 pub struct ObjectSplitter {
     buffer: BytesMut,

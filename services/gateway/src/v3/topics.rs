@@ -1,4 +1,8 @@
-//! Topics.
+//! The v3 routes that list, create and delete topics, and add partitions.
+//!
+//! The controller can acknowledge a change before every broker knows of it. A handler therefore
+//! polls the metadata for a short time until its change is visible, so that a client can create a
+//! topic and use it in the next request.
 
 use super::{Cluster, Kind, Link, List, Resource};
 use crate::error::{ApiError, Result};
@@ -69,6 +73,7 @@ struct PartitionCount {
     partitions_count: i32,
 }
 
+/// The response to creating a topic: status 201 with its URL, or status 200 for `validate_only`.
 struct CreatedTopic {
     topic: Resource<KafkaTopic>,
     is_validation: bool,

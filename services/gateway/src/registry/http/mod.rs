@@ -1,4 +1,8 @@
 //! The routes of Confluent's Schema Registry API.
+//!
+//! They are served twice: at the root of `schema.registry.listeners` for serializers, and below
+//! `/api/registry` on the main listeners for the console. A handler reads from a snapshot of the
+//! state, or passes a command to the writer. This file has the shared parameters and responses.
 
 mod schemas;
 mod settings;

@@ -1,4 +1,7 @@
-//! Schemas by id.
+//! The routes below `/schemas`, with which deserializers look up the schema id in a record.
+//!
+//! An id can belong to several subjects, and any authenticated caller may fetch its schema. Lists
+//! that name subjects include only those that the caller may read.
 
 use super::{ListQuery, ReadQuery, SchemaText, V1, formatted, snapshot};
 use crate::auth::Caller;

@@ -1,4 +1,7 @@
-//! The compatibility level, normalization and the mode, globally or for a subject.
+//! The routes `/config`, for the compatibility level and normalization, and `/mode`.
+//!
+//! Each setting has a global value, which a subject can override. The same handlers serve both: a
+//! path without a subject addresses the global value.
 
 use super::{Flag, V1};
 use crate::auth::Caller;
@@ -198,7 +201,7 @@ async fn delete_mode(caller: Caller, path: PathParams) -> Result<V1<CurrentMode>
     Ok(old)
 }
 
-/// Clients expect this code when there is nothing to reset.
+/// Reports a subject that has no setting to reset as a missing subject, which clients expect.
 fn as_missing_subject(error: ApiError) -> ApiError {
     match error {
         ApiError::SubjectConfigNotFound(message) | ApiError::SubjectModeNotFound(message) => {

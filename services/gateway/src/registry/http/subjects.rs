@@ -1,4 +1,8 @@
-//! Subjects, their versions, and compatibility checks.
+//! The routes below `/subjects` and `/compatibility`, which register, find, check and delete the
+//! versions of a subject.
+//!
+//! Registrations and deletions become a [`Command`] for the writer. Lookups and compatibility
+//! checks use POST but change nothing, so they run on any replica, and also in read-only mode.
 
 use super::{Flag, ListQuery, ReadQuery, SchemaText, V1, formatted, snapshot};
 use crate::auth::{Caller, ReadOnlyCaller};
@@ -57,7 +61,8 @@ pub fn add_routes(routes: &mut Routes) {
     );
 }
 
-/// Unknown fields are ignored, because clients send those of newer servers.
+/// A schema to register, look up or check. Unknown fields are ignored, because clients also send
+/// fields that are meant for newer servers.
 #[derive(Deserialize, JsonSchema)]
 struct SchemaRequest {
     #[serde(flatten)]
@@ -83,7 +88,7 @@ struct Verdict {
 
 #[derive(Deserialize, JsonSchema)]
 struct DeleteQuery {
-    /// Removes what has been soft-deleted before.
+    /// Permanently removes a subject or version, which must have been soft-deleted before.
     #[serde(default)]
     permanent: Flag,
 }

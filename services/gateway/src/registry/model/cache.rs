@@ -1,4 +1,8 @@
 //! Parses schemas together with their references, and caches the stored ones.
+//!
+//! The state holds schemas only as text, so loading the topic parses none of them. To parse a
+//! schema, this module collects the texts of its direct and indirect references from the state, and
+//! passes them to `millrace_schema` in dependency order.
 
 use super::{Definition, Reference, State, SubjectVersion, VersionRef};
 use crate::error::{ApiError, Result};
@@ -11,15 +15,17 @@ use std::sync::Arc;
 /// of times as much.
 const MAX_CACHED_BYTES: usize = 8 << 20;
 
-/// What a schema counts for in addition to its source.
+/// Fixed overhead charged for each cached schema, so that many tiny schemas also fill the cache.
 const ENTRY_OVERHEAD_BYTES: usize = 2048;
 
+/// Parses stored schemas with their references, and caches the results, including parse errors.
 #[derive(Default)]
 pub struct SchemaCache(Mutex<Entries>);
 
 #[derive(Default)]
 struct Entries {
-    /// By the topic id and offset of a record. An import can give a removed id another schema.
+    /// The key is the topic id and offset of the record that stored the schema. The schema's id is
+    /// no safe key, because an import can assign a removed id to another schema.
     schemas: HashMap<(u128, i64), Result<Arc<Schema>>>,
     bytes: usize,
 }
@@ -50,6 +56,7 @@ impl SchemaCache {
     }
 }
 
+/// Parses a schema from a request, without caching it.
 pub fn parse(state: &State, definition: &Definition) -> Result<Schema> {
     parse_with(definition, &dependencies(state, definition)?)
 }
@@ -62,6 +69,7 @@ pub fn invalid(problem: impl std::fmt::Display) -> ApiError {
     ApiError::InvalidSchema(format!("invalid schema: {problem}"))
 }
 
+/// Returns the version that a reference points to.
 pub fn resolve<'a>(
     state: &'a State,
     reference: &Reference,
@@ -75,8 +83,8 @@ pub fn resolve<'a>(
     found.map_err(|error| invalid(format!("the reference {}: {error}", reference.name)))
 }
 
-/// Returns the direct and indirect references, each after its own. If a name occurs with several
-/// versions, the schema's own reference wins, and otherwise the first.
+/// Returns the direct and indirect references of `root`, each after the schemas that it depends on.
+/// If a name occurs with several versions, a direct reference wins, and otherwise the first found.
 fn dependencies(state: &State, root: &Definition) -> Result<Vec<Dependency>> {
     let (mut ordered, mut seen, mut bytes) = (Vec::new(), HashSet::new(), 0);
     // A reference is visited twice: to add its own references, and then to add itself.

@@ -1,4 +1,7 @@
-//! The compatibility levels.
+//! Checks whether a new schema is compatible with the earlier versions of its subject.
+//!
+//! The subject's [`Level`] selects the versions to compare with, and which side must be able to
+//! read the other's records. `millrace_schema` compares each pair by the rules of its format.
 
 use super::{SchemaCache, State, SubjectVersion};
 use crate::error::{ApiError, Result};
@@ -9,8 +12,9 @@ use serde::{Deserialize, Serialize};
 
 const MAX_REPORTED_VIOLATIONS: usize = 20;
 
-/// `BACKWARD`: the new schema can read what the latest version wrote. `FORWARD`: the reverse.
-/// `FULL`: both. `TRANSITIVE` extends a level to all versions.
+/// The compatibility that a subject requires of a new schema. `BACKWARD`: the new schema can read
+/// records of the latest version. `FORWARD`: the reverse. `FULL`: both. `TRANSITIVE` extends a
+/// level to all versions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "SCREAMING_SNAKE_CASE")]
 pub enum Level {

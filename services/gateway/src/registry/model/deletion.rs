@@ -4,6 +4,8 @@
 use super::{Change, Outcome, Plan, State, SubjectVersion, VersionRef, require_writable};
 use crate::error::{ApiError, Result};
 
+/// Plans the deletion of one version or, without `version`, of the whole subject. Fails if a
+/// remaining version refers to a deleted one.
 pub fn plan(
     state: &State,
     subject: &str,
@@ -41,7 +43,7 @@ pub fn plan(
     if is_permanent {
         changes.push(Change::MaxId(state.max_id));
     }
-    // The subject's settings go with its last version, except in the middle of an import.
+    // The subject's settings are deleted with its last version, except in the middle of an import.
     let is_import = state.mode(Some(subject)) == super::Mode::Import;
     if state
         .versions(subject, is_permanent || is_import)
@@ -63,6 +65,7 @@ pub fn plan(
     })
 }
 
+/// Returns the versions to delete, and checks that a soft deletion precedes a permanent one.
 fn select<'a>(
     state: &'a State,
     subject: &str,

@@ -1,4 +1,8 @@
 //! The registry's data and rules, without I/O.
+//!
+//! A client's request is a [`Command`]. [`Command::plan`] checks it against a [`State`], and
+//! returns the [`Change`]s that carry it out. Planning does not modify the state. The writer stores
+//! each change as a record, and every replica applies it when it reads that record.
 
 mod cache;
 mod compatibility;
@@ -22,7 +26,7 @@ use serde::{Deserialize, Serialize};
 
 const MAX_SUBJECT_BYTES: usize = 1024;
 
-/// A schema as clients send it.
+/// An unparsed schema: its format, its text and its references to other schemas.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Definition {
     /// `AVRO`, `PROTOBUF` or `JSON`. The default is `AVRO`.
@@ -68,6 +72,7 @@ fn null_as_empty<'de, D: serde::Deserializer<'de>>(
     Option::deserialize(deserializer).map(Option::unwrap_or_default)
 }
 
+/// A schema's dependency on another registered schema, which a subject and a version identify.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 pub struct Reference {
     /// The type name, import path or `$ref` by which the schema refers to the other one.
@@ -77,7 +82,7 @@ pub struct Reference {
     pub version: i32,
 }
 
-/// One version of a subject.
+/// One version of a subject, with its schema and the schema's global id.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct SubjectVersion {
     pub subject: String,
@@ -92,6 +97,8 @@ pub struct SubjectVersion {
     pub offset: i64,
 }
 
+/// The changes that a subject or the whole registry accepts. With `IMPORT`, clients choose the ids
+/// of new schemas and compatibility is not checked, which allows copying another registry.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Mode {
@@ -144,7 +151,8 @@ pub struct Outcome {
     pub versions: Vec<i32>,
 }
 
-/// What a command does. Its changes must be stored atomically.
+/// The changes that carry out a command, and the outcome to report once they are committed. The
+/// changes must be stored atomically.
 #[derive(Debug, Default)]
 pub struct Plan {
     pub changes: Vec<Change>,
@@ -163,6 +171,7 @@ impl Command {
         }
     }
 
+    /// Validates the command against `state`, and returns the changes to store.
     pub fn plan(&self, state: &State, cache: &SchemaCache) -> Result<Plan> {
         if let Some(subject) = self.subject()
             && (subject.len() > MAX_SUBJECT_BYTES || subject.contains(char::is_control))

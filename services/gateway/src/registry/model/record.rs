@@ -1,10 +1,14 @@
 //! The records of the `_schemas` topic. They have the format of Confluent's registry, so either one
 //! can read a topic that the other has written.
+//!
+//! Keys and values are JSON. A key names a version or a setting, so compaction keeps the latest
+//! value of each, and a tombstone removes it.
 
 use super::{Mode, SubjectConfig, SubjectVersion};
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
+/// One modification of the registry's state, which is stored as one record.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// Adds or replaces a version.
@@ -20,7 +24,7 @@ pub enum Change {
     Barrier,
 }
 
-/// Compaction compares keys as bytes, so the order of the fields must not change.
+/// A record's key. Compaction compares keys as bytes, so the order of the fields must not change.
 #[derive(Serialize, Deserialize)]
 #[serde(tag = "keytype", rename_all = "SCREAMING_SNAKE_CASE")]
 enum Key {
@@ -49,7 +53,7 @@ enum Key {
     Unknown,
 }
 
-/// Other registries ignore NOOP records.
+/// The subject of the NOOP record that stores [`Change::MaxId`]. Other registries ignore NOOPs.
 const MAX_ID_SUBJECT: &str = "__millrace_max_id";
 
 impl Change {

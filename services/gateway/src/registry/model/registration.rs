@@ -1,4 +1,10 @@
 //! Registering a schema, and finding one that is registered.
+//!
+//! The schema is first parsed and rewritten in its canonical or normalized form. If the subject
+//! already has that schema, the registration returns its id and changes nothing. Otherwise it must
+//! pass the compatibility check, and becomes the next version. It gets the id of an identical
+//! schema in any subject, or else the next unused id. In the mode IMPORT, the client chooses the id
+//! and compatibility is not checked.
 
 use super::cache::{self, invalid};
 use super::{
@@ -9,9 +15,10 @@ use crate::error::{ApiError, Result};
 use millrace_schema::{MAX_DEPENDENCIES, Schema};
 use serde::{Deserialize, Serialize};
 
-/// How many of a subject's versions are parsed to find one that is spelled differently.
+/// How many of a subject's newest versions are parsed to find an equivalent schema with other text.
 const MAX_PARSED_VERSIONS: usize = 50;
 
+/// A request to add a schema to a subject. Lookups and compatibility checks use it too.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Registration {
     pub subject: String,
@@ -41,6 +48,7 @@ impl Registration {
         }
     }
 
+    /// Parses the schema, and pins each reference to a latest version to that version's number.
     pub fn candidate(&self, state: &State) -> Result<Candidate> {
         if [self.id, self.version]
             .into_iter()
@@ -165,7 +173,7 @@ impl Registration {
         })
     }
 
-    /// An import must not change what an id or a version stands for.
+    /// Rejects an import that would give an existing id another schema, or a version another id.
     fn check_import(
         &self,
         state: &State,

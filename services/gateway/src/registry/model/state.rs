@@ -1,4 +1,7 @@
-//! Everything that the topic's records add up to. Cloning is cheap, so requests use snapshots.
+//! The registry's contents in memory, built by applying the topic's records in order.
+//!
+//! The maps are persistent data structures: a clone shares their nodes, and is therefore cheap.
+//! Each request works on an immutable snapshot, while the store goes on applying records.
 
 use super::{Change, Level, Mode, SubjectConfig, SubjectVersion};
 use crate::error::{ApiError, Result};
@@ -6,6 +9,7 @@ use rpds::RedBlackTreeMapSync as Map;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
+/// A version as a request names it: by its number, or as the subject's latest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub enum VersionRef {
     Latest,
@@ -24,6 +28,8 @@ impl VersionRef {
     }
 }
 
+/// All versions and settings at one offset of the topic. Where a subject is optional, `None`
+/// selects the global setting. `with_deleted` includes soft-deleted versions in a lookup.
 #[derive(Clone)]
 pub struct State {
     by_subject: Map<(String, i32), Arc<SubjectVersion>>,
@@ -146,7 +152,8 @@ impl State {
         })
     }
 
-    /// Includes soft-deleted versions, because records may still use their schema.
+    /// Returns the versions, in all subjects, that have the schema `id`. Includes soft-deleted
+    /// versions, because records may still use their schema.
     pub fn versions_of_id(&self, id: i32) -> impl Iterator<Item = &SubjectVersion> {
         let from_id = self.by_id.range((id, String::new(), i32::MIN)..);
         from_id
@@ -173,6 +180,7 @@ impl State {
         })
     }
 
+    /// Returns the settings that were set for exactly this subject, without inherited values.
     pub fn own_config(&self, subject: Option<&str>) -> Option<SubjectConfig> {
         self.configs.get(&subject.map(str::to_owned)).copied()
     }

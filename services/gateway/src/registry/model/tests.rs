@@ -1,3 +1,5 @@
+//! Tests the rules of the registry by planning commands and replaying their encoded records.
+
 use super::*;
 use std::collections::BTreeMap;
 

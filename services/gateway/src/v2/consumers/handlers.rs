@@ -1,4 +1,8 @@
-//! The lifecycle, subscription, positions and offsets of an instance.
+//! The routes that create and delete a consumer instance, and manage its subscription, positions
+//! and committed offsets.
+//!
+//! Most of them correspond to one method of Kafka's consumer. Except for [`create`], they take an
+//! [`InstanceRequest`], so they run on the instance's replica and have exclusive access to it.
 
 use super::instance::Instance;
 use super::name_is_taken;
@@ -26,7 +30,8 @@ const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 const MAX_PATTERN_BYTES: usize = 1 << 20;
 
-/// The settings may be strings, as in Kafka's properties, or have their natural JSON type.
+/// The name, format and consumer settings of a new instance. The settings may be strings, as in
+/// Kafka's properties, or have their natural JSON type.
 #[derive(Deserialize, JsonSchema)]
 pub struct CreateInstance {
     #[serde(alias = "id")]
@@ -44,12 +49,14 @@ pub struct CreateInstance {
     request_timeout_ms: Option<Value>,
 }
 
+/// The name of a new instance, and the URL for all further requests to it.
 #[derive(Serialize, JsonSchema)]
 pub struct CreatedInstance {
     instance_id: String,
     base_uri: String,
 }
 
+/// The topics that an instance consumes as a member of its group, as either names or a pattern.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Subscription {
     topics: Option<Vec<Name>>,
@@ -58,6 +65,7 @@ pub struct Subscription {
     topic_pattern: Option<Name>,
 }
 
+/// The partitions of an assignment, a seek or a lookup of committed offsets.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Partitions {
     #[serde(default)]
@@ -70,6 +78,8 @@ struct PartitionName {
     partition: i32,
 }
 
+/// An offset for each of several partitions. In a commit, it is the last processed record. In a
+/// seek or a response, it is the next record to read.
 #[derive(Serialize, Deserialize, JsonSchema)]
 pub struct Offsets {
     #[serde(default)]

@@ -1,4 +1,8 @@
-//! One consumer, which is a member of its group or has a manual assignment.
+//! The Kafka consumer behind a v2 consumer instance.
+//!
+//! An instance starts idle. Subscribing gives it a [`GroupConsumer`], which joins the group.
+//! Assigning partitions gives it a plain [`Consumer`], and the group then only stores its offsets.
+//! As in Kafka's consumer, switching between the two requires unsubscribing first.
 
 use crate::auth::{Caller, Credentials};
 use crate::error::{ApiError, Result};
@@ -17,11 +21,13 @@ use tokio::sync::watch;
 /// How soon a subscription finds new topics and partitions.
 const METADATA_MAX_AGE: Duration = Duration::from_secs(30);
 
+/// A consumer that a client controls over HTTP. It has broker connections of its own, which are
+/// logged in as the caller that created it.
 pub struct Instance {
     pub format: EmbeddedFormat,
     pub poll_timeout: Duration,
     pub group: GroupConfig,
-    /// The topics of a subscription by name.
+    /// The subscribed topics. Empty for a subscription to a pattern.
     pub topics: Vec<String>,
     client: Client,
     tokens: watch::Sender<Password>,
@@ -60,7 +66,7 @@ impl Instance {
         })
     }
 
-    /// An instance outlives the token with which it was created.
+    /// Uses a request's token for future logins, because an instance can outlive its first token.
     pub fn update_token(&self, credentials: &Credentials) {
         if let Credentials::Token(token) = credentials {
             self.tokens.send_replace(Password(token.clone()));
@@ -83,7 +89,8 @@ impl Instance {
         Ok(())
     }
 
-    /// Each partition starts at its committed offset, or keeps its position if it was assigned.
+    /// Replaces the manual assignment. A partition that was already assigned keeps its position,
+    /// and the others start at their committed offset or according to `auto.offset.reset`.
     pub async fn assign(&mut self, partitions: Vec<TopicPartition>) -> Result<()> {
         let positions = match &self.mode {
             Mode::Subscribed(_) => {
@@ -179,6 +186,7 @@ impl Instance {
         })
     }
 
+    /// Puts polled records back, so that the next poll returns them and they are not committed.
     pub fn unread(&mut self, records: Vec<ConsumerRecord>) {
         match &mut self.mode {
             Mode::Idle => {}

@@ -1,5 +1,8 @@
-//! Consumer instances. An instance lives in the replica that created it, and other replicas forward
-//! its requests there. If that replica dies, the client gets error 40403, creates the instance
+//! Consuming over HTTP. A client creates a named *instance*, which is a Kafka consumer inside the
+//! gateway. It then subscribes, fetches and commits with further requests to the instance's URL.
+//!
+//! An instance lives in the replica that created it, and other replicas forward its requests there.
+//! If that replica dies, the client gets [`ApiError::InstanceNotFound`], creates the instance
 //! again, and resumes from the group's committed offsets.
 
 mod handlers;

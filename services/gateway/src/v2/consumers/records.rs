@@ -1,4 +1,8 @@
-//! Fetching records from an instance.
+//! The route that fetches records from a consumer instance.
+//!
+//! It polls until records arrive or the timeout ends, and converts them to the instance's format. A
+//! response ends at its size limit, or before a record that cannot be converted. Such a record
+//! makes the next fetch fail, so that it is never skipped silently.
 //!
 //! **Invariant:** a polled record is either in the response or put back, before the next `await`.
 //! A client that disconnects during a long poll therefore loses no record.
@@ -27,6 +31,7 @@ const MIN_TIMEOUT: Duration = Duration::from_millis(100);
 const MAX_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
+/// The limits on the duration and size of one fetch.
 #[derive(Deserialize, JsonSchema)]
 pub struct FetchQuery {
     /// How long to wait for records, in milliseconds. At most 30 seconds.
@@ -47,6 +52,7 @@ struct FetchedRecord {
     offset: i64,
 }
 
+/// The fetched records, and their format, which determines the response's media type.
 pub struct FetchResponse(EmbeddedFormat, Vec<FetchedRecord>);
 
 impl IntoResponse for FetchResponse {
@@ -153,6 +159,7 @@ fn convert_some(
     (records, None)
 }
 
+/// Converts a key or value to the JSON that represents it in `format`.
 fn embed(
     bytes: &[u8],
     format: EmbeddedFormat,

@@ -1,4 +1,8 @@
 //! Extracts the instance that a request addresses, or forwards the request to its replica.
+//!
+//! If this replica has the instance, the extractor locks it, so its requests run one at a time.
+//! Otherwise the extractor finds the owner through [`peers`], and returns the owner's response as
+//! its rejection. The local handler then does not run.
 
 use super::SharedInstance;
 use super::instance::Instance;
@@ -24,11 +28,12 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(35);
 /// Covers the wait for the instance and the longest poll.
 const FORWARD_TIMEOUT: Duration = Duration::from_secs(70);
 
+/// Identifies an instance on all replicas. Different users get different keys for the same names.
 pub fn instance_key(caller: &Caller, group: &str, name: &str) -> String {
     digest(&[&caller.session.credentials.identity(), group, name])
 }
 
-/// A request with the body `T` to an instance on this replica, which is locked.
+/// A request with the body `T`, which holds the lock on the local instance that it addresses.
 pub struct InstanceRequest<T = NoBody> {
     pub caller: Caller,
     pub key: String,
@@ -37,6 +42,7 @@ pub struct InstanceRequest<T = NoBody> {
     pub parts: Parts,
 }
 
+/// The body type of a request that needs no body. It accepts an empty body or any JSON object.
 #[derive(serde::Deserialize)]
 pub struct NoBody {}
 
@@ -48,7 +54,7 @@ impl<T: JsonSchema + DeserializeOwned> Input for InstanceRequest<T> {
     }
 }
 
-/// Ends a request before its handler runs.
+/// A response that is sent without running the handler: an error, or another replica's response.
 pub enum EarlyResponse {
     Error(ApiError),
     Forwarded(Box<Response>),
