@@ -1,9 +1,14 @@
-//! A connector's validated settings.
+//! Validates a connector's settings, and turns them into the [`ConnectorDefinition`] that its tasks
+//! run from.
+//!
+//! Validation resolves references to secrets, finds the plugin, and builds the converters, the
+//! transforms and a trial instance of the plugin. Mistakes are thus reported before a task starts.
+//! An unknown setting is an error if it looks like a misspelling, and is otherwise ignored.
 
 use crate::connectors::{self, Plugin, PluginKind};
 use crate::converter::Converter;
 use crate::settings::{self, Config, Kind, RawConfig, Setting, SettingError};
-use crate::transforms::{self, Chain, whole_match};
+use crate::transforms::{self, TransformChain, whole_match};
 use crate::worker_config::WorkerConfig;
 use millrace_client::ClientConfig;
 use millrace_client::consumer::{ConsumerConfig, GroupConfig};
@@ -83,16 +88,17 @@ const NESTED_PREFIXES: [&str; 8] = [
 ];
 const MAX_NAME_BYTES: usize = 200;
 
-pub struct Definition {
+/// The validated, immutable configuration of a connector, which all its tasks share.
+pub struct ConnectorDefinition {
     pub name: String,
     pub plugin: &'static Plugin,
     /// The common settings and the plugin's own.
     pub config: Config,
-    /// With all references resolved.
+    /// All settings as text, with references to config providers resolved. They may hold secrets.
     pub raw: RawConfig,
     pub key_converter: Converter,
     pub value_converter: Converter,
-    pub transforms: Chain,
+    pub transforms: TransformChain,
     pub topic_pattern: Option<Regex>,
     /// The names of the settings that have no effect.
     pub ignored: Vec<String>,
@@ -102,23 +108,29 @@ pub struct Definition {
     pub offsets_topic: String,
 }
 
-impl Definition {
+impl ConnectorDefinition {
     /// Validates the settings without contacting any other system.
     pub fn new(
         written: &RawConfig,
         worker: &WorkerConfig,
-    ) -> Result<Definition, Vec<SettingError>> {
-        let raw = worker.providers.resolve(written).map_err(|it| vec![it])?;
-        let plugin = connectors::find(raw.get("connector.class").map_or("", |it| it))
-            .map_err(|it| vec![it])?;
+    ) -> Result<ConnectorDefinition, Vec<SettingError>> {
+        let raw = worker
+            .providers
+            .resolve(written)
+            .map_err(|error| vec![error])?;
+        let plugin = connectors::find(raw.get("connector.class").map_or("", |class| class))
+            .map_err(|error| vec![error])?;
         let table = plugin.all_settings();
         let known = Vec::from_iter(
             table
                 .iter()
-                .flat_map(|it| [it.name].into_iter().chain(it.alias)),
+                .flat_map(|setting| [setting.name].into_iter().chain(setting.alias)),
         );
         let is_known = |name: &&String| {
-            known.contains(&name.as_str()) || NESTED_PREFIXES.iter().any(|it| name.starts_with(it))
+            known.contains(&name.as_str())
+                || NESTED_PREFIXES
+                    .iter()
+                    .any(|prefix| name.starts_with(prefix))
         };
         let ignored = Vec::from_iter(raw.keys().filter(|name| !is_known(name)).cloned());
         let mut errors = Vec::from_iter(
@@ -135,12 +147,12 @@ impl Definition {
         else {
             return Err(errors);
         };
-        let mut definition = Definition {
+        let mut definition = ConnectorDefinition {
             name: config.text("name").to_owned(),
             plugin,
             key_converter,
             value_converter,
-            transforms: Chain::new(&config.list("transforms"), &raw)?,
+            transforms: TransformChain::new(&config.list("transforms"), &raw)?,
             topic_pattern: None,
             ignored,
             consumer: worker.client_settings("consumer", &raw),
@@ -150,7 +162,7 @@ impl Definition {
             config,
             raw,
         };
-        definition.check().map_err(|it| vec![it])?;
+        definition.check().map_err(|error| vec![error])?;
         Ok(definition)
     }
 
@@ -187,16 +199,16 @@ impl Definition {
             ));
         }
         self.topic_pattern = pattern
-            .map(|it| whole_match("topics.regex", it))
+            .map(|pattern| whole_match("topics.regex", pattern))
             .transpose()?;
         let setting = "errors.deadletterqueue.topic.name";
         match self.config.optional(setting) {
             Some(name)
-                if topics.iter().any(|it| it == name)
+                if topics.iter().any(|topic| topic == name)
                     || self
                         .topic_pattern
                         .as_ref()
-                        .is_some_and(|it| it.is_match(name)) =>
+                        .is_some_and(|pattern| pattern.is_match(name)) =>
             {
                 Err(SettingError::new(
                     setting,
@@ -259,7 +271,7 @@ mod tests {
 
     fn errors(settings: &str) -> Vec<String> {
         let worker = WorkerConfig::new(&raw("bootstrap.servers=localhost:9092")).expect("valid");
-        let errors = Definition::new(&raw(&format!("name=a {settings}")), &worker).err();
+        let errors = ConnectorDefinition::new(&raw(&format!("name=a {settings}")), &worker).err();
         errors.iter().flatten().map(ToString::to_string).collect()
     }
 

@@ -1,10 +1,16 @@
 //! The errors that interrupt a task.
+//!
+//! An outage is retriable, and a problem that needs a person, such as a wrong password, is fatal.
+//! The reason for a bad record is a plain `String` instead, which `TaskContext::reject` turns into
+//! a fatal error unless the connector tolerates bad records.
 
 use millrace_client::wire::ErrorCode;
 use std::fmt::Display;
 
+/// The result of an operation that can interrupt a task.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
+/// An error that ends a task's loop. The variant decides whether the loop starts again.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// The task reconnects after a backoff, and continues from its stored offsets.

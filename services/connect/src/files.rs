@@ -1,4 +1,9 @@
-//! Settings in files: a worker's, a connector's, and the values that they refer to.
+//! Reads settings from files, and resolves references to config providers (KIP-297).
+//!
+//! A worker's file has Java properties, and a connector's has properties or JSON. A value can hold
+//! a reference such as `${file:/etc/db.properties:password}`, which keeps a secret out of the
+//! settings. [`ConfigProviders`] replaces it with a property from a file, the contents of a file,
+//! or an environment variable.
 
 use crate::settings::{RawConfig, SettingError, simple_name};
 use anyhow::Context as _;
@@ -79,20 +84,26 @@ struct Provider {
     allowed_variables: Option<Regex>,
 }
 
-/// The worker's `config.providers`, by name.
+/// The sources of external values that the worker declares in `config.providers`, by name.
 #[derive(Clone, Default)]
-pub struct Providers(BTreeMap<String, Provider>);
+pub struct ConfigProviders(BTreeMap<String, Provider>);
 
-impl Providers {
-    pub fn new(worker: &RawConfig) -> Result<Providers, SettingError> {
+impl ConfigProviders {
+    pub fn new(worker: &RawConfig) -> Result<ConfigProviders, SettingError> {
         let list = |name: &str| {
-            let items = worker.get(name).into_iter().flat_map(|it| it.split(','));
-            Vec::from_iter(items.map(str::trim).filter(|it| !it.is_empty()))
+            let items = worker
+                .get(name)
+                .into_iter()
+                .flat_map(|value| value.split(','));
+            Vec::from_iter(items.map(str::trim).filter(|item| !item.is_empty()))
         };
         let mut providers = BTreeMap::new();
         for name in list("config.providers") {
             let setting = |suffix: &str| format!("config.providers.{name}.{suffix}");
-            let kind = match list(&setting("class")).first().map(|it| simple_name(it)) {
+            let kind = match list(&setting("class"))
+                .first()
+                .map(|class| simple_name(class))
+            {
                 Some("FileConfigProvider") => ProviderKind::File,
                 Some("DirectoryConfigProvider") => ProviderKind::Directory,
                 Some("EnvVarConfigProvider") => ProviderKind::Environment,
@@ -105,7 +116,7 @@ impl Providers {
             let pattern = setting("param.allowlist.pattern");
             let allowed_variables = worker
                 .get(&pattern)
-                .map(|it| Regex::new(&format!("^(?:{it})$")));
+                .map(|allowed| Regex::new(&format!("^(?:{allowed})$")));
             let provider = Provider {
                 kind,
                 allowed_paths: list(&setting("param.allowed.paths"))
@@ -114,11 +125,11 @@ impl Providers {
                     .collect(),
                 allowed_variables: allowed_variables
                     .transpose()
-                    .map_err(|it| SettingError::new(&pattern, it))?,
+                    .map_err(|error| SettingError::new(&pattern, error))?,
             };
             providers.insert(name.to_owned(), provider);
         }
-        Ok(Providers(providers))
+        Ok(ConfigProviders(providers))
     }
 
     /// Replaces the references to these providers. Other text, such as `${topic}`, stays.
@@ -129,7 +140,7 @@ impl Providers {
                 let Some(provider) = self.0.get(&found[1]) else {
                     return found[0].to_owned();
                 };
-                let path = found.get(2).map_or("", |it| it.as_str());
+                let path = found.get(2).map_or("", |path| path.as_str());
                 provider
                     .read(Path::new(path), &found[3])
                     .unwrap_or_else(|error| {
@@ -157,7 +168,7 @@ impl Provider {
                 let is_allowed = self
                     .allowed_variables
                     .as_ref()
-                    .is_none_or(|it| it.is_match(key));
+                    .is_none_or(|pattern| pattern.is_match(key));
                 anyhow::ensure!(is_allowed, "the variable is not in allowlist.pattern");
                 Ok(std::env::var(key)?)
             }
@@ -194,11 +205,11 @@ mod tests {
             ("config.providers.dir.param.allowed.paths", &allowed),
         ];
         let worker = worker.map(|(name, value)| (name.to_owned(), value.to_owned()));
-        let providers = Providers::new(&worker.into()).expect("providers");
+        let providers = ConfigProviders::new(&worker.into()).expect("providers");
         let resolve = |text: String| {
             providers
                 .resolve(&[("a".to_owned(), text)].into())
-                .map(|it| it["a"].clone())
+                .map(|resolved| resolved["a"].clone())
         };
         assert_eq!(
             resolve(format!("${{topic}}-${{dir:{allowed}:password}}")),

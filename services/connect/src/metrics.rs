@@ -1,4 +1,7 @@
 //! The Prometheus metrics of the tasks.
+//!
+//! Each task updates its own [`TaskMetrics`]. A scrape copies them into a new registry, so the
+//! series of a deleted connector disappear without having to be unregistered.
 
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -33,19 +36,21 @@ pub fn encode(tasks: &[(String, usize, TaskMetrics)]) -> String {
         (
             "records_read",
             "Records read from a topic or from the source system",
-            |it| &it.read,
+            |task| &task.read,
         ),
         (
             "records_written",
             "Records that the target has accepted",
-            |it| &it.written,
+            |task| &task.written,
         ),
         (
             "records_rejected",
             "Bad records that were skipped or sent to the dead-letter topic",
-            |it| &it.rejected,
+            |task| &task.rejected,
         ),
-        ("retries", "Reconnections after an outage", |it| &it.retries),
+        ("retries", "Reconnections after an outage", |task| {
+            &task.retries
+        }),
     ];
     for (name, help, counter) in counters {
         let family = Family::<Labels, Counter>::default();
@@ -55,13 +60,13 @@ pub fn encode(tasks: &[(String, usize, TaskMetrics)]) -> String {
         registry.register(name, help, family);
     }
     let gauges: [(_, _, fn(&TaskMetrics) -> &Gauge); 2] = [
-        ("task_failed", "Whether the task has failed", |it| {
-            &it.failed
+        ("task_failed", "Whether the task has failed", |task| {
+            &task.failed
         }),
         (
             "task_retrying",
             "Whether the task is waiting for an outage to end",
-            |it| &it.retrying,
+            |task| &task.retrying,
         ),
     ];
     for (name, help, gauge) in gauges {

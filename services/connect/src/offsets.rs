@@ -4,7 +4,7 @@
 //! A sink's offsets are those of its consumer group.
 
 use crate::connectors::PluginKind;
-use crate::definition::Definition;
+use crate::definition::ConnectorDefinition;
 use crate::error::{Error, Result};
 use crate::sink::{self, Sink};
 use crate::{task, worker_config};
@@ -18,21 +18,28 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+/// A position in one input of a source, in JSON that the connector defines. The REST API uses the
+/// same shape for the offsets of a sink.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct SourceOffset {
+    /// Identifies the input, as in `{"filename": "a.txt"}`.
     pub partition: Value,
-    /// Null deletes the offset.
+    /// The position in that input, as in `{"position": 10}`. Null deletes the stored offset.
     pub offset: Value,
 }
 
+/// Reads and writes one source connector's entries in the worker's offsets topic.
 pub struct SourceOffsetStore<'a> {
     client: &'a Client,
     producer: Producer,
-    definition: &'a Definition,
+    definition: &'a ConnectorDefinition,
 }
 
 impl<'a> SourceOffsetStore<'a> {
-    pub fn new(client: &'a Client, definition: &'a Definition) -> Result<SourceOffsetStore<'a>> {
+    pub fn new(
+        client: &'a Client,
+        definition: &'a ConnectorDefinition,
+    ) -> Result<SourceOffsetStore<'a>> {
         let config = ProducerConfig {
             linger: Duration::ZERO,
             ..ProducerConfig::default()
@@ -44,7 +51,7 @@ impl<'a> SourceOffsetStore<'a> {
         })
     }
 
-    /// Reads the whole topic, which is created if necessary.
+    /// Returns the connector's latest offsets. Reads the whole topic, and creates it if necessary.
     pub async fn read(&self) -> Result<Vec<SourceOffset>> {
         let name = &self.definition.offsets_topic;
         let configs = vec![("cleanup.policy".to_owned(), Some("compact".to_owned()))];
@@ -64,12 +71,12 @@ impl<'a> SourceOffsetStore<'a> {
         let topic = metadata
             .topics
             .get(name)
-            .filter(|it| !it.partitions.is_empty());
+            .filter(|topic| !topic.partitions.is_empty());
         let topic =
             topic.ok_or_else(|| Error::retriable(format!("topic {name} is not available yet")))?;
-        let latest = topic.partitions.iter().map(|it| {
+        let latest = topic.partitions.iter().map(|partition| {
             (
-                TopicPartition::new(name.as_str(), it.id),
+                TopicPartition::new(name.as_str(), partition.id),
                 OffsetSpec::Latest,
             )
         });
@@ -113,7 +120,7 @@ impl<'a> SourceOffsetStore<'a> {
         task::bounded(read_all).await?;
         Ok(offsets
             .into_values()
-            .filter(|it| !it.offset.is_null())
+            .filter(|stored| !stored.offset.is_null())
             .collect())
     }
 
@@ -132,7 +139,7 @@ impl<'a> SourceOffsetStore<'a> {
 }
 
 /// Returns a connector's offsets. The REST API shows those of a sink in the same shape.
-pub async fn list(definition: &Definition) -> Result<Vec<SourceOffset>> {
+pub async fn list(definition: &ConnectorDefinition) -> Result<Vec<SourceOffset>> {
     let client = worker_config::client(&definition.admin, "connect-offsets")?;
     if let PluginKind::Source(_) = definition.plugin.kind {
         return SourceOffsetStore::new(&client, definition)?.read().await;
@@ -150,9 +157,10 @@ pub async fn list(definition: &Definition) -> Result<Vec<SourceOffset>> {
     Ok(offsets.collect())
 }
 
-/// Changes the given offsets of a stopped connector, or deletes all. The inner error is the user's.
+/// Changes the given offsets of a stopped connector, or deletes all if `changes` is `None`. The
+/// inner error means that the request is invalid.
 pub async fn alter(
-    definition: &Definition,
+    definition: &ConnectorDefinition,
     changes: Option<Vec<SourceOffset>>,
 ) -> Result<Result<(), String>> {
     let client = worker_config::client(&definition.admin, "connect-offsets")?;
@@ -162,14 +170,14 @@ pub async fn alter(
             if let Err(problem) = changes
                 .iter()
                 .flatten()
-                .try_for_each(|it| source.check_offset(it))
+                .try_for_each(|change| source.check_offset(change))
             {
                 return Ok(Err(problem));
             }
             let store = SourceOffsetStore::new(&client, definition)?;
-            let deletions = store.read().await?.into_iter().map(|it| SourceOffset {
+            let deletions = store.read().await?.into_iter().map(|stored| SourceOffset {
                 offset: Value::Null,
-                ..it
+                ..stored
             });
             store
                 .write(&changes.unwrap_or_else(|| deletions.collect()))
@@ -202,7 +210,7 @@ fn parse_sink_offset(entry: &SourceOffset) -> Option<(TopicPartition, Option<i64
         value
             .as_i64()
             .or_else(|| value.as_str()?.parse().ok())
-            .filter(|it| *it >= 0)
+            .filter(|number| *number >= 0)
     };
     let index = number(&entry.partition["kafka_partition"])?
         .try_into()
@@ -218,7 +226,8 @@ fn parse_sink_offset(entry: &SourceOffset) -> Option<(TopicPartition, Option<i64
     ))
 }
 
-/// The group comes first, because it rejects the change while any task still runs.
+/// Changes the group's offsets, and then deletes those that the sink stores in its target. The
+/// group comes first, because its coordinator rejects the change while any task still runs.
 async fn alter_sink(
     client: &Client,
     group: &str,
@@ -240,7 +249,7 @@ async fn alter_sink(
         changes
             .iter()
             .filter(|(_, offset)| offset.is_none())
-            .map(|(it, _)| it.clone()),
+            .map(|(partition, _)| partition.clone()),
     );
     let offsets = sink::Offsets::from_iter(
         changes

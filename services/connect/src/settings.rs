@@ -1,13 +1,18 @@
-//! Declared settings, and their validated values.
+//! Declares settings, and validates the values that users give them.
+//!
+//! Plugins, converters and transforms each have a table of [`Setting`]s, like Kafka's `ConfigDef`.
+//! [`Config::parse`] checks a [`RawConfig`] against a table and fills in the defaults. The REST API
+//! and `docs/reference/connectors.md` describe the plugins from the same tables.
 
 use std::collections::BTreeMap;
 
-/// Settings as the user wrote them.
+/// Settings by name, as text that has not been validated.
 pub type RawConfig = BTreeMap<String, String>;
 
 /// An unknown name within this edit distance of a known one is taken for a typing error.
 const MAX_TYPO_DISTANCE: usize = 2;
 
+/// The name of an invalid or missing setting, and an explanation for the user.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{name}: {message}")]
 pub struct SettingError {
@@ -24,19 +29,22 @@ impl SettingError {
     }
 }
 
+/// The type of a setting, which determines the values that it accepts.
 #[derive(Clone, Copy, Debug)]
 pub enum Kind {
     Text,
+    /// Text that is not trimmed, and that validation responses hide.
     Password,
-    /// Separated by commas.
+    /// Items separated by commas.
     List,
     Boolean,
-    /// With its inclusive bounds.
+    /// An integer between two inclusive bounds.
     Number(i64, i64),
-    /// Compared without regard to case.
+    /// One of the given words, in any case.
     Choice(&'static [&'static str]),
 }
 
+/// The declaration of one setting: its name, type, default and help text.
 #[derive(Clone, Copy, Debug)]
 pub struct Setting {
     pub name: &'static str,
@@ -101,9 +109,11 @@ impl Setting {
             SettingError::new(name, format!("\"{trimmed}\" is invalid; expected {what}"))
         };
         let choose = |options: &[&str]| {
-            let found = options.iter().find(|it| it.eq_ignore_ascii_case(trimmed));
+            let found = options
+                .iter()
+                .find(|option| option.eq_ignore_ascii_case(trimmed));
             found
-                .map(|it| it.to_string())
+                .map(|option| option.to_string())
                 .ok_or_else(|| expected(options.join(" or ")))
         };
         match self.kind {
@@ -119,7 +129,8 @@ impl Setting {
     }
 }
 
-/// The values of a table of settings. Reading an undeclared name is a bug, and panics.
+/// The validated values of a table of settings, including defaults. Reading an undeclared name is a
+/// bug, and panics.
 #[derive(Clone, Default)]
 pub struct Config(BTreeMap<&'static str, String>);
 
@@ -164,7 +175,7 @@ impl Config {
         self.text(name) == "true"
     }
 
-    /// A negative number counts as zero.
+    /// Returns a numeric setting, or zero if it is negative.
     pub fn number(&self, name: &str) -> usize {
         self.text(name).parse().unwrap_or_default()
     }

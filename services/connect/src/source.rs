@@ -1,6 +1,10 @@
 //! Sources, which copy records from another system to topics, at least once.
+//!
+//! A task polls its [`Source`], transforms and converts the records, creates missing topics, and
+//! produces the records. Only after the brokers have acknowledged all of them does it call
+//! [`Source::acknowledge`] and store the source's offsets. A crash in between repeats the records.
 
-use crate::connectors::Description;
+use crate::connectors::PluginDescription;
 use crate::converter::{ConvertError, Converter};
 use crate::data::{Data, Record};
 use crate::error::{Error, Result};
@@ -15,16 +19,20 @@ use millrace_client::wire::ErrorCode;
 use std::collections::HashSet;
 use std::time::Duration;
 
+/// One unit of a source's input, such as a line or a message.
 pub struct SourceRecord {
-    /// Why the input could not be read, otherwise.
+    /// The record, or the reason why the input is a bad record.
     pub record: Result<Record, String>,
     /// Identifies the input in an error message, as in "at byte 10 of a.txt".
     pub origin: String,
 }
 
+/// The part of a source connector that reads from the external system. Each task has its own
+/// instance, and replaces it after a retriable error.
 #[async_trait(?Send)]
 pub trait Source {
-    fn describe() -> Description
+    /// Returns the plugin's class name and settings.
+    fn describe() -> PluginDescription
     where
         Self: Sized;
 
@@ -132,8 +140,8 @@ async fn encode(
     }))
 }
 
-/// Waits for a schema registry in place, because a source such as standard input cannot repeat the
-/// records that it has returned.
+/// Encodes a key or a value. During an outage of the schema registry, it retries without restarting
+/// the task, because a source such as standard input cannot repeat its records.
 async fn convert(
     context: &TaskContext,
     converter: &mut Converter,
@@ -152,16 +160,17 @@ async fn convert(
     }
 }
 
-/// Follows `topic.creation.default.*` (KIP-158), where -1 means the brokers' default.
+/// Returns a topic with the settings in `topic.creation.default.*` (KIP-158), where -1 means the
+/// brokers' default.
 fn new_topic(context: &TaskContext, name: &str) -> NewTopic {
     let mut topic = task::default_topic(name);
     for (setting, value) in
         crate::settings::with_prefix(&context.definition.raw, "topic.creation.default.")
     {
         match setting {
-            "partitions" => topic.partitions = value.parse().ok().filter(|it| *it > 0),
+            "partitions" => topic.partitions = value.parse().ok().filter(|count| *count > 0),
             "replication.factor" => {
-                topic.replication_factor = value.parse().ok().filter(|it| *it > 0)
+                topic.replication_factor = value.parse().ok().filter(|factor| *factor > 0)
             }
             _ => topic
                 .configs

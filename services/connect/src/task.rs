@@ -1,7 +1,12 @@
 //! Runs one task on its own thread, and reconnects it after outages.
+//!
+//! The thread has its own single-threaded runtime, so a connector that blocks does not stall other
+//! tasks. After a retriable error, the task drops its source or sink and its Kafka clients, waits
+//! with exponential backoff, and creates new ones. A fatal error or a panic marks the task as
+//! failed until it is restarted.
 
 use crate::connectors::PluginKind;
-use crate::definition::Definition;
+use crate::definition::ConnectorDefinition;
 use crate::error::{Error, Result};
 use crate::metrics::TaskMetrics;
 use crate::{sink, source};
@@ -29,9 +34,10 @@ const PRODUCER_BUFFER_BYTES: usize = 8 << 20;
 /// The topics that a connector has used (KIP-558).
 pub type ActiveTopics = Arc<Mutex<BTreeSet<String>>>;
 
-/// What a task's loop needs, and where it reports.
+/// The state that a task's thread shares with the worker: its configuration, its stop signal, and
+/// the metrics and status that it reports.
 pub struct TaskContext {
-    pub definition: Arc<Definition>,
+    pub definition: Arc<ConnectorDefinition>,
     pub id: usize,
     pub metrics: TaskMetrics,
     pub stop: CancellationToken,
@@ -40,7 +46,7 @@ pub struct TaskContext {
     problem: Mutex<Option<String>>,
 }
 
-/// Dropping the handle tells the task to stop.
+/// The worker's handle to a task's thread. Dropping it tells the task to stop.
 pub struct TaskHandle {
     pub context: Arc<TaskContext>,
     ended: CancellationToken,
@@ -48,7 +54,7 @@ pub struct TaskHandle {
 
 impl TaskHandle {
     pub fn spawn(
-        definition: Arc<Definition>,
+        definition: Arc<ConnectorDefinition>,
         id: usize,
         metrics: TaskMetrics,
         topics: ActiveTopics,
@@ -79,7 +85,7 @@ impl TaskHandle {
         TaskHandle { context, ended }
     }
 
-    /// Waits until the task has stopped.
+    /// Tells the task to stop, and waits until it has.
     pub async fn stop(&self) {
         self.context.stop.cancel();
         self.ended.cancelled().await;
@@ -101,7 +107,7 @@ impl TaskContext {
         self.problem.lock().clone()
     }
 
-    /// Ends an outage.
+    /// Records that the task works, which clears the status of an outage and resets the backoff.
     pub fn report_success(&self) {
         if self.metrics.retrying.set(0) == 1 {
             *self.problem.lock() = None;
@@ -120,7 +126,8 @@ impl TaskContext {
         }
     }
 
-    /// Fails, unless the connector tolerates bad records. `record` says which one it is.
+    /// Counts a bad record as skipped, or fails if the connector does not tolerate bad records.
+    /// `record` identifies the record in the message.
     pub fn reject(&self, record: &str, reason: &str) -> Result<()> {
         let reason = String::from_iter(reason.chars().take(MAX_REASON_CHARS));
         if !self.definition.tolerates_errors() {
@@ -227,7 +234,8 @@ impl TaskContext {
     }
 }
 
-/// Bounds a call to a connector, whose system may accept a request and never respond.
+/// Applies `CALL_TIMEOUT` to a call, because an external system may accept a request and never
+/// respond.
 pub async fn bounded<T>(call: impl Future<Output = Result<T>>) -> Result<T> {
     let timed_out = |_| Error::retriable(format!("no response within {CALL_TIMEOUT:?}"));
     tokio::time::timeout(CALL_TIMEOUT, call)

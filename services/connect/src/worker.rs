@@ -1,6 +1,10 @@
 //! The connectors of this process. They are kept only in memory, as in Kafka's standalone mode.
+//!
+//! Changes go through a [`ConnectorEditor`], one at a time. A change stops the affected tasks,
+//! starts the tasks that the target state calls for, and then publishes the new [`Connector`].
+//! Readers do not wait for it, so a task that is slow to stop does not delay status requests.
 
-use crate::definition::Definition;
+use crate::definition::ConnectorDefinition;
 use crate::metrics::TaskMetrics;
 use crate::settings::{RawConfig, SettingError};
 use crate::task::{ActiveTopics, TaskHandle};
@@ -14,6 +18,7 @@ use std::sync::Arc;
 /// Bounds the threads and the memory that the REST API can claim.
 pub const MAX_CONNECTORS: usize = 256;
 
+/// The state that the user has requested for a connector, even if its tasks have failed.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum TargetState {
@@ -23,20 +28,23 @@ pub enum TargetState {
     /// The tasks are listed, but have no threads or connections.
     #[serde(alias = "paused")]
     Paused,
+    /// The connector has no tasks, and its offsets may be changed.
     #[serde(alias = "stopped")]
     Stopped,
 }
 
+/// A snapshot of a connector's configuration and tasks. Clones refer to the same running tasks.
 #[derive(Clone)]
 pub struct Connector {
-    /// As the user wrote them, with references to secrets unresolved.
+    /// The settings as the user wrote them, with references to secrets unresolved.
     pub settings: RawConfig,
-    pub definition: Arc<Definition>,
+    pub definition: Arc<ConnectorDefinition>,
     pub state: TargetState,
     pub topics: ActiveTopics,
     pub tasks: Vec<Task>,
 }
 
+/// One task of a connector. A restart replaces its thread, and keeps its metrics.
 #[derive(Clone, Default)]
 pub struct Task {
     pub metrics: TaskMetrics,
@@ -44,6 +52,7 @@ pub struct Task {
     pub handle: Option<Arc<TaskHandle>>,
 }
 
+/// The settings of this process, and its connectors by name.
 pub struct Worker {
     pub config: WorkerConfig,
     connectors: Mutex<BTreeMap<String, Connector>>,
@@ -51,7 +60,7 @@ pub struct Worker {
 }
 
 /// The exclusive right to change connectors. Reading them does not wait for it.
-pub struct Editor<'a> {
+pub struct ConnectorEditor<'a> {
     worker: &'a Worker,
     _guard: tokio::sync::MutexGuard<'a, ()>,
 }
@@ -73,15 +82,15 @@ impl Worker {
         self.connectors().get(name).cloned()
     }
 
-    pub async fn edit(&self) -> Editor<'_> {
-        Editor {
+    pub async fn edit(&self) -> ConnectorEditor<'_> {
+        ConnectorEditor {
             worker: self,
             _guard: self.changing.lock().await,
         }
     }
 }
 
-impl Editor<'_> {
+impl ConnectorEditor<'_> {
     /// Creates or replaces a connector. Of its tasks, `restarts` selects those to restart.
     /// References to secrets are resolved again.
     pub async fn put(
@@ -90,12 +99,14 @@ impl Editor<'_> {
         state: TargetState,
         restarts: impl Fn(usize, &Task) -> bool,
     ) -> Result<Connector, Vec<SettingError>> {
-        let definition = Arc::new(Definition::new(&settings, &self.worker.config)?);
+        let definition = Arc::new(ConnectorDefinition::new(&settings, &self.worker.config)?);
         if !definition.ignored.is_empty() {
             tracing::warn!(connector = definition.name, settings = ?definition.ignored, "these settings have no effect");
         }
         let before = self.worker.get(&definition.name);
-        let (topics, tasks) = before.map(|it| (it.topics, it.tasks)).unwrap_or_default();
+        let (topics, tasks) = before
+            .map(|before| (before.topics, before.tasks))
+            .unwrap_or_default();
         let connector = Connector {
             settings,
             definition,
@@ -123,7 +134,7 @@ impl Editor<'_> {
         let all = Vec::from_iter(self.worker.connectors().values().cloned());
         join_all(
             all.into_iter()
-                .map(|it| self.set_state(it, TargetState::Stopped)),
+                .map(|connector| self.set_state(connector, TargetState::Stopped)),
         )
         .await;
     }

@@ -1,6 +1,10 @@
 //! The settings of the worker, which apply to all its connectors.
+//!
+//! This module also derives the settings of each Kafka client from three layers, of which the last
+//! takes precedence: the worker's connection settings, the worker's settings for the client's role
+//! (such as `consumer.*`), and the connector's overrides (such as `consumer.override.*`).
 
-use crate::files::Providers;
+use crate::files::ConfigProviders;
 use crate::settings::{RawConfig, with_prefix};
 use anyhow::{Context as _, ensure};
 use millrace_client::properties::Properties;
@@ -13,15 +17,16 @@ const DEFAULT_LISTENER: &str = "http://localhost:8083";
 /// A topic that appears or grows is noticed within this time.
 const METADATA_MAX_AGE: Duration = Duration::from_secs(30);
 
+/// The worker's settings, and the config providers that they declare.
 pub struct WorkerConfig {
-    /// With all references resolved.
+    /// All settings as text, with references to config providers resolved. They may hold secrets.
     pub raw: RawConfig,
-    pub providers: Providers,
+    pub providers: ConfigProviders,
 }
 
 impl WorkerConfig {
     pub fn new(raw: &RawConfig) -> anyhow::Result<WorkerConfig> {
-        let providers = Providers::new(raw)?;
+        let providers = ConfigProviders::new(raw)?;
         let config = WorkerConfig {
             raw: providers.resolve(raw)?,
             providers,
@@ -35,13 +40,15 @@ impl WorkerConfig {
     }
 
     pub fn get<'a>(&'a self, name: &str, default: &'a str) -> &'a str {
-        self.raw.get(name).map_or(default, |it| it.trim())
+        self.raw.get(name).map_or(default, |value| value.trim())
     }
 
     /// Returns the host and port of the REST API. An empty host means all interfaces.
     pub fn listener(&self) -> anyhow::Result<String> {
         let url = self.get("listeners", DEFAULT_LISTENER).to_lowercase();
-        let address = url.strip_prefix("http://").filter(|it| !it.contains(','));
+        let address = url
+            .strip_prefix("http://")
+            .filter(|address| !address.contains(','));
         let address = address.with_context(|| {
             format!("listeners: \"{url}\" is invalid; expected one URL such as {DEFAULT_LISTENER}")
         })?;
@@ -58,7 +65,7 @@ impl WorkerConfig {
         let is_shared = |name: &str| {
             ["bootstrap.", "security.", "sasl.", "ssl."]
                 .iter()
-                .any(|it| name.starts_with(it))
+                .any(|prefix| name.starts_with(prefix))
         };
         let (own, overrides) = (format!("{role}."), format!("{role}.override."));
         let shared = with_prefix(&self.raw, "").filter(|(name, _)| is_shared(name));

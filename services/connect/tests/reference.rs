@@ -10,7 +10,7 @@ fn section(title: &str, settings: &[Setting]) -> String {
     let rows = settings.iter().map(|setting| {
         let alias = setting
             .alias
-            .map(|it| format!(" or `{it}`"))
+            .map(|alias| format!(" or `{alias}`"))
             .unwrap_or_default();
         let default = match setting.default {
             None => "required".to_owned(),

@@ -1,6 +1,9 @@
 //! Appends each record's value to a file, or to standard output, as a line.
+//!
+//! Each batch is written and synced before its offsets are committed. Delivery is at least once:
+//! after a crash, the file can have repeated lines and a partial line.
 
-use super::Description;
+use super::PluginDescription;
 use crate::error::{Error, Result};
 use crate::settings::{Config, Kind, Setting, SettingError};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink};
@@ -16,6 +19,7 @@ const SETTINGS: &[Setting] = &[Setting::optional(
     "The file to append to. Defaults to standard output.",
 )];
 
+/// One task of `FileStreamSinkConnector`. Without a path, it writes to standard output.
 pub struct FileSink {
     path: Option<String>,
     file: Option<File>,
@@ -23,8 +27,8 @@ pub struct FileSink {
 
 #[async_trait(?Send)]
 impl Sink for FileSink {
-    fn describe() -> Description {
-        Description::new(
+    fn describe() -> PluginDescription {
+        PluginDescription::new(
             "org.apache.kafka.connect.file.FileStreamSinkConnector",
             SETTINGS,
         )
@@ -66,7 +70,8 @@ impl Sink for FileSink {
     }
 }
 
-/// Ends a line that a crash has cut short, so that its repetition gets a line of its own.
+/// Opens a file for appending. If a crash has cut the last line short, adds a newline, so that the
+/// redelivered record gets a line of its own.
 fn open_at_line_start(path: &str) -> io::Result<File> {
     let mut file = File::options()
         .read(true)
@@ -83,7 +88,7 @@ fn open_at_line_start(path: &str) -> io::Result<File> {
     Ok(file)
 }
 
-/// Devices and pipes cannot be synced.
+/// Syncs a regular file. Devices and pipes cannot be synced, and are skipped.
 fn sync(file: &File) -> io::Result<()> {
     if file.metadata()?.is_file() {
         file.sync_data()

@@ -1,6 +1,10 @@
 //! Writes each line of a file, or of standard input, to a topic.
+//!
+//! The source follows the file as it grows, and returns only complete lines. Its stored offset is
+//! the byte position after the last line that was delivered. If the file is shorter than that
+//! position, the source reads it from the start. Standard input has no stored offset.
 
-use super::Description;
+use super::PluginDescription;
 use crate::data::{Data, Record, Schema, Type, Value};
 use crate::error::{Error, Result};
 use crate::offsets::SourceOffset;
@@ -34,12 +38,13 @@ const READ_BYTES: usize = 256 << 10;
 const MAX_LINE_BYTES: usize = 16 << 20;
 const IDLE_INTERVAL: Duration = Duration::from_millis(200);
 
+/// The only task of `FileStreamSourceConnector`. Without a path, it reads standard input.
 pub struct FileSource {
     path: Option<String>,
     topic: Arc<str>,
     batch_size: usize,
     input: Option<Box<dyn AsyncRead + Unpin>>,
-    /// The input after `position` that has been read.
+    /// The bytes after `position` that have been read, but not yet returned as lines.
     pending: Vec<u8>,
     /// The end of the last line that was returned.
     position: u64,
@@ -47,10 +52,10 @@ pub struct FileSource {
 
 #[async_trait(?Send)]
 impl Source for FileSource {
-    fn describe() -> Description {
-        Description {
+    fn describe() -> PluginDescription {
+        PluginDescription {
             max_tasks: 1,
-            ..Description::new(
+            ..PluginDescription::new(
                 "org.apache.kafka.connect.file.FileStreamSourceConnector",
                 SETTINGS,
             )
@@ -75,9 +80,9 @@ impl Source for FileSource {
     async fn open(&mut self, offsets: Vec<SourceOffset>) -> Result<()> {
         let own = offsets
             .iter()
-            .find(|it| it.partition["filename"].as_str() == self.path.as_deref());
+            .find(|stored| stored.partition["filename"].as_str() == self.path.as_deref());
         self.position = own
-            .and_then(|it| it.offset["position"].as_u64())
+            .and_then(|stored| stored.offset["position"].as_u64())
             .unwrap_or(0);
         self.input = Some(match self.path.clone() {
             None => Box::new(tokio::io::stdin()),
@@ -179,7 +184,7 @@ impl FileSource {
             Some(path)
                 if tokio::fs::metadata(path)
                     .await
-                    .is_ok_and(|it| it.len() < end) =>
+                    .is_ok_and(|metadata| metadata.len() < end) =>
             {
                 Err(Error::retriable(format!("{path} has been truncated")))
             }

@@ -1,5 +1,8 @@
-//! The native connectors. To add one, implement [`Sink`] or [`Source`] in a new file and list it in
-//! [`PLUGINS`].
+//! The built-in connector plugins, and their lookup by `connector.class`.
+//!
+//! Plugins are compiled in. Each has a Java class name, because Kafka Connect's settings and REST
+//! API identify plugins that way. To add one, implement [`Sink`] or [`Source`] in a new file and
+//! list it in [`PLUGINS`].
 
 mod amqp;
 mod file_sink;
@@ -27,17 +30,21 @@ pub static PLUGINS: LazyLock<Vec<Plugin>> = LazyLock::new(|| {
     ]
 });
 
-pub struct Description {
-    /// As in Kafka Connect, the package and the suffix `Connector` may be omitted.
+/// The names, settings and task limit that a plugin declares.
+pub struct PluginDescription {
+    /// The full class name. As in Kafka Connect, users may omit the package and the suffix
+    /// `Connector`.
     pub class: &'static str,
+    /// Another short name that selects the plugin.
     pub alias: Option<&'static str>,
     pub settings: &'static [Setting],
+    /// The most tasks that a connector runs, even if `tasks.max` is higher.
     pub max_tasks: usize,
 }
 
-impl Description {
-    const fn new(class: &'static str, settings: &'static [Setting]) -> Description {
-        Description {
+impl PluginDescription {
+    const fn new(class: &'static str, settings: &'static [Setting]) -> PluginDescription {
+        PluginDescription {
             class,
             alias: None,
             settings,
@@ -46,11 +53,13 @@ impl Description {
     }
 }
 
+/// A kind of connector that the worker can run, such as the PostgreSQL sink.
 pub struct Plugin {
-    pub description: Description,
+    pub description: PluginDescription,
     pub kind: PluginKind,
 }
 
+/// The direction of a plugin, with the constructor that creates an instance for one task.
 #[derive(Clone, Copy)]
 pub enum PluginKind {
     Source(fn(&Config) -> Result<Box<dyn Source>, SettingError>),
@@ -95,11 +104,12 @@ impl Plugin {
     }
 }
 
+/// Finds a plugin by its full class name, its short name or its alias.
 pub fn find(class: &str) -> Result<&'static Plugin, SettingError> {
     let short = class.trim().trim_end_matches("Connector");
-    let is_named = |it: &&Plugin| {
-        it.description.class == class.trim()
-            || [Some(it.short_name()), it.description.alias].contains(&Some(short))
+    let is_named = |plugin: &&Plugin| {
+        plugin.description.class == class.trim()
+            || [Some(plugin.short_name()), plugin.description.alias].contains(&Some(short))
     };
     PLUGINS.iter().find(is_named).ok_or_else(|| {
         let known = Vec::from_iter(PLUGINS.iter().map(Plugin::short_name)).join(", ");
@@ -123,7 +133,7 @@ pub(crate) fn tls_config(
             true => StoreSource::Text(location.to_owned()),
             false => StoreSource::File(location.into()),
         },
-        password: password.map(|it| Password(it.to_owned())),
+        password: password.map(|password| Password(password.to_owned())),
     });
     let settings = ClientTlsSettings {
         truststore,

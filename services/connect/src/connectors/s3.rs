@@ -1,10 +1,12 @@
 //! Writes records to objects in S3, exactly once.
 //!
-//! An object's key depends only on the records and on the start of their range, and a range that is
-//! repeated has the same bounds. Repeating it therefore overwrites objects with the same content.
-//! An object's metadata names its topic's ID, so that a recreated topic overwrites nothing.
+//! A partitioner assigns each record of a [`Range`] to a directory, and the range becomes one
+//! object in each of those directories. An object's key depends only on the records and on the
+//! start of their range, and a range that is retried has the same bounds
+//! ([`Batching::repeats_ranges`]). A retry therefore overwrites objects with the same content. An
+//! object's metadata holds its topic's ID, so that a recreated topic overwrites nothing.
 
-use super::Description;
+use super::PluginDescription;
 use crate::data::time_format::TimeFormat;
 use crate::data::{Record, Value};
 use crate::error::{Error, Result, describe};
@@ -153,15 +155,17 @@ const SETTINGS: &[Setting] = &[
 ];
 
 const MAX_CONCURRENT_UPLOADS: usize = 8;
-/// S3 allows 1,024 bytes, and the file's name takes the rest.
+/// S3 allows 1,024 bytes in a key. The rest is left for the prefix and the file's name.
 const MAX_DIRECTORY_BYTES: usize = 700;
 
+/// The rule that chooses a record's directory (`partitioner.class`).
 enum Partitioner {
     KafkaPartition,
     Fields(Vec<String>),
     Time(TimeFormat),
 }
 
+/// An S3 object that is ready to be compressed and uploaded.
 struct Object {
     /// The key without its extension.
     stem: String,
@@ -169,6 +173,7 @@ struct Object {
     content: Vec<u8>,
 }
 
+/// One task of the S3 sink. It holds no records itself: each batch is uploaded in full.
 pub struct S3Sink {
     config: Config,
     partitioner: Partitioner,
@@ -179,8 +184,8 @@ pub struct S3Sink {
 
 #[async_trait(?Send)]
 impl Sink for S3Sink {
-    fn describe() -> Description {
-        Description::new("dev.millrace.connect.S3SinkConnector", SETTINGS)
+    fn describe() -> PluginDescription {
+        PluginDescription::new("dev.millrace.connect.S3SinkConnector", SETTINGS)
     }
 
     fn new(config: &Config) -> Result<S3Sink, SettingError> {
@@ -195,7 +200,7 @@ impl Sink for S3Sink {
             }
         };
         if config.optional("store.url").is_some_and(|url| {
-            !reqwest::Url::parse(url).is_ok_and(|it| it.scheme().starts_with("http"))
+            !reqwest::Url::parse(url).is_ok_and(|url| url.scheme().starts_with("http"))
         }) {
             return Err(SettingError::new(
                 "store.url",
@@ -212,8 +217,8 @@ impl Sink for S3Sink {
     }
 
     fn batching(&self) -> Batching {
-        let linger_ms =
-            Some(self.config.number("rotate.schedule.interval.ms")).filter(|it| *it > 0);
+        let linger_ms = Some(self.config.number("rotate.schedule.interval.ms"))
+            .filter(|interval_ms| *interval_ms > 0);
         Batching {
             max_records: self.config.number("flush.size"),
             linger: Duration::from_millis(linger_ms.unwrap_or(86_400_000) as u64),
@@ -381,8 +386,8 @@ impl S3Sink {
         }
     }
 
-    /// If the usual key holds records of an earlier topic of the same name, the key gets the
-    /// topic's ID.
+    /// Stores an object. If its usual key holds records of an earlier topic of the same name, the
+    /// topic's ID is added to the key.
     async fn put(&self, object: &Object, payload: PutPayload) -> object_store::Result<PutResult> {
         let store = self.store.as_ref().expect("the sink is open");
         let attribute = Attribute::Metadata("topic-id".into());

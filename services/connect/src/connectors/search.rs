@@ -1,8 +1,11 @@
 //! Indexes records in Elasticsearch or OpenSearch through the bulk API.
 //!
-//! A document's version is its record's offset, so a repeated or delayed write changes nothing.
+//! The index is the topic's name in lowercase. A document's ID is the record's key, or else its
+//! topic, partition and offset. With `write.method=insert`, the record's offset is the document's
+//! external version, so the server ignores a repeated or delayed write. Upserts have no version. A
+//! document that the server cannot parse or map is a bad record.
 
-use super::{Description, tls_config};
+use super::{PluginDescription, tls_config};
 use crate::data::{Record, Value, logical};
 use crate::error::{Error, Result, describe};
 use crate::settings::{Config, Kind, Setting, SettingError};
@@ -80,8 +83,10 @@ const MAX_REQUEST_BYTES: usize = 5 << 20;
 const MAX_ID_BYTES: usize = 512;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Counts the connections of all search sinks in the process, to rotate through their URLs.
 static CONNECTIONS: AtomicUsize = AtomicUsize::new(0);
 
+/// One task of the Elasticsearch or OpenSearch sink. It uses one node until it reconnects.
 pub struct SearchSink {
     config: Config,
     urls: Vec<Url>,
@@ -90,22 +95,22 @@ pub struct SearchSink {
 
 #[derive(Deserialize)]
 struct BulkResponse {
-    /// Each has one entry, named after its action.
-    items: Vec<BTreeMap<String, Item>>,
+    /// The results in request order. Each map has one entry, whose key is the action's name.
+    items: Vec<BTreeMap<String, ActionResult>>,
 }
 
 #[derive(Deserialize)]
-struct Item {
+struct ActionResult {
     status: u16,
     error: Option<serde_json::Value>,
 }
 
 #[async_trait(?Send)]
 impl Sink for SearchSink {
-    fn describe() -> Description {
-        Description {
+    fn describe() -> PluginDescription {
+        PluginDescription {
             alias: Some("OpenSearchSink"),
-            ..Description::new("dev.millrace.connect.ElasticsearchSinkConnector", SETTINGS)
+            ..PluginDescription::new("dev.millrace.connect.ElasticsearchSinkConnector", SETTINGS)
         }
     }
 
@@ -115,7 +120,7 @@ impl Sink for SearchSink {
                 "{}/_bulk?filter_path=items.*.status,items.*.error",
                 url.trim_end_matches('/')
             ));
-            url.ok().filter(|it| it.scheme().starts_with("http"))
+            url.ok().filter(|url| url.scheme().starts_with("http"))
         });
         let urls = urls
             .collect::<Option<Vec<_>>>()
@@ -258,7 +263,7 @@ impl SearchSink {
         }
         let response = serde_json::from_slice::<BulkResponse>(&body)
             .ok()
-            .filter(|it| it.items.len() == origins.len());
+            .filter(|response| response.items.len() == origins.len());
         let items = response
             .ok_or_else(|| Error::fatal("the server's response is not that of the bulk API"))?
             .items;
@@ -266,7 +271,7 @@ impl SearchSink {
             // Deleting a missing document is no error.
             let Some((
                 action,
-                Item {
+                ActionResult {
                     status,
                     error: Some(error),
                 },
@@ -305,7 +310,8 @@ fn failure(status: u16, details: &str) -> Error {
     }
 }
 
-/// Text counts as a document if it is a JSON object.
+/// Converts a value to a document. The value must be an object, or text or bytes that hold a JSON
+/// object.
 fn to_document(mut data: crate::data::Data) -> Result<Value, String> {
     if let Some(schema) = &data.schema {
         logical::decode(schema, &mut data.value)?;

@@ -1,7 +1,10 @@
-//! A client of Confluent's Schema Registry API.
+//! A client of Confluent's Schema Registry API, with which converters fetch and register schemas.
 //!
-//! **Invariant:** only a response with one of the registry's own error codes can make a record bad.
-//! Every other failure, such as a proxy's 404, interrupts the task instead.
+//! A request goes to the URL that responded last, and fails over to the others. The client caches
+//! nothing; `registry.rs` does.
+//!
+//! **Invariant:** a failed request makes a record bad only if the response has one of the
+//! registry's own error codes. Every other failure, such as a proxy's 404, interrupts the task.
 
 use super::ConvertError;
 use super::settings::{Credentials, RegistrySettings};
@@ -20,9 +23,9 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
-/// The subject, the version or the schema does not exist.
+/// The registry's error codes for a subject, a version or a schema that does not exist.
 const NOT_FOUND_CODES: [u32; 3] = [40401, 40402, 40403];
-/// The schema is incompatible or invalid.
+/// The registry's error codes for an incompatible or invalid schema.
 const BAD_SCHEMA_CODES: [u32; 3] = [409, 40901, 42201];
 
 /// A schema with all its direct and indirect references.
@@ -61,7 +64,8 @@ struct ErrorResponse {
     message: String,
 }
 
-/// Belongs to one task, because its connections belong to that task's runtime.
+/// An HTTP client for a schema registry. Each task has its own, because the connections belong to
+/// that task's runtime.
 pub struct RegistryClient {
     http: reqwest::Client,
     settings: Arc<RegistrySettings>,
@@ -125,7 +129,9 @@ impl RegistryClient {
         let (mut dependencies, mut seen, mut bytes) = (Vec::new(), HashSet::new(), 0);
         let mut unfinished: Vec<(String, SchemaResponse)> = Vec::new();
         loop {
-            let current = unfinished.last_mut().map_or(&mut root, |it| &mut it.1);
+            let current = unfinished
+                .last_mut()
+                .map_or(&mut root, |(_, schema)| schema);
             match current.references.as_mut().and_then(Vec::pop) {
                 Some(reference) if seen.insert(reference.name.clone()) => {
                     let version = reference.version.to_string();
@@ -154,7 +160,7 @@ impl RegistryClient {
         })
     }
 
-    /// Tries each URL once. A request with a body is a POST.
+    /// Sends a request, trying each URL at most once. A request with a body is a POST.
     async fn call<T: DeserializeOwned>(
         &mut self,
         path: &[&str],

@@ -1,4 +1,8 @@
-//! What the mappings between the three formats and Connect's schemas have in common.
+//! Helpers that the Avro, Protobuf and JSON Schema codecs share.
+//!
+//! For reading, there are constructors for Connect's schemas, and [`ExpansionBudget`], which keeps
+//! a recursive or huge schema from exhausting memory. For writing, [`DataRef`] walks a value
+//! together with its schema, and [`StructNames`] gives each generated type a unique name.
 
 use crate::data::logical::{self, Logical};
 use crate::data::{Data, Schema, Type, Value};
@@ -12,20 +16,23 @@ pub const UUID: &str = "io.debezium.data.Uuid";
 
 const MAX_NAME_BYTES: usize = 256;
 const MAX_NESTING: usize = 32;
-/// Allows about 10,000 fields.
+/// The bound on the estimated memory of one Connect schema. It allows about 10,000 fields.
 const MAX_SCHEMA_BYTES: usize = 4 << 20;
 const BYTES_PER_FIELD: usize = 400;
 
-/// Connect's schemas are trees, so a type is copied to each place that uses it. A type inside
-/// itself, or beyond the bounds, becomes [`untyped`].
-pub struct Expansion<K> {
+/// Bounds the depth and size of a Connect schema while it is built. `K` identifies a type in the
+/// original schema.
+///
+/// Connect's schemas are trees, so a named type is copied to each place that uses it. A type that
+/// occurs inside itself, or beyond the bounds, becomes [`untyped`].
+pub struct ExpansionBudget<K> {
     enclosing: Vec<K>,
     bytes: usize,
 }
 
-impl<K: PartialEq> Expansion<K> {
-    pub fn new() -> Expansion<K> {
-        Expansion {
+impl<K: PartialEq> ExpansionBudget<K> {
+    pub fn new() -> ExpansionBudget<K> {
+        ExpansionBudget {
             enclosing: Vec::new(),
             bytes: 0,
         }
@@ -49,7 +56,8 @@ impl<K: PartialEq> Expansion<K> {
     }
 }
 
-/// Stands for any value. Sinks treat it as JSON.
+/// Returns the schema that stands for any value: a struct without declared fields. Sinks treat such
+/// a value as JSON.
 pub fn untyped() -> Schema {
     optional(Schema::new(Type::Struct))
 }
@@ -72,12 +80,13 @@ pub fn logical(name: &str, kind: Type) -> Schema {
     named(name, Schema::new(kind))
 }
 
-/// `what` is `Time` or `Timestamp`, and `digits` is the precision of its unit.
-pub fn temporal(what: &str, digits: u32, kind: Type) -> Schema {
+/// Returns the schema of a temporal type. `base_name` is `Time` or `Timestamp`, and `digits` is 3
+/// for milliseconds, 6 for microseconds or 9 for nanoseconds.
+pub fn temporal(base_name: &str, digits: u32, kind: Type) -> Schema {
     let name = match digits {
-        3 => format!("org.apache.kafka.connect.data.{what}"),
-        6 => format!("io.debezium.time.Micro{what}"),
-        _ => format!("io.debezium.time.Nano{what}"),
+        3 => format!("org.apache.kafka.connect.data.{base_name}"),
+        6 => format!("io.debezium.time.Micro{base_name}"),
+        _ => format!("io.debezium.time.Nano{base_name}"),
     };
     logical(&name, kind)
 }
@@ -90,13 +99,16 @@ pub fn decimal(scale: i64) -> Schema {
 }
 
 pub fn scale(schema: &Schema) -> i64 {
-    let scale = schema.parameters.as_ref().and_then(|it| it.get("scale"));
-    scale.and_then(|it| it.parse().ok()).unwrap_or(0)
+    let scale = schema
+        .parameters
+        .as_ref()
+        .and_then(|parameters| parameters.get("scale"));
+    scale.and_then(|scale| scale.parse().ok()).unwrap_or(0)
 }
 
 /// Reads the scale from the `connect.parameters` that Confluent's converters put in a schema.
 pub fn scale_parameter(parameters: Option<&serde_json::Value>) -> i64 {
-    let scale = parameters.and_then(|it| it["scale"].as_str()?.parse().ok());
+    let scale = parameters.and_then(|parameters| parameters["scale"].as_str()?.parse().ok());
     scale.unwrap_or(0)
 }
 
@@ -128,7 +140,7 @@ pub fn structure(fields: impl Iterator<Item = (impl Into<String>, Schema)>) -> S
 
 pub fn fields(schema: &Schema) -> impl Iterator<Item = (&str, &Schema)> {
     let fields = schema.fields.iter().flatten();
-    fields.map(|it| (it.field.as_deref().unwrap_or_default(), &**it))
+    fields.map(|schema| (schema.field.as_deref().unwrap_or_default(), &**schema))
 }
 
 /// Returns the schema of an array's items or a map's values.
@@ -137,7 +149,8 @@ pub fn contents(schema: &Schema) -> Result<&Schema, String> {
     contents.ok_or_else(|| "an array or a map has no schema for its contents".to_owned())
 }
 
-/// Names the structs of one schema. Those without a name are numbered as Confluent numbers them.
+/// The names given to the structs of one generated schema. A name that is already taken gets a
+/// number, starting at 2.
 #[derive(Default)]
 pub struct StructNames(HashSet<String>);
 
@@ -151,7 +164,7 @@ impl StructNames {
     }
 }
 
-/// NaN and infinity need special handling, because JSON would store them as null.
+/// Converts a double. NaN and the infinities become text, because JSON would store them as null.
 pub fn from_double(number: f64) -> Value {
     match number {
         f64::INFINITY => Value::Text("Infinity".to_owned()),
@@ -161,21 +174,21 @@ pub fn from_double(number: f64) -> Value {
     }
 }
 
-/// Goes through the shortest decimal form, so that 0.1 does not become 0.10000000149.
+/// Widens a float through its shortest decimal form, so that 0.1 does not become 0.10000000149.
 pub fn from_float(number: f32) -> Value {
     from_double(number.to_string().parse().unwrap_or(number.into()))
 }
 
-/// A value with its schema, if it has one.
+/// A borrowed [`Data`], or a value nested in one, with its schema if it has one.
 #[derive(Clone, Copy)]
-pub struct Input<'a> {
+pub struct DataRef<'a> {
     pub schema: Option<&'a Schema>,
     pub value: &'a Value,
 }
 
-impl<'a> Input<'a> {
-    pub fn of(data: &'a Data) -> Input<'a> {
-        Input {
+impl<'a> DataRef<'a> {
+    pub fn of(data: &'a Data) -> DataRef<'a> {
+        DataRef {
             schema: data.schema.as_deref(),
             value: &data.value,
         }
@@ -185,15 +198,15 @@ impl<'a> Input<'a> {
         format!("expected {expected}, but found {}", self.value.type_name())
     }
 
-    pub fn items(self) -> Option<impl Iterator<Item = Input<'a>>> {
+    pub fn items(self) -> Option<impl Iterator<Item = DataRef<'a>>> {
         let Value::Array(items) = self.value else {
             return None;
         };
-        let schema = self.schema.and_then(|it| it.items.as_deref());
-        Some(items.iter().map(move |value| Input { schema, value }))
+        let schema = self.schema.and_then(|schema| schema.items.as_deref());
+        Some(items.iter().map(move |value| DataRef { schema, value }))
     }
 
-    pub fn entries(self) -> Option<impl Iterator<Item = (&'a str, Input<'a>)>> {
+    pub fn entries(self) -> Option<impl Iterator<Item = (&'a str, DataRef<'a>)>> {
         let Value::Object(fields) = self.value else {
             return None;
         };
@@ -204,15 +217,16 @@ impl<'a> Input<'a> {
                 .map(move |(index, (name, value))| {
                     let schema = self
                         .schema
-                        .and_then(|it| it.field(name, index))
-                        .map(|it| &**it);
-                    (name.as_str(), Input { schema, value })
+                        .and_then(|schema| schema.field(name, index))
+                        .map(|schema| &**schema);
+                    (name.as_str(), DataRef { schema, value })
                 }),
         )
     }
 
+    /// Returns the value's bytes, decoding base64 text if the schema's type is `bytes`.
     pub fn bytes(self) -> Option<Bytes> {
-        match (self.value, self.schema.map(|it| it.kind)) {
+        match (self.value, self.schema.map(|schema| schema.kind)) {
             (Value::Bytes(bytes), _) => Some(bytes.clone()),
             (Value::Text(text), Some(Type::Bytes)) => logical::from_base64(text).ok(),
             _ => None,

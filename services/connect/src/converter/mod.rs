@@ -1,4 +1,12 @@
 //! Converts between the bytes in Kafka and [`Data`].
+//!
+//! A connector has one [`Converter`] for keys and one for values. Sinks decode with them, and
+//! sources encode. The converters for bytes, strings and JSON are in this file. The other three use
+//! a schema registry:
+//!
+//! - `registry` finds and caches the schema of each record, using `client` and `settings`.
+//! - `avro`, `protobuf` and `json_schema` convert the schemas and payloads of one format each.
+//! - `mapping` has the helpers that those formats share.
 
 mod avro;
 mod client;
@@ -41,22 +49,29 @@ const SETTINGS: &[Setting] = &[Setting::optional(
 /// The cache of parsed schemas is emptied when their texts exceed this size.
 const MAX_CACHED_SCHEMA_BYTES: usize = 1 << 20;
 
+/// The converter for the keys or the values of a connector. Each task works on its own clone.
 #[derive(Clone)]
 pub enum Converter {
-    /// The first two hold the schema of all their values.
+    /// `ByteArrayConverter`, with the schema that all its values share.
     Bytes(Arc<Schema>),
+    /// `StringConverter`, with the schema that all its values share.
     Text(Arc<Schema>),
+    /// `JsonConverter` with `schemas.enable=false`.
     Json,
+    /// `JsonConverter` with a schema in every record. Parsed schemas are cached by their text.
     JsonWithSchema(HashMap<Box<str>, Arc<Schema>>),
+    /// `AvroConverter`, `ProtobufConverter` or `JsonSchemaConverter`.
     Registry(Box<RegistryConverter>),
 }
 
+/// A failed conversion, classified by whether the record may be skipped.
 #[derive(Debug, thiserror::Error)]
 pub enum ConvertError {
     /// The record is bad, and `errors.tolerance` applies.
     #[error("{0}")]
     Record(String),
-    /// The registry lacks the schema. For a sink the record is bad, and for a source the settings.
+    /// The registry lacks the schema. A sink treats the record as bad. A source fails, because its
+    /// settings ask for a schema that is not registered.
     #[error("{0}")]
     NotFound(String),
     /// The record is not at fault, and must not be skipped.
@@ -71,6 +86,7 @@ impl From<String> for ConvertError {
 }
 
 impl ConvertError {
+    /// Prefixes the error's message with `context`.
     pub fn within(mut self, context: &str) -> ConvertError {
         let (ConvertError::Record(message)
         | ConvertError::NotFound(message)
@@ -101,8 +117,9 @@ impl Converter {
             .any(|known| [*known, simple_name(known)].contains(&class.trim()))
     }
 
-    /// `setting` is `key.converter` or `value.converter`. A connector that names no class has the
-    /// worker's, and its own options for that class take precedence.
+    /// Creates the converter for `setting`, which is `key.converter` or `value.converter`. A
+    /// connector that names no class uses the worker's class and options, and may override the
+    /// options.
     pub fn new(
         setting: &str,
         connector: &RawConfig,
@@ -114,7 +131,7 @@ impl Converter {
             worker.clone()
         };
         raw.extend(connector.clone());
-        let class = raw.get(setting).map_or(CLASSES[0], |it| it.trim());
+        let class = raw.get(setting).map_or(CLASSES[0], |class| class.trim());
         if !Converter::is_native(class) {
             let known = CLASSES.map(simple_name).join(", ");
             return Err(vec![SettingError::new(
@@ -130,7 +147,9 @@ impl Converter {
         };
         let registry = |format| {
             let settings = RegistrySettings::new(setting, &raw, worker).map(Arc::new);
-            settings.map(|it| Converter::Registry(Box::new(RegistryConverter::new(format, it))))
+            settings.map(|settings| {
+                Converter::Registry(Box::new(RegistryConverter::new(format, settings)))
+            })
         };
         Ok(match simple_name(class) {
             "AvroConverter" => registry(Format::Avro)?,
@@ -147,7 +166,8 @@ impl Converter {
         })
     }
 
-    /// Must precede [`Converter::decode`] for the keys or the values of each batch.
+    /// Fetches the schemas that a batch of keys or values needs. Must be called for each batch
+    /// before [`Converter::decode`].
     pub async fn prepare(&mut self, batch: impl Iterator<Item = &Bytes>) -> Result<(), Error> {
         match self {
             Converter::Registry(converter) => converter.load_schemas(batch).await,
@@ -205,7 +225,7 @@ impl Converter {
                 if data
                     .schema
                     .as_ref()
-                    .is_some_and(|it| it.kind == Type::Bytes) =>
+                    .is_some_and(|schema| schema.kind == Type::Bytes) =>
             {
                 return Ok(Some(logical::from_base64(text)?));
             }
@@ -214,9 +234,9 @@ impl Converter {
             }
             (Converter::Json, value) => serde_json::to_vec(value),
             (Converter::JsonWithSchema(_), payload) => {
-                let schema = data.schema.as_deref().map(|it| Schema {
+                let schema = data.schema.as_deref().map(|schema| Schema {
                     field: None,
-                    ..it.clone()
+                    ..schema.clone()
                 });
                 serde_json::to_vec(&WrittenEnvelope { schema, payload })
             }
@@ -235,7 +255,7 @@ fn parse_schema(
     }
     let schema: Option<Arc<Schema>> =
         serde_json::from_str(text).map_err(|error| format!("invalid schema: {error}"))?;
-    if cache.keys().map(|it| it.len()).sum::<usize>() > MAX_CACHED_SCHEMA_BYTES {
+    if cache.keys().map(|cached| cached.len()).sum::<usize>() > MAX_CACHED_SCHEMA_BYTES {
         cache.clear();
     }
     cache.extend(schema.clone().map(|schema| (text.into(), schema)));

@@ -1,7 +1,9 @@
 //! The converters for records that start with the id of a schema in a registry.
 //!
-//! A sink converts records without waiting, so [`RegistryConverter::load_schemas`] fetches all the
-//! schemas of a batch first. An outage therefore interrupts a task before any record is judged.
+//! A sink decodes records synchronously, so [`RegistryConverter::load_schemas`] fetches all the
+//! schemas of a batch first. An outage of the registry therefore interrupts the task before any
+//! record can be rejected. A source registers or looks up a schema when it first needs it, under
+//! the subject `TOPIC-key` or `TOPIC-value`. Both cache each parsed schema as a [`Codec`].
 
 use super::client::{RegisteredSchema, RegistryClient};
 use super::settings::{RegistrySettings, SchemaChoice};
@@ -15,7 +17,7 @@ use std::collections::HashMap;
 use std::hash::Hash;
 use std::sync::Arc;
 
-/// A cache is emptied when it exceeds one of these. The size is that of the schemas' texts.
+/// A cache is emptied when it reaches either limit. The bytes are those of the schemas' texts.
 const MAX_CACHED_SCHEMAS: usize = 256;
 const MAX_CACHED_BYTES: usize = 4 << 20;
 
@@ -31,14 +33,14 @@ struct LoadedSchema {
     codec: Arc<dyn Codec>,
 }
 
-struct Cache<K> {
+struct SchemaCache<K> {
     schemas: HashMap<K, LoadedSchema>,
     bytes: usize,
 }
 
-impl<K: Eq + Hash> Cache<K> {
-    fn new() -> Cache<K> {
-        Cache {
+impl<K: Eq + Hash> SchemaCache<K> {
+    fn new() -> SchemaCache<K> {
+        SchemaCache {
             schemas: HashMap::new(),
             bytes: 0,
         }
@@ -53,9 +55,12 @@ impl<K: Eq + Hash> Cache<K> {
         let id = registered.id;
         let codec = codec(format, &registered).map_err(|error| format!("schema {id}: {error}"))?;
         if self.schemas.len() >= MAX_CACHED_SCHEMAS || self.bytes > MAX_CACHED_BYTES {
-            *self = Cache::new();
+            *self = SchemaCache::new();
         }
-        let dependencies = registered.dependencies.iter().map(|it| it.text.len());
+        let dependencies = registered
+            .dependencies
+            .iter()
+            .map(|dependency| dependency.text.len());
         self.bytes += registered.text.len() + dependencies.sum::<usize>();
         self.schemas.insert(
             key,
@@ -85,20 +90,23 @@ fn codec(format: Format, registered: &RegisteredSchema) -> Result<Arc<dyn Codec>
     })
 }
 
+/// A converter for Avro, Protobuf or JSON Schema, with its registry client and its caches.
 pub struct RegistryConverter {
     format: Format,
     settings: Arc<RegistrySettings>,
-    /// Shared by a connector's tasks, and kept when they reconnect, since an id never changes.
-    by_id: Arc<Mutex<Cache<i32>>>,
+    /// The schemas for decoding. A connector's tasks share them and keep them when they reconnect,
+    /// since the schema of an id never changes.
+    by_id: Arc<Mutex<SchemaCache<i32>>>,
     client: Option<RegistryClient>,
     /// The schemas of the current batch, or why an id has none. An unknown id is not cached for
     /// longer, because it may still be imported.
     of_batch: HashMap<i32, Result<LoadedSchema, String>>,
-    /// By topic and by the schema of the records as JSON, which is empty for the latest version.
-    for_writing: Cache<(String, String)>,
+    /// The schemas for encoding. The key is the topic and the record's Connect schema as JSON. With
+    /// `use.latest.version`, the second part is empty.
+    for_writing: SchemaCache<(String, String)>,
 }
 
-/// A clone is for another task, or for a task that reconnects.
+/// A clone shares only the settings and `by_id`. It is for another task, or a task that reconnects.
 impl Clone for RegistryConverter {
     fn clone(&self) -> RegistryConverter {
         RegistryConverter {
@@ -113,10 +121,10 @@ impl RegistryConverter {
         RegistryConverter {
             format,
             settings,
-            by_id: Arc::new(Mutex::new(Cache::new())),
+            by_id: Arc::new(Mutex::new(SchemaCache::new())),
             client: None,
             of_batch: HashMap::new(),
-            for_writing: Cache::new(),
+            for_writing: SchemaCache::new(),
         }
     }
 

@@ -1,4 +1,8 @@
 //! The settings of the converters that use a schema registry, under Confluent's names.
+//!
+//! Each name follows the prefix `key.converter.` or `value.converter.`. A converter without a URL
+//! of its own uses the worker's registry. Credentials are removed from the URLs, and are sent in a
+//! header.
 
 use crate::connectors::tls_config;
 use crate::settings::{Config, Kind, RawConfig, Setting, SettingError, simple_name};
@@ -68,6 +72,7 @@ pub const REGISTRY_SETTINGS: &[Setting] = &[
     ),
 ];
 
+/// The credentials for the `Authorization` header of each request to the registry.
 pub enum Credentials {
     None,
     Basic { user: String, password: String },
@@ -77,13 +82,17 @@ pub enum Credentials {
 /// How a source finds the schema to write with.
 #[derive(Clone, Copy, PartialEq)]
 pub enum SchemaChoice {
+    /// Derive a schema from the record's, and register it.
     Register,
+    /// Derive a schema from the record's, which must already be registered.
     LookUp,
+    /// Use the subject's latest version.
     Latest,
 }
 
+/// The validated settings of one converter that uses a schema registry.
 pub struct RegistrySettings {
-    /// Not empty, and without credentials.
+    /// The registry's URLs, without credentials. There is at least one.
     pub urls: Vec<Url>,
     pub credentials: Credentials,
     pub schema_choice: SchemaChoice,
@@ -95,7 +104,7 @@ pub struct RegistrySettings {
 }
 
 impl RegistrySettings {
-    /// `converter` is `key.converter` or `value.converter`.
+    /// Reads the settings under `converter`, which is `key.converter` or `value.converter`.
     pub fn new(
         converter: &str,
         raw: &RawConfig,
@@ -108,7 +117,7 @@ impl RegistrySettings {
         let is_http = |url: &Url| ["http", "https"].contains(&url.scheme());
         let urls = config.list(URL).into_iter();
         let urls: Option<Vec<Url>> = urls
-            .map(|it| Url::parse(&it).ok().filter(is_http))
+            .map(|url| Url::parse(&url).ok().filter(is_http))
             .collect();
         let Some(mut urls) = urls.filter(|urls| !urls.is_empty()) else {
             return Err(invalid(URL, "expected URLs such as http://localhost:8081"));
@@ -129,7 +138,7 @@ impl RegistrySettings {
         ];
         let is_changed = |(name, default): &(String, &str)| {
             raw.get(name)
-                .is_some_and(|it| simple_name(it.trim()) != *default)
+                .is_some_and(|value| simple_name(value.trim()) != *default)
         };
         Ok(RegistrySettings {
             urls,
@@ -140,7 +149,10 @@ impl RegistrySettings {
                 false => SchemaChoice::LookUp,
             },
             part,
-            unsupported_by_sources: unsupported.into_iter().find(is_changed).map(|it| it.0),
+            unsupported_by_sources: unsupported
+                .into_iter()
+                .find(is_changed)
+                .map(|(name, _)| name),
             config,
         })
     }
@@ -160,7 +172,7 @@ fn with_worker_defaults(prefix: &str, raw: &RawConfig, worker: &RawConfig) -> Ra
     let has_url = raw.contains_key(&format!("{prefix}{URL}"));
     let defaults = worker
         .iter()
-        .filter(|it| !has_url && it.0.starts_with("schema.registry."));
+        .filter(|(name, _)| !has_url && name.starts_with("schema.registry."));
     let defaults = defaults.map(|(name, value)| (format!("{prefix}{name}"), value.clone()));
     defaults.chain(raw.clone()).collect()
 }

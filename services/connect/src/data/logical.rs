@@ -1,4 +1,9 @@
-//! The logical types of Kafka Connect and Debezium, which are encoded as integers or bytes.
+//! The logical types of Kafka Connect and Debezium.
+//!
+//! A logical type gives a meaning to a plain type through the schema's name. For example, an
+//! `int32` named `org.apache.kafka.connect.data.Date` counts the days since 1970. Values keep that
+//! encoding in converters and transforms. A sink whose target expects `2024-01-31` calls
+//! [`decode`].
 
 use super::{Schema, Type, Value};
 use base64::Engine as _;
@@ -12,7 +17,8 @@ const MAX_DECIMAL_BYTES: usize = 1000;
 const MILLISECOND: i128 = 1_000_000;
 const DAY: i128 = 86_400_000 * MILLISECOND;
 
-/// The temporal types hold the length of their unit in nanoseconds.
+/// A logical type that is recognized by its schema's name. `Time`, `Timestamp` and `Duration` hold
+/// the length of their unit in nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Logical {
     Decimal,
@@ -71,7 +77,7 @@ pub fn decode(schema: &Schema, value: &mut Value) -> Result<(), String> {
             let scale = schema
                 .parameters
                 .as_ref()
-                .and_then(|it| it.get("scale")?.parse().ok());
+                .and_then(|parameters| parameters.get("scale")?.parse().ok());
             *value = Value::Text(decimal(value, scale.unwrap_or(0))?);
         }
         (Some(Logical::Decimal), Value::Object(_)) => {
@@ -118,7 +124,7 @@ fn temporal(logical: Logical, count: i64) -> Result<String, String> {
     let format = |unit: i128, pattern: &str| {
         let nanoseconds = i128::from(count) * unit;
         let time = SignedDuration::try_from_nanos_i128(nanoseconds)
-            .and_then(|it| Timestamp::from_duration(it).ok());
+            .and_then(|since_epoch| Timestamp::from_duration(since_epoch).ok());
         let time = time.ok_or_else(|| format!("{count} is outside the range of dates"))?;
         Ok(time.strftime(pattern).to_string())
     };

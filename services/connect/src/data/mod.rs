@@ -1,4 +1,8 @@
-//! Records as converters, transforms and connectors see them.
+//! The data model that converters, transforms and connectors share, independent of any wire format.
+//!
+//! The key and the value of a [`Record`] are each a [`Data`]: a JSON-like [`Value`] with an
+//! optional [`Schema`]. The schema adds the details that the value lacks, such as the width of an
+//! integer or its [`logical`] type. Nothing here checks that a value matches its schema.
 
 pub mod logical;
 mod schema;
@@ -11,7 +15,7 @@ pub use value::Value;
 use millrace_client::wire::record::Headers;
 use std::sync::Arc;
 
-/// A key or a value.
+/// A record's key or value, or a field of one, with its schema if it has one.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Data {
     pub schema: Option<Arc<Schema>>,
@@ -38,7 +42,7 @@ impl Data {
         self.value == Value::Null
     }
 
-    /// Removes and returns a field of an object.
+    /// Returns a field of an object, and leaves null in its place.
     pub fn take_field(&mut self, name: &str) -> Option<Data> {
         let Value::Object(fields) = &mut self.value else {
             return None;
@@ -47,7 +51,7 @@ impl Data {
         let schema = self
             .schema
             .as_ref()
-            .and_then(|it| it.field(name, index))
+            .and_then(|schema| schema.field(name, index))
             .cloned();
         Some(Data {
             schema,
@@ -55,7 +59,7 @@ impl Data {
         })
     }
 
-    /// Returns the fields of an object, or else the data itself.
+    /// Splits an object into its fields. Any other data is returned unchanged as the error.
     pub fn into_fields(self) -> Result<Vec<(String, Data)>, Data> {
         let Value::Object(fields) = self.value else {
             return Err(self);
@@ -67,14 +71,15 @@ impl Data {
                 let schema = self
                     .schema
                     .as_ref()
-                    .and_then(|it| it.field(&name, index))
+                    .and_then(|schema| schema.field(&name, index))
                     .cloned();
                 (name, Data { schema, value })
             });
         Ok(fields.collect())
     }
 
-    /// Builds an object. It has a schema like `like`, if that exists and all fields have one.
+    /// Builds an object. If `like` is given and every field has a schema, the object's schema is a
+    /// copy of `like` with those fields. Otherwise it has none.
     pub fn from_fields(like: Option<&Schema>, fields: Vec<(String, Data)>) -> Data {
         let schema = like.and_then(|like| {
             let schemas = fields
@@ -95,6 +100,7 @@ impl Data {
     }
 }
 
+/// A Kafka record whose key and value are structured data instead of bytes.
 #[derive(Clone, Debug, Default)]
 pub struct Record {
     pub topic: Arc<str>,

@@ -1,10 +1,14 @@
 //! Kafka Connect's schemas, in the form in which its JSON converter writes them.
+//!
+//! A schema is a tree without references. Its serialized form is the `schema` member of
+//! `JsonConverter`'s envelope. The other converters map their formats' schemas to the same tree.
 
 use super::Value;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The physical type of a value, as in Kafka Connect's `Schema.Type`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Type {
@@ -23,6 +27,8 @@ pub enum Type {
     Struct,
 }
 
+/// The description of a value. A struct has `fields`, an array has `items`, and a map has `keys`
+/// and `values`.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Schema {
     #[serde(rename = "type")]
@@ -68,7 +74,7 @@ impl Schema {
             .get(index)
             .into_iter()
             .chain(fields)
-            .find(|it| it.field.as_deref() == Some(name))
+            .find(|schema| schema.field.as_deref() == Some(name))
     }
 
     pub(super) fn named(schema: &Arc<Schema>, field: &str) -> Arc<Schema> {

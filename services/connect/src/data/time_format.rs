@@ -1,4 +1,7 @@
-//! The numeric fields of Java's date patterns, such as `'year'=yyyy/MM/dd`.
+//! Formats timestamps with Java's date patterns, such as `'year'=yyyy/MM/dd`.
+//!
+//! The S3 sink and `TimestampRouter` have such patterns in their settings. A pattern is translated
+//! to `strftime` syntax once. Only the numeric fields from the year to the second are supported.
 
 use crate::settings::SettingError;
 use jiff::Timestamp;
@@ -16,6 +19,7 @@ const FIELDS: [(&str, &str); 8] = [
     ("ss", "%S"),
 ];
 
+/// A translated date pattern, and the time zone in which it applies.
 #[derive(Clone)]
 pub struct TimeFormat {
     strftime: String,

@@ -1,4 +1,7 @@
-//! A JSON value that keeps the order of its fields and can hold bytes.
+//! The contents of a record's key or value, and their conversion to and from JSON.
+//!
+//! The model is JSON's, except that a value can also hold bytes. An object is a list of fields,
+//! which keeps their order, for example for the columns of a new table.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -8,6 +11,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::borrow::Cow;
 use std::fmt;
 
+/// A dynamically typed value. `Object` represents both Connect's structs and its maps.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub enum Value {
     #[default]

@@ -1,9 +1,13 @@
-//! `/connectors`.
+//! The handlers under `/connectors`, which create, inspect, change, restart and delete connectors.
+//!
+//! A handler that changes a connector takes the worker's [`ConnectorEditor`] before it looks the
+//! connector up, so that concurrent requests cannot undo each other's changes. Responses show the
+//! settings as the user wrote them, with references to secrets unresolved.
 
-use super::{Api, ApiError, Body, Reply, Shared, VERSION};
+use super::{ApiError, ApiState, Body, Reply, SharedState, VERSION};
 use crate::files::{self, NewConnector};
 use crate::settings::RawConfig;
-use crate::worker::{Connector, Editor, MAX_CONNECTORS, TargetState, Task};
+use crate::worker::{Connector, ConnectorEditor, MAX_CONNECTORS, TargetState, Task};
 use axum::Json;
 use axum::extract::{Path, Query, State};
 use axum::http::StatusCode;
@@ -14,7 +18,10 @@ use std::collections::BTreeMap;
 
 type Settings = BTreeMap<String, Value>;
 
-pub async fn list(State(api): Shared, Query(query): Query<Vec<(String, String)>>) -> Json<Value> {
+pub async fn list(
+    State(api): SharedState,
+    Query(query): Query<Vec<(String, String)>>,
+) -> Json<Value> {
     let connectors = api.worker.connectors();
     let expansions = || {
         query
@@ -40,7 +47,7 @@ pub async fn list(State(api): Shared, Query(query): Query<Vec<(String, String)>>
     )
 }
 
-pub async fn create(State(api): Shared, body: Body<NewConnector>) -> Reply<Response> {
+pub async fn create(State(api): SharedState, body: Body<NewConnector>) -> Reply<Response> {
     let Json(NewConnector {
         name,
         config,
@@ -68,7 +75,7 @@ pub async fn create(State(api): Shared, body: Body<NewConnector>) -> Reply<Respo
 }
 
 pub async fn put_config(
-    State(api): Shared,
+    State(api): SharedState,
     Path(name): Path<String>,
     body: Body<Settings>,
 ) -> Reply<Response> {
@@ -76,14 +83,14 @@ pub async fn put_config(
     let state = api
         .worker
         .get(name.trim())
-        .map(|it| it.state)
+        .map(|connector| connector.state)
         .unwrap_or_default();
     store(&api, &editor, name.trim(), files::from_json(body?.0), state).await
 }
 
-/// A null value removes a setting.
+/// Merges the body into a connector's settings. A null value removes a setting.
 pub async fn patch_config(
-    State(api): Shared,
+    State(api): SharedState,
     Path(name): Path<String>,
     body: Body<Settings>,
 ) -> Reply<Response> {
@@ -105,9 +112,10 @@ pub async fn patch_config(
     .await
 }
 
+/// Creates or updates a connector. Its tasks restart only if the settings have changed.
 async fn store(
-    api: &Api,
-    editor: &Editor<'_>,
+    api: &ApiState,
+    editor: &ConnectorEditor<'_>,
     name: &str,
     mut settings: RawConfig,
     state: TargetState,
@@ -134,31 +142,31 @@ async fn store(
     } else {
         StatusCode::CREATED
     };
-    let is_changed = before.is_none_or(|it| it.settings != settings);
+    let is_changed = before.is_none_or(|before| before.settings != settings);
     let connector = editor.put(settings, state, |_, _| is_changed).await?;
     Ok((status, Json(info_of(&connector))).into_response())
 }
 
-pub async fn describe(State(api): Shared, Path(name): Path<String>) -> Reply {
+pub async fn describe(State(api): SharedState, Path(name): Path<String>) -> Reply {
     Ok(Json(info_of(&api.find(&name)?)))
 }
 
-pub async fn delete(State(api): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
+pub async fn delete(State(api): SharedState, Path(name): Path<String>) -> Reply<StatusCode> {
     let editor = api.worker.edit().await;
     editor.delete(api.find(&name)?).await;
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub async fn config(State(api): Shared, Path(name): Path<String>) -> Reply {
+pub async fn config(State(api): SharedState, Path(name): Path<String>) -> Reply {
     Ok(Json(json!(api.find(&name)?.settings)))
 }
 
-pub async fn status(State(api): Shared, Path(name): Path<String>) -> Reply {
+pub async fn status(State(api): SharedState, Path(name): Path<String>) -> Reply {
     Ok(Json(status_of(&api, &api.find(&name)?)))
 }
 
 pub async fn set_state(
-    State(api): Shared,
+    State(api): SharedState,
     Path((name, action)): Path<(String, String)>,
 ) -> Reply<StatusCode> {
     let (state, status) = match action.as_str() {
@@ -172,6 +180,7 @@ pub async fn set_state(
     Ok(status)
 }
 
+/// The query parameters that select which of a connector's tasks to restart (KIP-745).
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct RestartOptions {
@@ -180,11 +189,12 @@ pub struct RestartOptions {
 }
 
 pub async fn restart(
-    State(api): Shared,
+    State(api): SharedState,
     Path(name): Path<String>,
     Query(options): Query<RestartOptions>,
 ) -> Reply<Response> {
-    let is_set = |option: Option<String>| option.is_some_and(|it| it.eq_ignore_ascii_case("true"));
+    let is_set =
+        |option: Option<String>| option.is_some_and(|value| value.eq_ignore_ascii_case("true"));
     let (includes_tasks, is_only_failed) =
         (is_set(options.include_tasks), is_set(options.only_failed));
     let editor = api.worker.edit().await;
@@ -200,14 +210,17 @@ pub async fn restart(
     })
 }
 
-pub async fn tasks(State(api): Shared, Path(name): Path<String>) -> Reply {
+pub async fn tasks(State(api): SharedState, Path(name): Path<String>) -> Reply {
     let connector = api.find(&name)?;
     let task =
         |id| json!({ "id": { "connector": name, "task": id }, "config": connector.settings });
     Ok(Json((0..connector.tasks.len()).map(task).collect()))
 }
 
-pub async fn task_status(State(api): Shared, Path((name, id)): Path<(String, usize)>) -> Reply {
+pub async fn task_status(
+    State(api): SharedState,
+    Path((name, id)): Path<(String, usize)>,
+) -> Reply {
     Ok(Json(task_status_of(
         &api,
         id,
@@ -216,7 +229,7 @@ pub async fn task_status(State(api): Shared, Path((name, id)): Path<(String, usi
 }
 
 pub async fn restart_task(
-    State(api): Shared,
+    State(api): SharedState,
     Path((name, id)): Path<(String, usize)>,
 ) -> Reply<StatusCode> {
     let editor = api.worker.edit().await;
@@ -228,12 +241,12 @@ pub async fn restart_task(
     Ok(StatusCode::NO_CONTENT)
 }
 
-pub async fn topics(State(api): Shared, Path(name): Path<String>) -> Reply {
+pub async fn topics(State(api): SharedState, Path(name): Path<String>) -> Reply {
     let topics = api.find(&name)?.topics.lock().clone();
     Ok(Json(json!({ name: { "topics": topics } })))
 }
 
-pub async fn reset_topics(State(api): Shared, Path(name): Path<String>) -> Reply<StatusCode> {
+pub async fn reset_topics(State(api): SharedState, Path(name): Path<String>) -> Reply<StatusCode> {
     api.find(&name)?.topics.lock().clear();
     Ok(StatusCode::ACCEPTED)
 }
@@ -264,7 +277,7 @@ fn info_of(connector: &Connector) -> Value {
     })
 }
 
-fn status_of(api: &Api, connector: &Connector) -> Value {
+fn status_of(api: &ApiState, connector: &Connector) -> Value {
     let tasks = connector
         .tasks
         .iter()
@@ -279,8 +292,8 @@ fn status_of(api: &Api, connector: &Connector) -> Value {
 }
 
 /// A task that is waiting for an outage to end is `RUNNING`, and has the cause as its `trace`.
-fn task_status_of(api: &Api, id: usize, task: &Task) -> Value {
-    let context = task.handle.as_ref().map(|it| &it.context);
+fn task_status_of(api: &ApiState, id: usize, task: &Task) -> Value {
+    let context = task.handle.as_ref().map(|handle| &handle.context);
     let state = match context {
         None => "PAUSED",
         Some(context) if context.has_failed() => "FAILED",
@@ -288,7 +301,7 @@ fn task_status_of(api: &Api, id: usize, task: &Task) -> Value {
     };
     let mut status =
         json!({ "id": id, "state": state, "worker_id": api.worker_id, "version": VERSION });
-    if let Some(problem) = context.and_then(|it| it.problem()) {
+    if let Some(problem) = context.and_then(|context| context.problem()) {
         status["trace"] = problem.into();
     }
     status

@@ -1,4 +1,8 @@
-//! Kafka Connect's REST API.
+//! Kafka Connect's REST API: its routes, its authentication and the format of its errors.
+//!
+//! The handlers are in `connectors`, `offsets` and `plugins`. If the worker has
+//! `rest.basic.auth.file`, every path except `/health` and `/metrics` requires basic
+//! authentication.
 
 mod connectors;
 mod offsets;
@@ -23,7 +27,8 @@ use tokio_util::task::LocalPoolHandle;
 
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-pub struct Api {
+/// The state that all request handlers share.
+pub struct ApiState {
     worker: Arc<Worker>,
     worker_id: String,
     /// The accepted values of the `Authorization` header. `None` if the API is open.
@@ -32,14 +37,14 @@ pub struct Api {
     thread: LocalPoolHandle,
 }
 
-type Shared = State<Arc<Api>>;
+type SharedState = State<Arc<ApiState>>;
 type Reply<T = Json<Value>> = Result<T, ApiError>;
 /// A JSON body. Its errors are reported in the API's own format.
 type Body<T> = Result<Json<T>, JsonRejection>;
 
 struct ApiError(StatusCode, String);
 
-/// `worker_id` is the address of the API.
+/// Builds the API's routes. `worker_id` is the API's address, which status responses report.
 pub fn router(worker: Arc<Worker>, worker_id: String) -> anyhow::Result<Router> {
     let users = worker
         .config
@@ -50,9 +55,9 @@ pub fn router(worker: Arc<Worker>, worker_id: String) -> anyhow::Result<Router> 
         let encoded = users
             .iter()
             .map(|(name, password)| BASE64_STANDARD.encode(format!("{name}:{password}")));
-        encoded.map(|it| format!("Basic {it}")).collect()
+        encoded.map(|token| format!("Basic {token}")).collect()
     });
-    let api = Arc::new(Api {
+    let api = Arc::new(ApiState {
         worker,
         worker_id,
         credentials,
@@ -110,12 +115,13 @@ pub fn router(worker: Arc<Worker>, worker_id: String) -> anyhow::Result<Router> 
         .with_state(api))
 }
 
-/// Also runs the request to its end if the client disconnects, so that no change stops halfway.
-async fn authenticate(State(api): Shared, request: Request, next: Next) -> Response {
+/// Checks a request's credentials. The handler then runs in its own Tokio task, so that a change
+/// does not stop halfway if the client disconnects.
+async fn authenticate(State(api): SharedState, request: Request, next: Next) -> Response {
     let given = request
         .headers()
         .get(header::AUTHORIZATION)
-        .map_or(&[][..], |it| it.as_bytes());
+        .map_or(&[][..], |value| value.as_bytes());
     let matches = |expected: &String| bool::from(expected.as_bytes().ct_eq(given));
     if api
         .credentials
@@ -136,7 +142,7 @@ async fn authenticate(State(api): Shared, request: Request, next: Next) -> Respo
     response.unwrap_or_else(|error| ApiError::internal(error).into_response())
 }
 
-async fn root(State(api): Shared) -> Reply {
+async fn root(State(api): SharedState) -> Reply {
     let settings = api
         .worker
         .config
@@ -155,7 +161,7 @@ async fn root(State(api): Shared) -> Reply {
     ))
 }
 
-async fn encode_metrics(State(api): Shared) -> impl IntoResponse {
+async fn encode_metrics(State(api): SharedState) -> impl IntoResponse {
     let mut tasks = Vec::new();
     for (name, connector) in api.worker.connectors().iter() {
         tasks.extend(
@@ -173,7 +179,7 @@ async fn encode_metrics(State(api): Shared) -> impl IntoResponse {
     )
 }
 
-impl Api {
+impl ApiState {
     fn find(&self, name: &str) -> Reply<Connector> {
         self.worker
             .get(name)

@@ -1,6 +1,9 @@
-//! `/connectors/{name}/offsets`.
+//! The handlers of `/connectors/{name}/offsets`, which list, alter and reset offsets (KIP-875).
+//!
+//! [`crate::offsets`] does the work. A change requires a stopped connector, and holds the worker's
+//! edit lock so that the connector cannot be resumed meanwhile.
 
-use super::{Api, ApiError, Body, Reply, Shared};
+use super::{ApiError, ApiState, Body, Reply, SharedState};
 use crate::offsets::{self, SourceOffset};
 use crate::worker::TargetState;
 use axum::Json;
@@ -8,12 +11,13 @@ use axum::extract::{Path, State};
 use serde::Deserialize;
 use serde_json::json;
 
+/// The body of `PATCH /connectors/{name}/offsets`.
 #[derive(Deserialize)]
-pub struct Changes {
+pub struct AlterOffsetsRequest {
     offsets: Vec<SourceOffset>,
 }
 
-pub async fn list(State(api): Shared, Path(name): Path<String>) -> Reply {
+pub async fn list(State(api): SharedState, Path(name): Path<String>) -> Reply {
     let definition = api.find(&name)?.definition;
     let listed = api
         .thread
@@ -24,8 +28,12 @@ pub async fn list(State(api): Shared, Path(name): Path<String>) -> Reply {
     ))
 }
 
-pub async fn alter(State(api): Shared, Path(name): Path<String>, body: Body<Changes>) -> Reply {
-    let Json(Changes { offsets }) = body?;
+pub async fn alter(
+    State(api): SharedState,
+    Path(name): Path<String>,
+    body: Body<AlterOffsetsRequest>,
+) -> Reply {
+    let Json(AlterOffsetsRequest { offsets }) = body?;
     if offsets.is_empty() {
         return Err(ApiError::bad_request(
             "offsets: must have at least one entry",
@@ -35,12 +43,12 @@ pub async fn alter(State(api): Shared, Path(name): Path<String>, body: Body<Chan
     Ok(Json(json!({ "message": "The offsets have been altered." })))
 }
 
-pub async fn reset(State(api): Shared, Path(name): Path<String>) -> Reply {
+pub async fn reset(State(api): SharedState, Path(name): Path<String>) -> Reply {
     change(&api, &name, None).await?;
     Ok(Json(json!({ "message": "The offsets have been reset." })))
 }
 
-async fn change(api: &Api, name: &str, changes: Option<Vec<SourceOffset>>) -> Reply<()> {
+async fn change(api: &ApiState, name: &str, changes: Option<Vec<SourceOffset>>) -> Reply<()> {
     let _editor = api.worker.edit().await;
     let connector = api.find(name)?;
     if connector.state != TargetState::Stopped {

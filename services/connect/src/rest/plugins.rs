@@ -1,7 +1,10 @@
-//! `/connector-plugins`.
+//! The handlers under `/connector-plugins`, which describe the plugins and validate settings.
+//!
+//! The responses are generated from each plugin's table of [`Setting`]s. Validation builds a
+//! [`ConnectorDefinition`] without starting it, and lists each error under its setting.
 
-use super::{ApiError, Body, Reply, Shared, VERSION};
-use crate::definition::Definition;
+use super::{ApiError, Body, Reply, SharedState, VERSION};
+use crate::definition::ConnectorDefinition;
 use crate::settings::{Kind, Setting};
 use crate::{connectors, files};
 use axum::Json;
@@ -34,26 +37,26 @@ pub async fn settings(Path(class): Path<String>) -> Reply {
 }
 
 pub async fn validate(
-    State(api): Shared,
+    State(api): SharedState,
     Path(class): Path<String>,
     body: Body<BTreeMap<String, Value>>,
 ) -> Reply {
     let plugin = connectors::find(&class).map_err(|error| ApiError::bad_request(error.message))?;
     let mut raw = files::from_json(body?.0);
     let named = raw.entry("connector.class".to_owned()).or_insert(class);
-    if !connectors::find(named).is_ok_and(|it| std::ptr::eq(it, plugin)) {
+    if !connectors::find(named).is_ok_and(|found| std::ptr::eq(found, plugin)) {
         return Err(ApiError::bad_request(format!(
             "connector.class: {named} is not the class in the path"
         )));
     }
-    let errors = Definition::new(&raw, &api.worker.config)
+    let errors = ConnectorDefinition::new(&raw, &api.worker.config)
         .err()
         .unwrap_or_default();
     let value_of = |name: &str, shown: Option<&str>| {
         let own = errors
             .iter()
-            .filter(|it| it.name == name)
-            .map(|it| &it.message);
+            .filter(|error| error.name == name)
+            .map(|error| &error.message);
         json!({
             "name": name,
             "value": shown,
@@ -64,11 +67,11 @@ pub async fn validate(
     };
     let table = plugin.all_settings();
     let mut configs = Vec::from_iter(table.iter().map(|setting| {
-        let given = raw.get(setting.name).map(|it| {
+        let given = raw.get(setting.name).map(|value| {
             if matches!(setting.kind, Kind::Password) {
                 "[hidden]"
             } else {
-                it
+                value
             }
         });
         json!({
@@ -78,7 +81,7 @@ pub async fn validate(
     }));
     let undeclared = errors
         .iter()
-        .filter(|error| table.iter().all(|it| it.name != error.name));
+        .filter(|error| table.iter().all(|setting| setting.name != error.name));
     configs.extend(
         undeclared.map(|error| json!({ "definition": null, "value": value_of(&error.name, None) })),
     );
@@ -91,7 +94,7 @@ pub async fn validate(
 }
 
 fn default_of(setting: &Setting) -> Option<&'static str> {
-    setting.default.filter(|it| !it.is_empty())
+    setting.default.filter(|default| !default.is_empty())
 }
 
 fn definition_of(setting: &Setting) -> Value {

@@ -1,4 +1,9 @@
 //! The records that a sink writes at once, and the handling of bad ones.
+//!
+//! A [`Batch`] converts and transforms each record only when the sink iterates over it. A record
+//! that fails there, or that the sink rejects, fails the task unless `errors.tolerance=all`. In
+//! that case its original bytes are queued for the dead-letter topic, if there is one, and are sent
+//! before the batch's offsets are stored.
 
 use super::Range;
 use crate::converter::Converter;
@@ -10,13 +15,15 @@ use millrace_client::consumer::ConsumerRecord;
 use millrace_client::producer::{Producer, ProducerRecord};
 use std::cell::{Cell, RefCell};
 
+/// A record for a sink to write, together with the Kafka record that it came from.
 pub struct SinkRecord<'a> {
-    /// After the converters and transforms.
+    /// The record after the converters and transforms.
     pub record: Record,
+    /// The record as it was consumed, which [`Batch::reject`] needs.
     pub origin: &'a ConsumerRecord,
 }
 
-/// The part of a task that outlives its batches.
+/// The converters and the dead-letter producer of a sink task, which its batches share.
 pub(super) struct Pipeline<'a> {
     context: &'a TaskContext,
     converters: RefCell<(Converter, Converter)>,
@@ -53,10 +60,10 @@ impl<'a> Pipeline<'a> {
     pub async fn prepare(&mut self, ranges: &[Range]) -> Result<()> {
         let records = || ranges.iter().flat_map(|range| &range.records);
         let (keys, values) = self.converters.get_mut();
-        keys.prepare(records().filter_map(|it| it.key.as_ref()))
+        keys.prepare(records().filter_map(|record| record.key.as_ref()))
             .await?;
         values
-            .prepare(records().filter_map(|it| it.value.as_ref()))
+            .prepare(records().filter_map(|record| record.value.as_ref()))
             .await
     }
 
@@ -65,7 +72,7 @@ impl<'a> Pipeline<'a> {
         self.context.definition.transforms.apply(Record {
             topic: origin.topic.clone(),
             position: Some((origin.partition, origin.offset)),
-            timestamp_ms: Some(origin.timestamp_ms).filter(|it| *it >= 0),
+            timestamp_ms: Some(origin.timestamp_ms).filter(|timestamp_ms| *timestamp_ms >= 0),
             key: keys
                 .decode(origin.key.as_ref())
                 .map_err(|error| format!("key.converter: {error}"))?,
@@ -77,17 +84,18 @@ impl<'a> Pipeline<'a> {
     }
 }
 
+/// The records for one call to `Sink::write`, as at most one range for each partition.
 pub struct Batch<'a> {
     pub ranges: &'a [Range],
     pipeline: &'a Pipeline<'a>,
     dead_letters: RefCell<Vec<ProducerRecord>>,
-    /// The records that were neither filtered nor rejected.
+    /// The number of records that were neither filtered nor rejected.
     accepted: Cell<u64>,
 }
 
 impl<'a> Batch<'a> {
     pub(super) fn new(pipeline: &'a Pipeline<'a>, ranges: &'a [Range]) -> Batch<'a> {
-        let count = ranges.iter().map(|it| it.records.len() as u64).sum();
+        let count = ranges.iter().map(|range| range.records.len() as u64).sum();
         Batch {
             ranges,
             pipeline,
@@ -96,11 +104,13 @@ impl<'a> Batch<'a> {
         }
     }
 
-    /// Converts and transforms all records. Call either this or `records_of` once.
+    /// Converts and transforms the records of all ranges. Iterate over each range only once, or its
+    /// bad records are rejected twice.
     pub fn records(&self) -> impl Iterator<Item = Result<SinkRecord<'a>>> {
         self.ranges.iter().flat_map(|range| self.records_of(range))
     }
 
+    /// Converts and transforms the records of one range, skipping filtered and rejected ones.
     pub fn records_of(&self, range: &'a Range) -> impl Iterator<Item = Result<SinkRecord<'a>>> {
         range
             .records
@@ -108,7 +118,7 @@ impl<'a> Batch<'a> {
             .filter_map(|origin| match self.pipeline.convert(origin) {
                 Ok(Some(record)) => Some(Ok(SinkRecord { record, origin })),
                 Ok(None) => {
-                    self.accepted.update(|it| it.saturating_sub(1));
+                    self.accepted.update(|count| count.saturating_sub(1));
                     None
                 }
                 Err(reason) => self.reject(origin, &reason).err().map(Err),
@@ -128,7 +138,7 @@ impl<'a> Batch<'a> {
             &format!("in topic {topic}, partition {partition}, offset {offset}"),
             reason,
         )?;
-        self.accepted.update(|it| it.saturating_sub(1));
+        self.accepted.update(|count| count.saturating_sub(1));
         let Some((_, target)) = self.pipeline.dead_letters else {
             return Ok(());
         };
@@ -167,7 +177,8 @@ impl<'a> Batch<'a> {
         Ok(())
     }
 
-    /// Makes the rejections so far durable. A sink that stores offsets must call this first.
+    /// Sends the queued dead letters, and waits for their delivery. A sink that stores offsets
+    /// itself must call this method before it commits them.
     pub async fn send_dead_letters(&self) -> Result<()> {
         let Some((producer, _)) = &self.pipeline.dead_letters else {
             return Ok(());

@@ -1,4 +1,9 @@
 //! Cuts the records of each partition into ranges. This module does no I/O.
+//!
+//! Records wait in one queue for each partition. A range is ready when it has enough records, when
+//! it has waited long enough, or when all queues together are too large; see [`Batching`]. The
+//! exception is a range that an earlier task may have written. It keeps its old bounds, and is
+//! ready only when the consumer has reached its end.
 
 use super::{Batching, Offsets};
 use millrace_client::TopicPartition;
@@ -16,7 +21,7 @@ pub struct Range {
 }
 
 #[derive(Default)]
-struct Queue {
+struct PartitionQueue {
     records: Vec<ConsumerRecord>,
     bytes: usize,
     /// When the first of the records arrived.
@@ -27,30 +32,32 @@ struct Queue {
     next_offset: i64,
 }
 
-pub struct Buffer {
+/// The records that a sink task has consumed but not yet written, by partition.
+pub struct RangeBuffer {
     batching: Batching,
-    queues: BTreeMap<TopicPartition, Queue>,
+    queues: BTreeMap<TopicPartition, PartitionQueue>,
 }
 
-impl Buffer {
+impl RangeBuffer {
     /// `repeated` holds the bounds that the first range of a partition must have.
-    pub fn new(batching: Batching, repeated: BTreeMap<TopicPartition, (i64, i64)>) -> Buffer {
+    pub fn new(batching: Batching, repeated: BTreeMap<TopicPartition, (i64, i64)>) -> RangeBuffer {
         let queues = repeated.into_iter().map(|(partition, bounds)| {
             (
                 partition,
-                Queue {
+                PartitionQueue {
                     repeated: Some(bounds),
-                    ..Queue::default()
+                    ..PartitionQueue::default()
                 },
             )
         });
-        Buffer {
+        RangeBuffer {
             batching,
             queues: queues.collect(),
         }
     }
 
-    /// Returns false if the partition's offsets went backwards, as when its topic is recreated.
+    /// Queues a record. Returns false if the partition's offsets went backwards, as when its topic
+    /// is recreated.
     #[must_use]
     pub fn push(&mut self, record: ConsumerRecord, now: Instant) -> bool {
         let queue = self
@@ -71,7 +78,7 @@ impl Buffer {
     pub fn is_drained(&self, partition: &TopicPartition) -> bool {
         self.queues
             .get(partition)
-            .is_none_or(|it| it.records.is_empty() && it.repeated.is_none())
+            .is_none_or(|queue| queue.records.is_empty() && queue.repeated.is_none())
     }
 
     /// Removes at most one range for each partition. `positions` are those of the consumer.
@@ -82,10 +89,14 @@ impl Buffer {
             max_bytes,
             ..
         } = self.batching;
-        let is_full = self.queues.values().map(|it| it.bytes).sum::<usize>() > max_bytes;
+        let is_full = self.queues.values().map(|queue| queue.bytes).sum::<usize>() > max_bytes;
         let ready = self.queues.iter_mut().filter_map(|(partition, queue)| {
             let (start, end) = match queue.repeated {
-                Some((_, end)) if positions.get(partition).is_none_or(|it| *it < end) => {
+                Some((_, end))
+                    if positions
+                        .get(partition)
+                        .is_none_or(|position| *position < end) =>
+                {
                     return None;
                 }
                 Some(bounds) => bounds,
@@ -100,7 +111,7 @@ impl Buffer {
             };
             let rest = queue
                 .records
-                .split_off(queue.records.partition_point(|it| it.offset < end));
+                .split_off(queue.records.partition_point(|record| record.offset < end));
             let records = std::mem::replace(&mut queue.records, rest);
             queue.bytes -= records.iter().map(size_bytes).sum::<usize>();
             queue.since = (!queue.records.is_empty()).then_some(now);
@@ -120,7 +131,7 @@ fn size_bytes(record: &ConsumerRecord) -> usize {
     let headers = record
         .headers
         .iter()
-        .map(|(name, value)| name.len() + value.map_or(0, |it| it.len()));
+        .map(|(name, value)| name.len() + value.map_or(0, |value| value.len()));
     size_of::<ConsumerRecord>() + record.payload_bytes() + headers.sum::<usize>()
 }
 
@@ -142,7 +153,7 @@ mod tests {
         TopicPartition::new("orders", 0)
     }
 
-    fn push(buffer: &mut Buffer, offset: i64, now: Instant) -> bool {
+    fn push(buffer: &mut RangeBuffer, offset: i64, now: Instant) -> bool {
         let record = ConsumerRecord {
             topic: partition().topic,
             partition: 0,
@@ -158,24 +169,24 @@ mod tests {
     }
 
     /// Returns the bounds and the number of records of each range.
-    fn take(buffer: &mut Buffer, position: i64, now: Instant) -> Vec<(i64, i64, usize)> {
+    fn take(buffer: &mut RangeBuffer, position: i64, now: Instant) -> Vec<(i64, i64, usize)> {
         let ranges = buffer.take_ready(&[(partition(), position)].into(), now);
         ranges
             .iter()
-            .map(|it| (it.start, it.end, it.records.len()))
+            .map(|range| (range.start, range.end, range.records.len()))
             .collect()
     }
 
     #[test]
     fn range_ends_at_its_size_its_age_or_the_memory_limit() {
-        let (mut buffer, now) = (Buffer::new(BATCHING, BTreeMap::new()), Instant::now());
+        let (mut buffer, now) = (RangeBuffer::new(BATCHING, BTreeMap::new()), Instant::now());
         assert!((0..4).all(|offset| push(&mut buffer, offset, now)));
         assert_eq!(take(&mut buffer, 4, now), [(0, 3, 3)]);
         assert_eq!(take(&mut buffer, 4, now), []);
         assert!(!buffer.is_drained(&partition()));
         assert_eq!(take(&mut buffer, 4, now + LINGER), [(3, 4, 1)]);
         assert!(!push(&mut buffer, 0, now));
-        let mut small = Buffer::new(
+        let mut small = RangeBuffer::new(
             Batching {
                 max_bytes: 1,
                 ..BATCHING
@@ -189,7 +200,7 @@ mod tests {
     #[test]
     fn repeated_range_keeps_its_bounds_even_after_compaction() {
         let (mut buffer, now) = (
-            Buffer::new(BATCHING, [(partition(), (0, 6))].into()),
+            RangeBuffer::new(BATCHING, [(partition(), (0, 6))].into()),
             Instant::now(),
         );
         assert!((1..5).all(|offset| push(&mut buffer, offset, now)));

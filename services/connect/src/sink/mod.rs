@@ -15,7 +15,7 @@ pub use batch::{Batch, SinkRecord};
 pub use buffer::Range;
 pub use session::{assigned_partitions, run};
 
-use crate::connectors::Description;
+use crate::connectors::PluginDescription;
 use crate::error::Result;
 use crate::settings::{Config, SettingError};
 use async_trait::async_trait;
@@ -29,9 +29,12 @@ pub type Partitions = BTreeMap<TopicPartition, Uuid>;
 /// The next offset to read in each partition.
 pub type Offsets = BTreeMap<TopicPartition, i64>;
 
+/// The part of a sink connector that writes to the external system. Each task has its own instance,
+/// and replaces it after a retriable error.
 #[async_trait(?Send)]
 pub trait Sink {
-    fn describe() -> Description
+    /// Returns the plugin's class name and settings.
+    fn describe() -> PluginDescription
     where
         Self: Sized;
 
@@ -56,6 +59,7 @@ pub trait Sink {
     }
 }
 
+/// A sink's rules for how many records a task collects before it writes them.
 #[derive(Clone, Copy, Debug)]
 pub struct Batching {
     /// The most records in a range.
@@ -64,7 +68,8 @@ pub struct Batching {
     pub linger: Duration,
     /// All ranges are written early when their records exceed this size.
     pub max_bytes: usize,
-    /// Whether a range that may have been written comes again with the same bounds.
+    /// Whether a range whose write was interrupted must be retried with the same bounds, even by
+    /// another task. That costs one more offset commit before each write.
     pub repeats_ranges: bool,
 }
 

@@ -1,7 +1,12 @@
 //! The loop of a sink task, from joining the group until an error or a stop.
+//!
+//! Each iteration polls the consumer, buffers the records, writes the ranges that are ready, and
+//! commits their end offsets. After a rebalance, the task discards its buffer, and resumes from the
+//! sink's own offsets or else from the group's. For a sink that repeats ranges, it first commits
+//! each range's start with the end in the metadata, where the partition's next owner finds it.
 
 use super::batch::Pipeline;
-use super::buffer::Buffer;
+use super::buffer::RangeBuffer;
 use super::{Batch, Offsets, Partitions, Range, Sink};
 use crate::error::{Error, Result};
 use crate::task::{TaskContext, bounded};
@@ -15,21 +20,22 @@ use std::time::{Duration, Instant};
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 const TOPIC_CHECK_INTERVAL: Duration = Duration::from_secs(30);
-/// Starts the metadata of a committed offset while the range from that offset is being written. The
-/// end of the range follows.
+/// The prefix of a committed offset's metadata while the range from that offset is being written.
+/// The range's end offset follows the prefix.
 const WRITING_UNTIL: &str = "writing until ";
 /// One fetch from each broker may be in memory, besides the batch that is being written.
 const FETCH_MAX_BYTES: i32 = 2 << 20;
 
+/// The state of a sink task, all of which is discarded when the task reconnects.
 struct Session<'a> {
     context: &'a TaskContext,
     client: Client,
     consumer: GroupConsumer,
     sink: Box<dyn Sink>,
     pipeline: Pipeline<'a>,
-    buffer: Buffer,
+    buffer: RangeBuffer,
     partitions: Partitions,
-    /// What this generation has committed.
+    /// The offsets that the task has committed since the last rebalance.
     committed: Offsets,
 }
 
@@ -38,7 +44,7 @@ pub async fn run(context: &TaskContext, sink: Box<dyn Sink>) -> Result<()> {
     let mut session = Session {
         consumer: new_consumer(context, &client, &*sink)?,
         pipeline: Pipeline::new(context).await?,
-        buffer: Buffer::new(sink.batching(), BTreeMap::new()),
+        buffer: RangeBuffer::new(sink.batching(), BTreeMap::new()),
         partitions: Partitions::new(),
         committed: Offsets::new(),
         context,
@@ -91,8 +97,9 @@ impl Session<'_> {
             let current = self.consumer.group_metadata();
             if current != generation {
                 let stored = self.start_generation().await?;
-                records.retain(|it| {
-                    !stored.contains_key(&TopicPartition::new(it.topic.clone(), it.partition))
+                records.retain(|record| {
+                    !stored
+                        .contains_key(&TopicPartition::new(record.topic.clone(), record.partition))
                 });
                 generation = current;
             }
@@ -106,7 +113,7 @@ impl Session<'_> {
             }
             let positions = self.consumer.offsets_to_commit().into_iter();
             let positions: Offsets = positions
-                .map(|(partition, it)| (partition, it.offset))
+                .map(|(partition, position)| (partition, position.offset))
                 .collect();
             loop {
                 let ranges = self.buffer.take_ready(&positions, now);
@@ -148,11 +155,11 @@ impl Session<'_> {
                 let end = committed
                     .metadata
                     .strip_prefix(WRITING_UNTIL)
-                    .and_then(|it| it.parse().ok());
+                    .and_then(|end| end.parse().ok());
                 repeated.extend(end.map(|end| (partition, (committed.offset, end))));
             }
         }
-        self.buffer = Buffer::new(batching, repeated);
+        self.buffer = RangeBuffer::new(batching, repeated);
         self.committed.clear();
         Ok(stored)
     }
@@ -243,7 +250,9 @@ pub async fn assigned_partitions(
     if partitions.is_empty() {
         return Ok(Partitions::new());
     }
-    let names = Vec::from_iter(BTreeSet::from_iter(partitions.iter().map(|it| &*it.topic)));
+    let names = Vec::from_iter(BTreeSet::from_iter(
+        partitions.iter().map(|partition| &*partition.topic),
+    ));
     let metadata = client.refresh(TopicSelection::Named(&names), false).await?;
     let with_ids =
         partitions

@@ -1,6 +1,10 @@
 //! Transforms that change the fields of a key or a value. They leave null as it is.
+//!
+//! Each constant declares one of Kafka Connect's transforms. Those that edit an object split it
+//! into fields, each with its own schema, and rebuild it afterwards, so that a struct's schema
+//! follows the changes to its value.
 
-use super::{Class, Part, Transform};
+use super::{RecordPart, Transform, TransformClass};
 use crate::data::logical::TIMESTAMP_NAME;
 use crate::data::{Data, Record, Schema, Type, Value};
 use crate::settings::{Kind, Setting, SettingError};
@@ -9,11 +13,11 @@ use std::sync::Arc;
 
 type Fields = Vec<(String, Data)>;
 
-impl Part {
+impl RecordPart {
     fn of(self, record: &mut Record) -> &mut Data {
         match self {
-            Part::Key => &mut record.key,
-            Part::Value => &mut record.value,
+            RecordPart::Key => &mut record.key,
+            RecordPart::Value => &mut record.value,
         }
     }
 
@@ -25,7 +29,10 @@ impl Part {
         Arc::new(move |record| {
             if !self.of(record).is_null() {
                 let data = take(self.of(record));
-                let schema = data.schema.clone().filter(|it| it.kind == Type::Struct);
+                let schema = data
+                    .schema
+                    .clone()
+                    .filter(|schema| schema.kind == Type::Struct);
                 let mut fields = data.into_fields().map_err(|data| not_an_object(&data))?;
                 edit(&mut fields, record)?;
                 *self.of(record) = Data::from_fields(schema.as_deref(), fields);
@@ -39,7 +46,7 @@ fn not_an_object(data: &Data) -> String {
     format!("expected an object, but found {}", data.value.type_name())
 }
 
-pub const EXTRACT_FIELD: Class = Class {
+pub const EXTRACT_FIELD: TransformClass = TransformClass {
     name: "ExtractField",
     has_parts: true,
     settings: &[
@@ -67,7 +74,7 @@ pub const EXTRACT_FIELD: Class = Class {
                 let is_declared = data
                     .schema
                     .as_ref()
-                    .is_none_or(|it| it.field(name, 0).is_some());
+                    .is_none_or(|schema| schema.field(name, 0).is_some());
                 *data = match data.value {
                     Value::Null => Data::default(),
                     Value::Object(_) if is_declared => data.take_field(name).unwrap_or_default(),
@@ -80,7 +87,7 @@ pub const EXTRACT_FIELD: Class = Class {
     },
 };
 
-pub const HOIST_FIELD: Class = Class {
+pub const HOIST_FIELD: TransformClass = TransformClass {
     name: "HoistField",
     has_parts: true,
     settings: &[Setting::required(
@@ -103,7 +110,7 @@ pub const HOIST_FIELD: Class = Class {
     },
 };
 
-pub const INSERT_FIELD: Class = Class {
+pub const INSERT_FIELD: TransformClass = TransformClass {
     name: "InsertField",
     has_parts: true,
     settings: &[
@@ -183,7 +190,7 @@ pub const INSERT_FIELD: Class = Class {
     },
 };
 
-pub const MASK_FIELD: Class = Class {
+pub const MASK_FIELD: TransformClass = TransformClass {
     name: "MaskField",
     has_parts: true,
     settings: &[
@@ -230,7 +237,7 @@ fn mask(value: &Value, replacement: &str) -> Option<Value> {
     })
 }
 
-pub const REPLACE_FIELD: Class = Class {
+pub const REPLACE_FIELD: TransformClass = TransformClass {
     name: "ReplaceField",
     has_parts: true,
     settings: &[
@@ -265,7 +272,7 @@ pub const REPLACE_FIELD: Class = Class {
     },
 };
 
-pub const VALUE_TO_KEY: Class = Class {
+pub const VALUE_TO_KEY: TransformClass = TransformClass {
     name: "ValueToKey",
     has_parts: false,
     settings: &[Setting::required(

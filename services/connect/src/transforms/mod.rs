@@ -1,4 +1,9 @@
 //! Kafka Connect's common single-message transforms, with the same class names and settings.
+//!
+//! A connector lists aliases in `transforms`, and configures each under `transforms.ALIAS.`. Each
+//! alias becomes a closure in a [`TransformChain`]. A sink applies the chain after its converters,
+//! and a source before them. `fields` and `routing` implement the transforms, and `predicates` the
+//! conditions under which they apply.
 
 mod fields;
 mod predicates;
@@ -18,20 +23,21 @@ type Transform = Arc<dyn Fn(&mut Record) -> Result<bool, String> + Send + Sync>;
 
 /// Whether a transform applies to the key or to the value.
 #[derive(Clone, Copy, PartialEq)]
-enum Part {
+enum RecordPart {
     Key,
     Value,
 }
 
-struct Class {
+/// A kind of transform: its Java class name, its settings, and the function that builds it.
+struct TransformClass {
     name: &'static str,
     /// Whether the class is used as `NAME$Key` or `NAME$Value`.
     has_parts: bool,
     settings: &'static [Setting],
-    build: fn(&Config, Part) -> Result<Transform, SettingError>,
+    build: fn(&Config, RecordPart) -> Result<Transform, SettingError>,
 }
 
-const CLASSES: [Class; 9] = [
+const CLASSES: [TransformClass; 9] = [
     fields::EXTRACT_FIELD,
     fields::HOIST_FIELD,
     fields::INSERT_FIELD,
@@ -54,27 +60,29 @@ const COMMON_SETTINGS: &[Setting] = &[
     Setting::optional("negate", Kind::Boolean, "false", "Inverts the predicate."),
 ];
 
+/// One transform of a chain, with the alias that error messages name.
 #[derive(Clone)]
-struct Step {
+struct ConfiguredTransform {
     alias: String,
     transform: Transform,
     /// The predicate, and the result for which the transform applies.
     condition: Option<(Predicate, bool)>,
 }
 
+/// A connector's transforms, in the order in which they apply.
 #[derive(Clone, Default)]
-pub struct Chain(Vec<Step>);
+pub struct TransformChain(Vec<ConfiguredTransform>);
 
-impl Chain {
-    pub fn new(aliases: &[String], raw: &RawConfig) -> Result<Chain, Vec<SettingError>> {
+impl TransformChain {
+    pub fn new(aliases: &[String], raw: &RawConfig) -> Result<TransformChain, Vec<SettingError>> {
         aliases
             .iter()
-            .map(|alias| Step::new(alias, raw))
+            .map(|alias| ConfiguredTransform::new(alias, raw))
             .collect::<Result<_, _>>()
-            .map(Chain)
+            .map(TransformChain)
     }
 
-    /// Returns `None` if a transform drops the record.
+    /// Applies the transforms in order. Returns `None` if one of them drops the record.
     pub fn apply(&self, mut record: Record) -> Result<Option<Record>, String> {
         for step in &self.0 {
             let applies = step
@@ -92,8 +100,8 @@ impl Chain {
     }
 }
 
-impl Step {
-    fn new(alias: &str, raw: &RawConfig) -> Result<Step, Vec<SettingError>> {
+impl ConfiguredTransform {
+    fn new(alias: &str, raw: &RawConfig) -> Result<ConfiguredTransform, Vec<SettingError>> {
         let prefix = format!("transforms.{alias}.");
         let common = Config::parse(COMMON_SETTINGS, raw, &prefix)?;
         let prefixed = |error: SettingError| {
@@ -103,11 +111,11 @@ impl Step {
             )]
         };
         let (class, part) = find(common.text("type")).ok_or_else(|| {
-            let known = CLASSES.map(|it| {
+            let known = CLASSES.map(|class| {
                 format!(
                     "{}{}",
-                    it.name,
-                    if it.has_parts { "$Key|$Value" } else { "" }
+                    class.name,
+                    if class.has_parts { "$Key|$Value" } else { "" }
                 )
             });
             let message = format!(
@@ -121,26 +129,26 @@ impl Step {
             .optional("predicate")
             .map(|name| Predicate::new(name, raw))
             .transpose()?;
-        Ok(Step {
+        Ok(ConfiguredTransform {
             alias: alias.to_owned(),
             transform: (class.build)(&Config::parse(class.settings, raw, &prefix)?, part)
                 .map_err(prefixed)?,
-            condition: predicate.map(|it| (it, !common.boolean("negate"))),
+            condition: predicate.map(|predicate| (predicate, !common.boolean("negate"))),
         })
     }
 }
 
-fn find(class: &str) -> Option<(Class, Part)> {
+fn find(class: &str) -> Option<(TransformClass, RecordPart)> {
     let name = class.trim().trim_start_matches(PACKAGE);
     let (name, part) = match name.split_once('$') {
-        Some((name, "Key")) => (name, Some(Part::Key)),
-        Some((name, "Value")) => (name, Some(Part::Value)),
+        Some((name, "Key")) => (name, Some(RecordPart::Key)),
+        Some((name, "Value")) => (name, Some(RecordPart::Value)),
         _ => (name, None),
     };
     let class = CLASSES
         .into_iter()
-        .find(|it| it.name == name && it.has_parts == part.is_some())?;
-    Some((class, part.unwrap_or(Part::Value)))
+        .find(|class| class.name == name && class.has_parts == part.is_some())?;
+    Some((class, part.unwrap_or(RecordPart::Value)))
 }
 
 /// Returns whether the class of a transform or a predicate has a native implementation.

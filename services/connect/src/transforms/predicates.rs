@@ -1,4 +1,7 @@
 //! The conditions under which a transform applies (KIP-585).
+//!
+//! A predicate is configured under `predicates.ALIAS.`, and a transform names that alias in its
+//! `predicate` setting. The predicate sees the record as the preceding transforms have left it.
 
 use super::whole_match;
 use crate::data::Record;
@@ -8,6 +11,7 @@ use regex::Regex;
 const PACKAGE: &str = "org.apache.kafka.connect.transforms.predicates.";
 const CLASSES: [&str; 3] = ["HasHeaderKey", "RecordIsTombstone", "TopicNameMatches"];
 
+/// A test of a record. Each variant implements Kafka Connect's class of the same name.
 #[derive(Clone)]
 pub enum Predicate {
     HasHeaderKey(String),
@@ -30,7 +34,7 @@ impl Predicate {
                 )]
             };
             raw.get(&name(setting))
-                .map(|it| it.trim())
+                .map(|value| value.trim())
                 .ok_or_else(missing)
         };
         match get("type")?.trim_start_matches(PACKAGE) {
@@ -38,7 +42,7 @@ impl Predicate {
             "RecordIsTombstone" => Ok(Predicate::RecordIsTombstone),
             "TopicNameMatches" => whole_match(&name("pattern"), get("pattern")?)
                 .map(Predicate::TopicNameMatches)
-                .map_err(|it| vec![it]),
+                .map_err(|error| vec![error]),
             other => {
                 let message = format!(
                     "{other} is not a native predicate; use one of {}",

@@ -1,20 +1,24 @@
 //! Transforms that drop a record or change its topic.
+//!
+//! In a source, the new topic is where the record is produced. In a sink, it names the target, such
+//! as the table or the index, while offsets are still committed for the original topic. `Filter`
+//! drops every record, so it is used with a predicate.
 
-use super::{Class, whole_match};
+use super::{TransformClass, whole_match};
 use crate::data::time_format::TimeFormat;
 use crate::settings::{Kind, Setting};
 use jiff::tz::TimeZone;
 use regex::Regex;
 use std::sync::Arc;
 
-pub const FILTER: Class = Class {
+pub const FILTER: TransformClass = TransformClass {
     name: "Filter",
     has_parts: false,
     settings: &[],
     build: |_, _| Ok(Arc::new(|_| Ok(false))),
 };
 
-pub const REGEX_ROUTER: Class = Class {
+pub const REGEX_ROUTER: TransformClass = TransformClass {
     name: "RegexRouter",
     has_parts: false,
     settings: &[
@@ -27,7 +31,7 @@ pub const REGEX_ROUTER: Class = Class {
     ],
     build: |config, _| {
         let pattern = whole_match("regex", config.text("regex"))?;
-        // Java reads `$1_x` as group 1 and a suffix, and this library as the group `1_x`.
+        // Java reads `$1_x` as group 1 and a suffix, but the `regex` crate as the group `1_x`.
         let group = Regex::new(r"\$(\d)").expect("a valid pattern");
         let replacement = group
             .replace_all(config.text("replacement"), "$${${1}}")
@@ -39,7 +43,7 @@ pub const REGEX_ROUTER: Class = Class {
     },
 };
 
-pub const TIMESTAMP_ROUTER: Class = Class {
+pub const TIMESTAMP_ROUTER: TransformClass = TransformClass {
     name: "TimestampRouter",
     has_parts: false,
     settings: &[

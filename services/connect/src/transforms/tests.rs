@@ -1,4 +1,6 @@
-use super::Chain;
+//! Tests of the transforms and predicates, which are built from settings as in a connector.
+
+use super::TransformChain;
 use crate::data::{Data, Record};
 use crate::settings::RawConfig;
 
@@ -22,13 +24,14 @@ fn apply(settings: &str, value: &str) -> String {
         value: Data::schemaless(serde_json::from_str(value).expect("JSON")),
         ..Record::default()
     };
-    let chain = Chain::new(&["t".to_owned()], &raw).map_err(|errors| errors[0].to_string());
+    let chain =
+        TransformChain::new(&["t".to_owned()], &raw).map_err(|errors| errors[0].to_string());
     match chain.and_then(|chain| chain.apply(record)) {
-        Ok(Some(it)) => format!(
+        Ok(Some(record)) => format!(
             "{} {} {}",
-            it.topic,
-            it.key.value.to_text(),
-            it.value.value.to_text()
+            record.topic,
+            record.key.value.to_text(),
+            record.value.value.to_text()
         ),
         Ok(None) => "dropped".to_owned(),
         Err(error) => error,

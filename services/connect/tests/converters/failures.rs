@@ -1,3 +1,5 @@
+//! Tests of how the converters handle registry failures, bad records, caching and credentials.
+
 use crate::fake_registry::{FakeRegistry, raw};
 use crate::{AVRO, PROTOBUF, decode};
 use bytes::Bytes;
@@ -80,7 +82,8 @@ async fn bad_records_are_explained() {
 #[tokio::test]
 async fn protobuf_record_cannot_expand_without_bound() {
     let registry = FakeRegistry::start().await;
-    let fields = String::from_iter((2..1000).map(|it| format!("int32 field_{it} = {it};")));
+    let fields =
+        String::from_iter((2..1000).map(|number| format!("int32 field_{number} = {number};")));
     let proto = format!("syntax = 'proto3'; message M {{ repeated M all = 1; {fields} }}");
     let id = registry.add("t", "PROTOBUF", &proto, &[]);
     let bytes = framing::join(id, &[vec![0], [0x0a, 0].repeat(10_000)].concat());
@@ -113,7 +116,7 @@ async fn batch_may_have_more_schemas_than_the_cache() {
     assert!(
         batch
             .iter()
-            .all(|it| converter.decode(Some(it)) == Ok(number()))
+            .all(|record| converter.decode(Some(record)) == Ok(number()))
     );
     assert_eq!(registry.state.lock().requests.len(), 300);
     decode(&mut converter, one(0)).await.expect("valid");

@@ -8,6 +8,7 @@ use parking_lot::Mutex;
 use serde_json::{Value as Json, json};
 use std::sync::Arc;
 
+/// The contents of the fake registry, which tests inspect and change.
 #[derive(Default)]
 pub struct FakeState {
     /// The subject and the body of each schema. Its id is its position.
@@ -18,6 +19,7 @@ pub struct FakeState {
     pub requests: Vec<String>,
 }
 
+/// A running fake registry on a free loopback port.
 pub struct FakeRegistry {
     pub url: String,
     pub state: Arc<Mutex<FakeState>>,
@@ -71,7 +73,9 @@ async fn respond(
     body: String,
 ) -> (StatusCode, String) {
     let mut state = state.lock();
-    let authorization = headers.get("authorization").and_then(|it| it.to_str().ok());
+    let authorization = headers
+        .get("authorization")
+        .and_then(|value| value.to_str().ok());
     state
         .requests
         .push(authorization.unwrap_or_default().to_owned());
@@ -88,14 +92,14 @@ async fn respond(
     let id = match (method, &Vec::from_iter(uri.path().split('/'))[1..]) {
         (Method::GET, ["schemas", "ids", id]) => id.parse().ok().filter(|id| *id < schemas.len()),
         (Method::GET, ["subjects", subject, "versions", _]) => {
-            schemas.iter().rposition(|it| it.0 == *subject)
+            schemas.iter().rposition(|(name, _)| *name == *subject)
         }
         (Method::POST, ["subjects", subject, rest @ ..]) => {
             let entry = (subject.to_string(), body);
             if rest == ["versions"] && !schemas.contains(&entry) {
                 schemas.push(entry.clone());
             }
-            schemas.iter().position(|it| *it == entry)
+            schemas.iter().position(|stored| *stored == entry)
         }
         other => panic!("unexpected request: {other:?}"),
     };

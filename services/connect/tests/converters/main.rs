@@ -1,4 +1,4 @@
-//! The converters that use a schema registry.
+//! Tests of the converters that use a schema registry, against a fake registry.
 
 mod failures;
 mod fake_registry;

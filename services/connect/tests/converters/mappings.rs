@@ -1,3 +1,5 @@
+//! Tests of the mappings between Connect's types and those of Avro, Protobuf and JSON Schema.
+
 use crate::fake_registry::FakeRegistry;
 use crate::{AVRO, JSON_SCHEMA, PROTOBUF, decode, parse, readable};
 use millrace_connect::data::{Data, Schema, Type, Value};
@@ -29,15 +31,24 @@ async fn read(class: &str, format: &str, schemas: &[(&str, &str)], json: &str) -
 
 /// Abbreviates a schema, as in `{a:Int32?}`.
 fn outline(schema: &Schema) -> String {
-    let member = |it: &Schema| format!("{}:{}", it.field.as_deref().unwrap_or("*"), outline(it));
+    let member = |schema: &Schema| {
+        format!(
+            "{}:{}",
+            schema.field.as_deref().unwrap_or("*"),
+            outline(schema)
+        )
+    };
     let members = schema
         .fields
         .iter()
         .flatten()
         .chain(&schema.items)
         .chain(&schema.values);
-    let members = Vec::from_iter(members.map(|it| member(it))).join(",");
-    let name = schema.name.as_deref().and_then(|it| it.rsplit('.').next());
+    let members = Vec::from_iter(members.map(|schema| member(schema))).join(",");
+    let name = schema
+        .name
+        .as_deref()
+        .and_then(|name| name.rsplit('.').next());
     let text = match schema.kind {
         Type::Struct | Type::Map => format!("{{{members}}}"),
         Type::Array => format!("[{members}]"),
@@ -144,7 +155,11 @@ async fn avro_types_are_mapped() {
 async fn protobuf_types_are_mapped() {
     let imports = "google/protobuf/timestamp google/protobuf/wrappers google/type/date \
         google/type/timeofday confluent/type/decimal";
-    let imports = String::from_iter(imports.split(' ').map(|it| format!("import '{it}.proto';")));
+    let imports = String::from_iter(
+        imports
+            .split(' ')
+            .map(|file| format!("import '{file}.proto';")),
+    );
     let largest = "{'f':'18446744073709551615'}";
     for (field, json, schema, value) in [
         ("int32", "{}", "Int32", "0"),

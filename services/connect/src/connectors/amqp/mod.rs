@@ -1,4 +1,9 @@
-//! A source and a sink for AMQP 1.0, the protocol of most JMS brokers. Both are at least once.
+//! A source and a sink for AMQP 1.0, the protocol of most JMS brokers. Both deliver at least once.
+//!
+//! In AMQP, a connection carries sessions, and a session carries *links*, each of which transfers
+//! messages in one direction. Every task has one of each. This module holds the common settings and
+//! opens the connection and the session, to which `source` or `sink` attaches its link. In these
+//! modules, "the broker" is the AMQP broker.
 
 mod sink;
 mod source;
@@ -59,7 +64,7 @@ const DESTINATION_TYPE: Setting = Setting::optional(
 /// A broker that sends nothing for this long counts as lost.
 const IDLE_TIMEOUT_MS: u32 = 60_000;
 
-/// Keeps a link's connection open.
+/// An AMQP session and its connection, which must both stay open while a link is in use.
 struct Endpoint {
     session: SessionHandle<()>,
     _connection: ConnectionHandle<()>,
@@ -68,7 +73,7 @@ struct Endpoint {
 fn parse_url(config: &Config) -> Result<Url, SettingError> {
     let url = Url::parse(config.text(URL.name))
         .ok()
-        .filter(|it| matches!(it.scheme(), "amqp" | "amqps") && it.has_host());
+        .filter(|url| matches!(url.scheme(), "amqp" | "amqps") && url.has_host());
     url.ok_or_else(|| SettingError::new(URL.name, "expected a URL such as amqp://localhost:5672"))
 }
 
@@ -135,7 +140,8 @@ async fn connect(config: &Config) -> Result<Endpoint> {
     })
 }
 
-/// The library's messages omit the broker's description, which its debug output includes.
+/// Converts an error of the AMQP library to a retriable error. It uses the debug output, because
+/// the library's messages omit the broker's description.
 fn link_error(error: impl Debug) -> Error {
     Error::retriable(format!("AMQP: {error:?}"))
 }

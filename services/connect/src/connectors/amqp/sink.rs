@@ -1,10 +1,14 @@
-//! Sends each record as a durable message, and waits until the broker has accepted it.
+//! The AMQP sink, which sends each record as a durable message to a queue or a topic.
+//!
+//! The sink sends a whole batch, and then waits for the broker's outcome for each message. A
+//! message that the broker rejects as malformed or too large is a bad record. After any other
+//! failure, the task reconnects and sends the records again, which can create duplicates.
 
 use super::{
     DESTINATION, DESTINATION_TYPE, Endpoint, PASSWORD, TRUSTSTORE, TRUSTSTORE_PASSWORD, URL, USER,
     link_error,
 };
-use crate::connectors::Description;
+use crate::connectors::PluginDescription;
 use crate::data::{Record, Value};
 use crate::error::Result;
 use crate::settings::{Config, Kind, Setting, SettingError};
@@ -40,6 +44,7 @@ const SETTINGS: &[Setting] = &[
     ),
 ];
 
+/// One task of the AMQP sink, with its sending link once it has connected.
 pub struct AmqpSink {
     config: Config,
     link: Option<(Sender, Endpoint)>,
@@ -47,8 +52,8 @@ pub struct AmqpSink {
 
 #[async_trait(?Send)]
 impl Sink for AmqpSink {
-    fn describe() -> Description {
-        Description::new("dev.millrace.connect.AmqpSinkConnector", SETTINGS)
+    fn describe() -> PluginDescription {
+        PluginDescription::new("dev.millrace.connect.AmqpSinkConnector", SETTINGS)
     }
 
     fn new(config: &Config) -> Result<AmqpSink, SettingError> {
@@ -149,7 +154,7 @@ fn to_message(config: &Config, record: Record) -> Message<Body<String>> {
     let headers = headers.map(|(name, value)| {
         (
             text(&name),
-            value.map_or(SimpleValue::Null, |it| SimpleValue::String(text(&it))),
+            value.map_or(SimpleValue::Null, |bytes| SimpleValue::String(text(&bytes))),
         )
     });
     Message::builder()

@@ -1,10 +1,14 @@
-//! Receives messages, and accepts them only after they are in Kafka.
+//! The AMQP source, which copies the messages of a queue or a durable subscription to a topic.
+//!
+//! The source stores no offsets. It accepts messages only after they are in Kafka, so the broker
+//! redelivers the others after a failure. A message's body becomes the value, its group ID or else
+//! its correlation ID becomes the key, and its application properties become headers.
 
 use super::{
     DESTINATION, DESTINATION_TYPE, Endpoint, PASSWORD, TRUSTSTORE, TRUSTSTORE_PASSWORD, URL, USER,
     link_error,
 };
-use crate::connectors::Description;
+use crate::connectors::PluginDescription;
 use crate::data::{Data, Record, Type, Value};
 use crate::error::Result;
 use crate::offsets::SourceOffset;
@@ -49,16 +53,18 @@ const IDLE_INTERVAL: Duration = Duration::from_millis(500);
 /// How long a batch waits for its next message.
 const LINGER: Duration = Duration::from_millis(2);
 
+/// One task of the AMQP source, with its receiving link once it has connected.
 pub struct AmqpSource {
     config: Config,
     link: Option<(Receiver, Endpoint)>,
+    /// The deliveries that have been polled, but not yet accepted.
     unsettled: Vec<DeliveryInfo>,
 }
 
 #[async_trait(?Send)]
 impl Source for AmqpSource {
-    fn describe() -> Description {
-        Description::new("dev.millrace.connect.AmqpSourceConnector", SETTINGS)
+    fn describe() -> PluginDescription {
+        PluginDescription::new("dev.millrace.connect.AmqpSourceConnector", SETTINGS)
     }
 
     fn new(config: &Config) -> Result<AmqpSource, SettingError> {
@@ -127,7 +133,7 @@ impl Source for AmqpSource {
             let id = message
                 .as_ref()
                 .ok()
-                .and_then(|it| it.properties.as_ref()?.message_id.clone());
+                .and_then(|message| message.properties.as_ref()?.message_id.clone());
             records.push(SourceRecord {
                 origin: format!(
                     "with the message ID {}",
@@ -170,23 +176,23 @@ fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Result<Record, S
         Body::Data(sections) => Value::Bytes(
             sections
                 .into_iter()
-                .flat_map(|it| it.0.into_vec())
+                .flat_map(|section| section.0.into_vec())
                 .collect(),
         ),
         Body::Sequence(sections) => convert(AmqpValue::List(
-            sections.into_iter().flat_map(|it| it.0).collect(),
+            sections.into_iter().flat_map(|section| section.0).collect(),
         ))?,
     };
     let mut headers = Vec::new();
     for (name, value) in message
         .application_properties
         .into_iter()
-        .flat_map(|it| it.0)
+        .flat_map(|properties| properties.0)
     {
-        let value = Some(convert(value.into())?).filter(|it| *it != Value::Null);
+        let value = Some(convert(value.into())?).filter(|value| *value != Value::Null);
         headers.push((
             Bytes::from(name),
-            value.map(|it| it.to_bytes().into_owned().into()),
+            value.map(|value| value.to_bytes().into_owned().into()),
         ));
     }
     let properties = message.properties.unwrap_or_default();

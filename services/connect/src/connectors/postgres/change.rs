@@ -1,4 +1,8 @@
 //! Turns a record into a change to one row. This module does no I/O.
+//!
+//! [`RowMapping`] unwraps Debezium's change events, and chooses the table, the operation and the
+//! primary key. The result is a [`Row`]. `tables.rs` fits that row to its table and encodes it as a
+//! [`Change`], using [`column_type`] and [`write_value`] to map Connect's types to PostgreSQL's.
 
 use crate::data::logical::{self, Logical};
 use crate::data::{Data, Record, Schema, Type, Value};
@@ -6,9 +10,9 @@ use crate::settings::{Config, SettingError};
 use millrace_client::consumer::ConsumerRecord;
 use std::rc::Rc;
 
-/// Debezium sends this in place of a large value that an update did not change.
+/// The placeholder that Debezium sends for a large value that an update did not change.
 const UNAVAILABLE: &str = "__debezium_unavailable_value";
-/// Its forms in a text, in `bytea` as base64, in `hstore` as JSON, and in `uuid[]`.
+/// The placeholder's forms in `text`, in `bytea` as base64, in `hstore` as JSON, and in `uuid[]`.
 const UNAVAILABLE_TEXTS: [&str; 4] = [
     UNAVAILABLE,
     "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==",
@@ -19,6 +23,7 @@ const UNAVAILABLE_TEXTS: [&str; 4] = [
 const MAX_NAME_BYTES: usize = 63;
 const KAFKA_KEY_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
 
+/// The effect of a record on its table.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Operation {
     Insert,
@@ -29,10 +34,11 @@ pub enum Operation {
     Truncate,
 }
 
-/// What determines the statement for a change.
+/// The table, operation and columns of a change. Changes with the same shape use the same SQL
+/// statement.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Shape {
-    /// Quoted.
+pub struct StatementShape {
+    /// The table's name, already quoted for SQL.
     pub table: String,
     pub operation: Operation,
     /// The columns of the primary key come first.
@@ -40,19 +46,20 @@ pub struct Shape {
     pub key_columns: usize,
 }
 
-/// A change with its values, before they are checked against the table.
+/// The operation and the values that a record maps to, before they are checked against the table.
 pub struct Row<'a> {
     pub origin: &'a ConsumerRecord,
     pub table: String,
     pub operation: Operation,
-    /// Those of the primary key come first.
+    /// The values by column name. The first `key_columns` of them form the primary key.
     pub fields: Vec<(String, Data)>,
     pub key_columns: usize,
 }
 
+/// A [`Row`] that has been fitted to its table and encoded for a statement's parameter.
 pub struct Change<'a> {
     pub origin: &'a ConsumerRecord,
-    pub shape: Rc<Shape>,
+    pub shape: Rc<StatementShape>,
     /// The row as a JSON object.
     pub json: Vec<u8>,
     /// The length of the part of `json` that holds the primary key.
@@ -65,6 +72,7 @@ impl Change<'_> {
     }
 }
 
+/// The part of a record that provides the primary key (`pk.mode`).
 #[derive(Clone, Copy, PartialEq)]
 enum KeySource {
     None,
@@ -73,7 +81,8 @@ enum KeySource {
     Kafka,
 }
 
-pub struct Mapping {
+/// The settings that decide which table, operation and columns a record maps to.
+pub struct RowMapping {
     table_format: String,
     write: Operation,
     key_source: KeySource,
@@ -83,9 +92,9 @@ pub struct Mapping {
     truncates: bool,
 }
 
-impl Mapping {
-    pub fn new(config: &Config) -> Result<Mapping, SettingError> {
-        let mapping = Mapping {
+impl RowMapping {
+    pub fn new(config: &Config) -> Result<RowMapping, SettingError> {
+        let mapping = RowMapping {
             table_format: config.text("table.name.format").to_owned(),
             write: if config.text("insert.mode") == "upsert" {
                 Operation::Upsert
@@ -124,7 +133,7 @@ impl Mapping {
         Err(SettingError::new(name, problem))
     }
 
-    /// Returns `None` for a record that changes nothing.
+    /// Maps a record to a row, or to `None` if it changes nothing. An error means a bad record.
     pub fn to_row<'a>(
         &self,
         record: Record,
@@ -149,10 +158,10 @@ impl Mapping {
         };
         let mut values = match operation {
             Operation::Delete | Operation::Truncate => Vec::new(),
-            _ => value.into_fields().map_err(|it| {
+            _ => value.into_fields().map_err(|data| {
                 format!(
                     "the value is {}, but must be an object",
-                    it.value.type_name()
+                    data.value.type_name()
                 )
             })?,
         };
@@ -217,7 +226,7 @@ impl Mapping {
                 let name = |index: usize| {
                     self.key_fields
                         .get(index)
-                        .map_or(KAFKA_KEY_COLUMNS[index], |it| it)
+                        .map_or(KAFKA_KEY_COLUMNS[index], |name| name)
                         .to_owned()
                 };
                 let values = [
@@ -249,14 +258,16 @@ impl Mapping {
     }
 }
 
+/// Returns the `op` field if the value looks like one of Debezium's change events.
 fn debezium_operation(value: &Value) -> Option<&str> {
     match (value.get("op")?, value.get("source")?) {
         (Value::Text(operation), Value::Object(_))
             if ["before", "after", "message", "ts_ms"]
                 .iter()
-                .any(|it| value.get(it).is_some()) =>
+                .any(|field| value.get(field).is_some()) =>
         {
-            Some(operation.as_str()).filter(|it| matches!(*it, "c" | "r" | "u" | "d" | "t" | "m"))
+            Some(operation.as_str())
+                .filter(|operation| matches!(*operation, "c" | "r" | "u" | "d" | "t" | "m"))
         }
         _ => None,
     }
@@ -361,7 +372,7 @@ fn bytes_to_hex(value: &mut Value) {
             let digits = bytes
                 .iter()
                 .flat_map(|byte| [byte >> 4, byte & 15])
-                .filter_map(|it| char::from_digit(it.into(), 16));
+                .filter_map(|digit| char::from_digit(digit.into(), 16));
             *value = Value::Text("\\x".chars().chain(digits).collect());
         }
         Value::Array(items) => items.iter_mut().for_each(bytes_to_hex),

@@ -1,4 +1,8 @@
-//! The connection to PostgreSQL, and the meaning of its errors.
+//! Connects to PostgreSQL, and classifies its errors.
+//!
+//! A JDBC URL is parsed into [`ConnectionSettings`], from which a task opens one [`Database`]. An
+//! error's SQLSTATE decides whether a record is bad ([`is_data_error`]), the task reconnects, or
+//! the task fails. An error without a SQLSTATE, such as a lost connection, is retriable.
 
 use crate::error::{self, Error, Result};
 use crate::settings::{Config, SettingError};
@@ -18,28 +22,31 @@ use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// The cache of prepared statements is emptied at this size.
 const MAX_PREPARED_STATEMENTS: usize = 100;
-/// A task that dies without closing its connection holds its row locks for this long.
+/// Runs on each new connection. The timeout releases the row locks of a task that dies without
+/// closing its connection.
 const SESSION_SETUP: &str = "SET idle_in_transaction_session_timeout = '60s'; SET timezone = 'UTC'";
 
-pub struct Target {
+/// The address, credentials, TLS mode and default schema of a database.
+pub struct ConnectionSettings {
     config: tokio_postgres::Config,
-    /// As in libpq.
+    /// The `sslmode` option, which has the same values as in libpq.
     ssl_mode: String,
     root_certificates: Option<String>,
     schema: Option<String>,
 }
 
+/// An open connection to PostgreSQL, with its prepared statements cached by their SQL text.
 pub struct Database {
     pub client: Client,
     statements: RefCell<HashMap<String, Statement>>,
 }
 
-impl Target {
-    pub fn new(settings: &Config) -> Result<Target, SettingError> {
+impl ConnectionSettings {
+    pub fn new(settings: &Config) -> Result<ConnectionSettings, SettingError> {
         let invalid = |problem: String| SettingError::new("connection.url", problem);
         let url = Url::parse(settings.text("connection.url").trim_start_matches("jdbc:")).ok();
         let url =
-            url.filter(|it| matches!(it.scheme(), "postgres" | "postgresql") && it.has_host());
+            url.filter(|url| matches!(url.scheme(), "postgres" | "postgresql") && url.has_host());
         let mut url = url.ok_or_else(|| {
             invalid("expected a URL such as jdbc:postgresql://localhost:5432/shop".to_owned())
         })?;
@@ -48,7 +55,7 @@ impl Target {
         let mut config: tokio_postgres::Config = url
             .as_str()
             .parse()
-            .map_err(|it| invalid(error::describe(&it)))?;
+            .map_err(|cause| invalid(error::describe(&cause)))?;
         let setting = |name| settings.optional(name).map(str::to_owned);
         if let Some(user) = setting("connection.user").or(options.remove("user")) {
             config.user(user);
@@ -59,7 +66,7 @@ impl Target {
         let root_certificates =
             setting("ssl.truststore.location").or(options.remove("sslrootcert"));
         let verifies =
-            root_certificates.is_some() || options.get("ssl").is_some_and(|it| it != "false");
+            root_certificates.is_some() || options.get("ssl").is_some_and(|ssl| ssl != "false");
         let ssl_mode = options
             .remove("sslmode")
             .unwrap_or_else(|| if verifies { "verify-full" } else { "prefer" }.to_owned());
@@ -78,7 +85,7 @@ impl Target {
             .application_name("millrace-connect")
             .connect_timeout(Duration::from_secs(10));
         config.target_session_attrs(TargetSessionAttrs::ReadWrite);
-        Ok(Target {
+        Ok(ConnectionSettings {
             config,
             ssl_mode,
             root_certificates,
@@ -118,8 +125,9 @@ impl Target {
 }
 
 impl Database {
-    /// Runs an `IF NOT EXISTS` statement outside a transaction. PostgreSQL still reports a duplicate
-    /// if another task creates the same table at that moment. A second attempt then finds the table.
+    /// Runs an `IF NOT EXISTS` statement outside a transaction. PostgreSQL still reports a
+    /// duplicate if another task creates the same table at that moment. A second attempt then finds
+    /// the table.
     pub async fn change_schema(&self, ddl: &str) -> Result<(), tokio_postgres::Error> {
         const DUPLICATE: [SqlState; 3] = [
             SqlState::UNIQUE_VIOLATION,
@@ -164,7 +172,7 @@ impl Database {
 pub fn is_data_error(error: &tokio_postgres::Error) -> bool {
     error
         .code()
-        .is_some_and(|it| matches!(&it.code()[..2], "21" | "22" | "23" | "54"))
+        .is_some_and(|state| matches!(&state.code()[..2], "21" | "22" | "23" | "54"))
 }
 
 pub fn describe(error: &tokio_postgres::Error) -> String {
@@ -198,7 +206,8 @@ impl From<tokio_postgres::Error> for Error {
     }
 }
 
-/// Encrypts without authenticating the server, which is what `prefer` and `require` mean.
+/// A verifier that accepts any server certificate. The modes `prefer` and `require` ask for
+/// encryption, but not for authentication of the server.
 #[derive(Debug)]
 struct AnyCertificate(WebPkiSupportedAlgorithms);
 

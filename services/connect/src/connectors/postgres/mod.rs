@@ -11,14 +11,14 @@ mod connection;
 mod sql;
 mod tables;
 
-use super::Description;
+use super::PluginDescription;
 use crate::error::{Error, Result};
 use crate::settings::{Config, Kind, Setting, SettingError};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
 use async_trait::async_trait;
-use change::{Change, Mapping};
-use connection::{Database, Target, is_data_error};
-use tables::Tables;
+use change::{Change, RowMapping};
+use connection::{ConnectionSettings, Database, is_data_error};
+use tables::TableCache;
 
 const SETTINGS: &[Setting] = &[
     Setting::required(
@@ -118,27 +118,28 @@ const SETTINGS: &[Setting] = &[
     ),
 ];
 
+/// One task of the PostgreSQL sink. It connects when it is first opened.
 pub struct PostgresSink {
     config: Config,
-    target: Target,
-    mapping: Mapping,
-    tables: Tables,
+    connection: ConnectionSettings,
+    mapping: RowMapping,
+    tables: TableCache,
     partitions: Partitions,
     database: Option<Database>,
 }
 
 #[async_trait(?Send)]
 impl Sink for PostgresSink {
-    fn describe() -> Description {
-        Description::new("dev.millrace.connect.PostgresSinkConnector", SETTINGS)
+    fn describe() -> PluginDescription {
+        PluginDescription::new("dev.millrace.connect.PostgresSinkConnector", SETTINGS)
     }
 
     fn new(config: &Config) -> Result<PostgresSink, SettingError> {
         Ok(PostgresSink {
             config: config.clone(),
-            target: Target::new(config)?,
-            mapping: Mapping::new(config)?,
-            tables: Tables::new(config),
+            connection: ConnectionSettings::new(config)?,
+            mapping: RowMapping::new(config)?,
+            tables: TableCache::new(config),
             partitions: Partitions::new(),
             database: None,
         })
@@ -150,7 +151,7 @@ impl Sink for PostgresSink {
 
     async fn open(&mut self, partitions: &Partitions) -> Result<Offsets> {
         if self.database.is_none() {
-            let database = self.target.connect().await?;
+            let database = self.connection.connect().await?;
             // An existing table needs no permission to create it.
             if database
                 .client

@@ -1,9 +1,13 @@
-//! The statements. Each one takes its rows as a JSON array, which PostgreSQL converts to the
-//! table's own column types. This module does no I/O.
+//! The SQL statements of the PostgreSQL sink. This module does no I/O.
+//!
+//! A statement that changes rows takes all of them in one parameter, as a JSON array, which
+//! `json_populate_recordset` converts to the table's own column types. The same prepared statement
+//! therefore serves any number of rows, and the sink need not know the types of existing columns.
 
-use super::change::{Change, Operation, Shape};
+use super::change::{Change, Operation, StatementShape};
 use std::collections::HashSet;
 
+/// Returns true if the offsets table is missing.
 pub const FIND_OFFSETS_TABLE: &str = "SELECT to_regclass('millrace_offsets') IS NULL";
 pub const CREATE_OFFSETS_TABLE: &str = "\
     CREATE TABLE IF NOT EXISTS millrace_offsets (connector text, topic_id text, partition integer, \
@@ -11,7 +15,8 @@ pub const CREATE_OFFSETS_TABLE: &str = "\
     PRIMARY KEY (connector, topic_id, partition))";
 pub const READ_OFFSETS: &str =
     "SELECT topic_id, partition, next_offset FROM millrace_offsets WHERE connector = $1";
-/// Skips a partition whose stored offset is already beyond the start of the batch.
+/// Stores the offsets of a batch. It skips a partition whose stored offset is already beyond the
+/// start of the batch, which the sink detects from the number of affected rows.
 pub const ADVANCE_OFFSETS: &str = "\
     INSERT INTO millrace_offsets AS stored \
     SELECT * FROM json_populate_recordset(NULL::millrace_offsets, $1::text::json) \
@@ -21,7 +26,8 @@ pub const ADVANCE_OFFSETS: &str = "\
 pub const DELETE_ALL_OFFSETS: &str = "DELETE FROM millrace_offsets WHERE connector = $1";
 pub const DELETE_OFFSET: &str =
     "DELETE FROM millrace_offsets WHERE connector = $1 AND topic_id = $2 AND partition = $3";
-/// Returns no rows if the table does not exist.
+/// Returns each column's name, whether it is generated, and whether it is a user column that has
+/// not been dropped. Returns no rows if the table does not exist.
 pub const READ_COLUMNS: &str = "\
     SELECT attname::text, attgenerated <> '', attnum > 0 AND NOT attisdropped \
     FROM pg_attribute WHERE attrelid = to_regclass($1)";
@@ -30,11 +36,12 @@ pub fn quote(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
 }
 
-pub fn statement(shape: &Shape) -> String {
-    let Shape {
+/// Returns the statement for changes of one shape. [`parameter`] builds its argument.
+pub fn statement(shape: &StatementShape) -> String {
+    let StatementShape {
         table, operation, ..
     } = shape;
-    let quoted = Vec::from_iter(shape.columns.iter().map(|it| quote(it)));
+    let quoted = Vec::from_iter(shape.columns.iter().map(|column| quote(column)));
     let (key, others) = quoted.split_at(shape.key_columns);
     let (columns, key) = (quoted.join(", "), key.join(", "));
     // A cast to the table's name would find a built-in type of that name first, such as `line`.
@@ -49,8 +56,11 @@ pub fn statement(shape: &Shape) -> String {
             format!("{insert} ON CONFLICT ({key}) DO NOTHING")
         }
         Operation::Upsert => {
-            let assignments =
-                Vec::from_iter(others.iter().map(|it| format!("{it} = excluded.{it}")));
+            let assignments = Vec::from_iter(
+                others
+                    .iter()
+                    .map(|column| format!("{column} = excluded.{column}")),
+            );
             format!(
                 "{insert} ON CONFLICT ({key}) DO UPDATE SET {}",
                 assignments.join(", ")
@@ -58,13 +68,17 @@ pub fn statement(shape: &Shape) -> String {
         }
         // `ON CONFLICT` would check the constraints of the incomplete row first.
         Operation::PartialUpsert => {
-            let assignments =
-                Vec::from_iter(others.iter().map(|it| format!("{it} = given.{it}"))).join(", ");
+            let assignments = Vec::from_iter(
+                others
+                    .iter()
+                    .map(|column| format!("{column} = given.{column}")),
+            )
+            .join(", ");
             let key_of = |alias: &str| {
                 Vec::from_iter(
                     quoted[..shape.key_columns]
                         .iter()
-                        .map(|it| format!("{alias}.{it}")),
+                        .map(|column| format!("{alias}.{column}")),
                 )
                 .join(", ")
             };
@@ -90,7 +104,13 @@ pub fn parameter(changes: &[Change<'_>]) -> Option<String> {
         !matches!(operation, Operation::Upsert | Operation::PartialUpsert)
             || keys.insert(change.json[..change.key_bytes].to_vec())
     };
-    let mut rows = Vec::from_iter(changes.iter().rev().filter(is_last).map(|it| &it.json[..]));
+    let mut rows = Vec::from_iter(
+        changes
+            .iter()
+            .rev()
+            .filter(is_last)
+            .map(|change| &change.json[..]),
+    );
     rows.reverse();
     (operation != Operation::Truncate)
         .then(|| format!("[{}]", String::from_utf8_lossy(&rows.join(&b','))))

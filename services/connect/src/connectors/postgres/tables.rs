@@ -1,6 +1,10 @@
 //! Fits rows to their tables, and creates the tables and columns that they need.
+//!
+//! The columns of each table are cached, so most rows need no query. If a row needs a column that
+//! the cache lacks, the table is read again, and is then created or extended as far as
+//! `auto.create` and `auto.evolve` allow. Existing columns are never changed or dropped.
 
-use super::change::{self, Change, Operation, Row, Shape};
+use super::change::{self, Change, Operation, Row, StatementShape};
 use super::connection::Database;
 use super::sql::{self, quote};
 use crate::error::{Error, Result};
@@ -10,24 +14,29 @@ use std::rc::Rc;
 
 /// The cache is emptied at this size.
 const MAX_CACHED_TABLES: usize = 1000;
-/// PostgreSQL's limit.
+/// The most columns that PostgreSQL allows in a table.
 const MAX_COLUMNS: usize = 1600;
+/// The most attempts to create or extend a table for one row. Two are needed if another task
+/// creates the table first with other columns: `CREATE TABLE IF NOT EXISTS` then does nothing, and
+/// the second attempt adds the missing columns. If any are still missing, the task reconnects.
+const MAX_SCHEMA_CHANGE_ATTEMPTS: usize = 2;
 
 /// For each column, whether it is generated and so cannot be written.
 type Columns = HashMap<String, bool>;
 
-pub struct Tables {
+/// A task's cache of the columns of its tables, and the settings that let it add to them.
+pub struct TableCache {
     creates: bool,
     evolves: bool,
     known: HashMap<String, Columns>,
     /// Shared by consecutive changes that have the same statement.
-    last_shape: Option<Rc<Shape>>,
+    last_shape: Option<Rc<StatementShape>>,
 }
 
-impl Tables {
-    pub fn new(config: &Config) -> Tables {
+impl TableCache {
+    pub fn new(config: &Config) -> TableCache {
         let is_allowed = |name| config.boolean(name) && config.text("schema.evolution") == "basic";
-        Tables {
+        TableCache {
             creates: is_allowed("auto.create"),
             evolves: is_allowed("auto.evolve"),
             known: HashMap::new(),
@@ -35,18 +44,20 @@ impl Tables {
         }
     }
 
-    /// Must be called outside a transaction. The inner error makes the record a bad one.
+    /// Creates the table and the columns that a row needs, and encodes the row. Must be called
+    /// outside a transaction.
+    ///
+    /// Returns `None` for a delete or a truncate of a table that does not exist. The outer error
+    /// interrupts the task, and the inner error is the reason why the record is bad.
     pub async fn prepare<'a>(
         &mut self,
         database: &Database,
         row: Row<'a>,
     ) -> Result<Result<Option<Change<'a>>, String>> {
         let is_complete = |columns: &Columns| new_columns(&row, columns).next().is_none();
-        // If another task creates the table first, it may lack some of this row's columns. The
-        // second round then adds them.
-        let mut rounds = 0..2;
+        let mut attempts = 0..MAX_SCHEMA_CHANGE_ATTEMPTS;
         while !self.known.get(&row.table).is_some_and(is_complete) {
-            if rounds.next().is_none() {
+            if attempts.next().is_none() {
                 return Err(Error::retriable(format!(
                     "table {} still lacks columns that were added; another session is changing it",
                     row.table
@@ -126,7 +137,7 @@ impl Tables {
             key_columns,
         } = row;
         let columns = &self.known[&table];
-        // This drops generated columns, and nulls for which no column exists yet.
+        // Drop generated columns, and nulls for which no column exists yet.
         let mut index = 0;
         fields.retain(|(name, _)| {
             index += 1;
@@ -136,13 +147,13 @@ impl Tables {
             return Err("the record has no fields".to_owned());
         }
         let names = || fields.iter().map(|(name, _)| name);
-        let is_same = |it: &Rc<Shape>| {
-            (&it.table, it.operation, it.key_columns) == (&table, operation, key_columns)
-                && it.columns.iter().eq(names())
+        let is_same = |shape: &Rc<StatementShape>| {
+            (&shape.table, shape.operation, shape.key_columns) == (&table, operation, key_columns)
+                && shape.columns.iter().eq(names())
         };
         let shape = match self.last_shape.take().filter(is_same) {
             Some(shape) => shape,
-            None => Rc::new(Shape {
+            None => Rc::new(StatementShape {
                 columns: names().cloned().collect(),
                 table,
                 operation,

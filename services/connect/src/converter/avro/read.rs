@@ -1,13 +1,16 @@
-//! From Avro to Connect. A union of null and one type is that type, and any other union is a struct
-//! with a field for each branch.
+//! Converts Avro schemas and binary records to Connect's schemas and values, for sinks.
+//!
+//! Connect has no unions. A union of null and one type becomes that type, marked as optional, and a
+//! union of several types becomes a struct with an optional field for each. Enums become strings.
+//! Values are built directly from the tokens of a [`Reader`], without going through JSON.
 
-use crate::converter::mapping::{self, Expansion};
+use crate::converter::mapping::{self, ExpansionBudget};
 use crate::data::{Schema, Type, Value};
 use bytes::Bytes;
 use millrace_schema::avro::{self, AvroSchema, Kind, Logical, Reader, Token, TypeId, Types};
 
 pub fn schema(avro: &AvroSchema) -> Schema {
-    convert(avro.types(), avro.root(), &mut Expansion::new())
+    convert(avro.types(), avro.root(), &mut ExpansionBudget::new())
 }
 
 fn without_null<'a>(types: &'a Types, branches: &'a [TypeId]) -> impl Iterator<Item = TypeId> {
@@ -15,46 +18,58 @@ fn without_null<'a>(types: &'a Types, branches: &'a [TypeId]) -> impl Iterator<I
     branches.filter(|id| !matches!(types[*id].kind, Kind::Null))
 }
 
-fn convert(types: &Types, id: TypeId, expansion: &mut Expansion<TypeId>) -> Schema {
-    let this = &types[id];
-    let members: Vec<(&str, TypeId)> = match &this.kind {
+fn convert(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -> Schema {
+    let avro_type = &types[id];
+    let members: Vec<(&str, TypeId)> = match &avro_type.kind {
         Kind::Array(inner) | Kind::Map(inner) => vec![("", *inner)],
         Kind::Union(branches) => {
             let branches = without_null(types, branches);
             branches.map(|id| (types[id].simple_name(), id)).collect()
         }
-        Kind::Record { fields, .. } => fields.iter().map(|it| (&*it.name, it.type_id)).collect(),
-        _ => return scalar(this),
+        Kind::Record { fields, .. } => fields
+            .iter()
+            .map(|field| (&*field.name, field.type_id))
+            .collect(),
+        _ => return scalar(avro_type),
     };
-    if !expansion.enter(id, members.iter().map(|it| it.0)) {
+    if !expansion.enter(id, members.iter().map(|(name, _)| *name)) {
         return mapping::untyped();
     }
     let schemas = members
         .iter()
-        .map(|it| (it.0, convert(types, it.1, expansion)));
+        .map(|(name, member)| (*name, convert(types, *member, expansion)));
     let mut schemas = Vec::from_iter(schemas);
     expansion.leave();
-    let schema = match (&this.kind, schemas.len()) {
+    let schema = match (&avro_type.kind, schemas.len()) {
         (Kind::Array(_), _) => mapping::array(schemas.remove(0).1),
         (Kind::Map(_), _) => mapping::map(schemas.remove(0).1),
         (Kind::Union(_), 1) => schemas.remove(0).1,
         (Kind::Union(_), _) => mapping::structure(
             schemas
                 .into_iter()
-                .map(|it| (it.0, mapping::optional(it.1))),
+                .map(|(name, schema)| (name, mapping::optional(schema))),
         ),
-        _ => mapping::named(this.full_name(), mapping::structure(schemas.into_iter())),
+        _ => mapping::named(
+            avro_type.full_name(),
+            mapping::structure(schemas.into_iter()),
+        ),
     };
-    match &this.kind {
+    match &avro_type.kind {
         Kind::Union(branches) if branches.len() > members.len() => mapping::optional(schema),
         _ => schema,
     }
 }
 
-fn scalar(this: &avro::Type) -> Schema {
-    // Confluent's converter keeps in properties what Avro cannot express, such as Debezium's types.
-    let property = |name| this.properties.get(name).and_then(|it| it.as_str());
-    let kind = match (&this.kind, property("connect.type")) {
+fn scalar(avro_type: &avro::Type) -> Schema {
+    // Confluent's converter uses custom properties for the types that Avro cannot express, such as
+    // Debezium's.
+    let property = |name| {
+        avro_type
+            .properties
+            .get(name)
+            .and_then(|value| value.as_str())
+    };
+    let kind = match (&avro_type.kind, property("connect.type")) {
         (Kind::Null, _) => return mapping::optional(Schema::new(Type::String)),
         (Kind::Boolean, _) => Type::Boolean,
         (Kind::Int, Some("int8")) => Type::Int8,
@@ -66,7 +81,7 @@ fn scalar(this: &avro::Type) -> Schema {
         (Kind::Bytes | Kind::Fixed(_), _) => Type::Bytes,
         _ => Type::String,
     };
-    match (this.logical, property("connect.name")) {
+    match (avro_type.logical, property("connect.name")) {
         (Some(Logical::Decimal { scale, .. }), _) => mapping::decimal(scale as i64),
         (Some(Logical::Uuid), _) => mapping::logical(mapping::UUID, Type::String),
         (Some(Logical::Date), _) => mapping::logical(mapping::DATE, kind),
@@ -75,7 +90,7 @@ fn scalar(this: &avro::Type) -> Schema {
             mapping::temporal("Timestamp", digits, kind)
         }
         (None, Some(mapping::DECIMAL)) if kind == Type::Bytes => mapping::decimal(
-            mapping::scale_parameter(this.properties.get("connect.parameters")),
+            mapping::scale_parameter(avro_type.properties.get("connect.parameters")),
         ),
         (None, Some(name)) => mapping::logical(name, kind),
         (None, None) => Schema::new(kind),
@@ -86,7 +101,7 @@ pub fn value(avro: &AvroSchema, payload: &[u8]) -> Result<Value, String> {
     let mut reader = Reader::new(avro.types(), payload);
     let value = read(avro.types(), &mut reader, avro.root(), 0);
     let value = value.and_then(|value| reader.finish().map(|()| value));
-    // Only the library's own decoder knows the field in which a record is malformed.
+    // `Reader` does not track field names, so decode again for an error that names the field.
     value.map_err(|error| avro.decode(payload).err().unwrap_or(error).0)
 }
 
@@ -97,8 +112,10 @@ fn read(
     depth: usize,
 ) -> Result<Value, millrace_schema::Error> {
     let (token, depth) = (reader.read(id, depth)?, depth + 1);
-    let uuid = types[id].logical.filter(|it| *it == Logical::Uuid);
-    if let Some(text) = uuid.and_then(|it| it.to_text(&token)) {
+    let uuid = types[id]
+        .logical
+        .filter(|logical| *logical == Logical::Uuid);
+    if let Some(text) = uuid.and_then(|logical| logical.to_text(&token)) {
         return Ok(Value::Text(text));
     }
     Ok(match token {

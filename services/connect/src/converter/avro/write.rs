@@ -1,12 +1,16 @@
-//! From Connect to Avro.
+//! Converts Connect's schemas and values to Avro, for sources.
+//!
+//! [`to_schema_text`] derives the schema to register, with the `connect.*` properties that
+//! Confluent's converter reads. [`to_json`] adapts a value to a registered schema, which need not
+//! have been derived from the value's own. `millrace_schema` then encodes that JSON as binary.
 
-use crate::converter::mapping::{self, Input, StructNames};
+use crate::converter::mapping::{self, DataRef, StructNames};
 use crate::data::logical::Logical;
 use crate::data::{Schema, Type, Value};
 use millrace_schema::avro::{self, Kind, TypeId, Types};
 use serde_json::{Value as Json, json};
 
-/// The namespace of Confluent's converter for structs without a name.
+/// The name that Confluent's converter gives to a struct without one.
 const DEFAULT_NAME: &str = "io.confluent.connect.avro.ConnectDefault";
 /// Avro requires a precision, which Connect's decimals need not have.
 const DEFAULT_PRECISION: i64 = 64;
@@ -73,31 +77,33 @@ fn logical_type(schema: &Schema) -> Option<&'static str> {
     })
 }
 
-/// Returns a value in the JSON encoding of the type `id`. The encoder checks what this leaves open.
-pub fn to_json(types: &Types, id: TypeId, input: Input<'_>) -> Result<Json, String> {
-    let this = &types[id];
-    if let Kind::Union(branches) = &this.kind {
+/// Converts a Connect value to Avro's JSON encoding for the type `id`. Values that need no
+/// conversion pass through unchecked, and `millrace_schema` validates them when it encodes the
+/// result.
+pub fn to_json(types: &Types, id: TypeId, input: DataRef<'_>) -> Result<Json, String> {
+    let avro_type = &types[id];
+    if let Kind::Union(branches) = &avro_type.kind {
         let mut others = Vec::from_iter(branches.iter().copied());
-        others.retain(|it| !matches!(types[*it].kind, Kind::Null));
+        others.retain(|branch| !matches!(types[*branch].kind, Kind::Null));
         if others.len() > 1 {
-            others.retain(|it| has_shape(&types[*it].kind, input));
+            others.retain(|branch| has_shape(&types[*branch].kind, input));
         }
         return match others[..] {
             [only] if *input.value != Value::Null => {
                 Ok(json!({types[only].full_name(): to_json(types, only, input)?}))
             }
-            // The encoder takes the first branch that fits.
+            // Given a bare value, `millrace_schema` takes the first branch that fits.
             _ => untyped(input),
         };
     }
-    match (&this.kind, input.items(), input.entries()) {
-        (Kind::Array(id), Some(items), _) => items.map(|it| to_json(types, *id, it)).collect(),
+    match (&avro_type.kind, input.items(), input.entries()) {
+        (Kind::Array(id), Some(items), _) => items.map(|item| to_json(types, *id, item)).collect(),
         (Kind::Map(id), _, Some(entries)) => entries
-            .map(|(key, it)| Ok((key, to_json(types, *id, it)?)))
+            .map(|(key, value)| Ok((key, to_json(types, *id, value)?)))
             .collect(),
         (Kind::Record { .. }, _, Some(entries)) => {
             let fields = entries.map(|(name, input)| {
-                let json = match this.field(name) {
+                let json = match avro_type.field(name) {
                     Some(field) => to_json(types, field.type_id, input),
                     None => untyped(input),
                 };
@@ -108,11 +114,11 @@ pub fn to_json(types: &Types, id: TypeId, input: Input<'_>) -> Result<Json, Stri
             });
             fields.collect()
         }
-        _ => scalar(this, input),
+        _ => scalar(avro_type, input),
     }
 }
 
-fn has_shape(kind: &Kind, input: Input<'_>) -> bool {
+fn has_shape(kind: &Kind, input: DataRef<'_>) -> bool {
     match kind {
         Kind::Null | Kind::Union(_) => false,
         Kind::Boolean => matches!(input.value, Value::Boolean(_)),
@@ -127,21 +133,21 @@ fn has_shape(kind: &Kind, input: Input<'_>) -> bool {
     }
 }
 
-fn scalar(this: &avro::Type, input: Input<'_>) -> Result<Json, String> {
-    match this.logical {
+fn scalar(avro_type: &avro::Type, input: DataRef<'_>) -> Result<Json, String> {
+    match avro_type.logical {
         Some(avro::Logical::Time { digits } | avro::Logical::Timestamp { digits, .. }) => {
-            let time = input.time(digits).and_then(|it| i64::try_from(it).ok());
+            let time = input.time(digits).and_then(|time| i64::try_from(time).ok());
             time.map(Json::from)
                 .ok_or_else(|| input.mismatch("a time that fits its unit"))
         }
-        // Text or a number would be taken for the bytes of another value.
+        // Avro stores only the unscaled bytes, so any other input would change its value.
         Some(avro::Logical::Decimal { scale, .. })
             if input.bytes().is_none()
                 || input.schema.map(mapping::scale) != Some(scale as i64) =>
         {
             Err(input.mismatch(&format!("a Connect decimal with the scale {scale}")))
         }
-        _ => match (&this.kind, input.value, input.bytes()) {
+        _ => match (&avro_type.kind, input.value, input.bytes()) {
             (Kind::Bytes, Value::Text(text), None) => Ok(code_points(text.as_bytes())),
             (Kind::String, _, Some(bytes)) => {
                 let text = str::from_utf8(&bytes).map_err(|_| input.mismatch("UTF-8 text"));
@@ -152,11 +158,14 @@ fn scalar(this: &avro::Type, input: Input<'_>) -> Result<Json, String> {
     }
 }
 
-fn untyped(input: Input<'_>) -> Result<Json, String> {
+/// Converts a value to JSON without the guidance of an Avro type.
+fn untyped(input: DataRef<'_>) -> Result<Json, String> {
     match (input.bytes(), input.items(), input.entries()) {
         (Some(bytes), _, _) => Ok(code_points(&bytes)),
         (_, Some(items), _) => items.map(untyped).collect(),
-        (_, _, Some(entries)) => entries.map(|(key, it)| Ok((key, untyped(it)?))).collect(),
+        (_, _, Some(entries)) => entries
+            .map(|(key, value)| Ok((key, untyped(value)?)))
+            .collect(),
         _ => match *input.value {
             Value::Float(number) => serde_json::to_value(mapping::from_double(number)),
             ref other => serde_json::to_value(other),
@@ -165,6 +174,7 @@ fn untyped(input: Input<'_>) -> Result<Json, String> {
     }
 }
 
+/// Returns bytes in Avro's JSON encoding: a string with one code point for each byte.
 fn code_points(bytes: &[u8]) -> Json {
     Json::String(bytes.iter().copied().map(char::from).collect())
 }

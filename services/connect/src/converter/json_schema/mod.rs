@@ -1,5 +1,8 @@
-//! JSON records with a JSON Schema. Sources validate what they write. Sinks use the schema only for
-//! the types of the values.
+//! The codec of `JsonSchemaConverter`, whose payloads are plain JSON.
+//!
+//! Sources validate each value against the JSON Schema before they write it. Sinks do not validate,
+//! and use the schema only to learn the types of the values. `read` derives a Connect schema from a
+//! JSON Schema, and `write` does the reverse.
 
 mod read;
 mod write;
@@ -12,6 +15,7 @@ use crate::data::{Data, Schema};
 use millrace_schema::json::JsonSchema;
 use std::sync::Arc;
 
+/// Decodes and encodes the records of one JSON Schema, and holds the equivalent Connect schema.
 pub struct JsonCodec {
     json: JsonSchema,
     schema: Arc<Schema>,
@@ -27,7 +31,8 @@ impl JsonCodec {
 impl Codec for JsonCodec {
     fn decode(&self, payload: &[u8]) -> Result<Data, String> {
         Ok(Data {
-            value: serde_json::from_slice(payload).map_err(|it| format!("invalid JSON: {it}"))?,
+            value: serde_json::from_slice(payload)
+                .map_err(|error| format!("invalid JSON: {error}"))?,
             schema: Some(self.schema.clone()),
         })
     }

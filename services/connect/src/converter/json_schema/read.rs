@@ -1,8 +1,11 @@
-//! From JSON Schema to Connect. A schema that allows several types has no equivalent, and becomes
-//! untyped.
+//! Derives a Connect schema from a JSON Schema, so that sinks know the types of the values.
+//!
+//! The conversion walks the schema's JSON, follows `$ref`, and ignores constraints such as
+//! `minimum`. A choice between null and one type becomes an optional type. A choice between several
+//! types has no equivalent in Connect, and becomes [`mapping::untyped`].
 
 use crate::converter::client::RegisteredSchema;
-use crate::converter::mapping::{self, Expansion};
+use crate::converter::mapping::{self, ExpansionBudget};
 use crate::data::{Schema, Type};
 use serde_json::Value as Json;
 
@@ -14,30 +17,30 @@ pub fn schema(registered: &RegisteredSchema) -> serde_json::Result<Schema> {
     }
     let mut converter = SchemaConverter {
         references: &references,
-        expansion: Expansion::new(),
+        expansion: ExpansionBudget::new(),
     };
     Ok(converter.convert(&root, &root))
 }
 
 struct SchemaConverter<'a> {
     references: &'a [(&'a str, Json)],
-    expansion: Expansion<*const Json>,
+    expansion: ExpansionBudget<*const Json>,
 }
 
 impl<'a> SchemaConverter<'a> {
     fn convert(&mut self, document: &'a Json, node: &'a Json) -> Schema {
         let parts = ["oneOf", "anyOf", "allOf"]
             .iter()
-            .find_map(|it| node[it].as_array());
+            .find_map(|keyword| node[keyword].as_array());
         let mut keywords = match &node["type"] {
             Json::Array(keywords) => Vec::from_iter(keywords.iter().filter_map(Json::as_str)),
             other => Vec::from_iter(other.as_str()),
         };
         let mut is_nullable = keywords.contains(&"null");
-        keywords.retain(|it| *it != "null");
+        keywords.retain(|keyword| *keyword != "null");
         let is_text_enum = node["enum"]
             .as_array()
-            .is_some_and(|it| it.iter().all(Json::is_string));
+            .is_some_and(|values| values.iter().all(Json::is_string));
         let keyword = match keywords[..] {
             _ if node["$ref"].is_string() => None,
             [keyword] => Some(keyword),
@@ -48,7 +51,7 @@ impl<'a> SchemaConverter<'a> {
         let names = node["properties"]
             .as_object()
             .into_iter()
-            .flat_map(|it| it.keys());
+            .flat_map(|properties| properties.keys());
         let schema = match keyword {
             Some(keyword @ ("string" | "integer" | "number" | "boolean")) => scalar(keyword, node),
             _ if !self.expansion.enter(node, names) => mapping::untyped(),
@@ -59,7 +62,7 @@ impl<'a> SchemaConverter<'a> {
                         Some(mapping::array(self.convert(document, &node["items"])))
                     }
                     (_, Some(parts)) => {
-                        let mut others = parts.iter().filter(|it| it["type"] != "null");
+                        let mut others = parts.iter().filter(|part| part["type"] != "null");
                         is_nullable |= parts.len() > 1;
                         let only = others.next().filter(|_| others.next().is_none());
                         only.map(|only| self.convert(document, only))
@@ -80,7 +83,8 @@ impl<'a> SchemaConverter<'a> {
     fn reference(&mut self, document: &'a Json, node: &Json) -> Option<Schema> {
         let target = node["$ref"].as_str()?;
         let (name, pointer) = target.split_once('#').unwrap_or((target, ""));
-        let is_target = |it: &&(&str, Json)| it.0 == name || it.1["$id"] == name;
+        let is_target =
+            |(reference, json): &&(&str, Json)| *reference == name || json["$id"] == name;
         let document = match name {
             "" => document,
             _ => &self.references.iter().find(is_target)?.1,
@@ -110,7 +114,8 @@ impl<'a> SchemaConverter<'a> {
     }
 }
 
-/// Confluent's converter keeps Connect's type in `connect.type`, and its name in `title`.
+/// Converts a primitive type. Confluent's converter keeps Connect's type in `connect.type`, and the
+/// name of its logical type in `title`.
 fn scalar(keyword: &str, node: &Json) -> Schema {
     let kind = match (keyword, node["connect.type"].as_str()) {
         (_, Some("bytes")) => Type::Bytes,

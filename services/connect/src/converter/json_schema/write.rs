@@ -1,4 +1,8 @@
-//! From Connect to JSON Schema, with the annotations that Confluent's converter reads.
+//! Derives the JSON Schema that a source registers from a Connect schema.
+//!
+//! Details that JSON Schema cannot express, such as an integer's width and the order of fields, go
+//! into the `connect.*` annotations that Confluent's converter reads. An optional type becomes a
+//! `oneOf` with null.
 
 use crate::converter::mapping;
 use crate::data::{Schema, Type};

@@ -1,4 +1,8 @@
-//! Protobuf records. A sink reads any message of a file, and a source writes the first one.
+//! The codec of `ProtobufConverter`.
+//!
+//! A registered schema is a `.proto` file, which can define several message types. Each payload
+//! says which type it has, so a sink reads any of them (`read`). A source always writes the first
+//! (`write`). `well_known` maps the messages that correspond to Connect's logical types.
 
 mod read;
 mod well_known;
@@ -6,7 +10,7 @@ mod write;
 
 pub use write::to_schema_text;
 
-use super::mapping::Input;
+use super::mapping::DataRef;
 use super::registry::Codec;
 use crate::data::{Data, Schema};
 use millrace_schema::protobuf::ProtobufSchema;
@@ -16,6 +20,8 @@ use std::sync::Arc;
 
 const MAX_CACHED_MESSAGE_TYPES: usize = 32;
 
+/// Decodes and encodes the records of one `.proto` file. The Connect schema of each message type is
+/// derived on first use, and cached.
 pub struct ProtobufCodec {
     protobuf: ProtobufSchema,
     schemas: Mutex<Vec<(MessageDescriptor, Arc<Schema>)>>,
@@ -29,7 +35,7 @@ impl ProtobufCodec {
 
     fn schema(&self, message: MessageDescriptor) -> Arc<Schema> {
         let mut schemas = self.schemas.lock();
-        if let Some((_, schema)) = schemas.iter().find(|it| it.0 == message) {
+        if let Some((_, schema)) = schemas.iter().find(|(cached, _)| *cached == message) {
             return schema.clone();
         }
         let schema = Arc::new(read::schema(&message));
@@ -50,7 +56,7 @@ impl Codec for ProtobufCodec {
 
     fn encode(&self, data: &Data) -> Result<Vec<u8>, String> {
         let first = self.protobuf.file().messages().next();
-        let json = write::to_json(&first.ok_or("it has no message")?, Input::of(data))?;
+        let json = write::to_json(&first.ok_or("it has no message")?, DataRef::of(data))?;
         self.protobuf
             .encode(&json.to_string())
             .map_err(|error| error.0)

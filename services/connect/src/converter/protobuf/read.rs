@@ -1,34 +1,37 @@
-//! From Protobuf to Connect. A field that is not set is null if it tracks presence, and otherwise
-//! has its default. The members of a `oneof` are ordinary optional fields.
+//! Converts Protobuf descriptors and decoded messages to Connect's schemas and values, for sinks.
+//!
+//! A message becomes a struct with all its declared fields. A field that is not set is null if it
+//! tracks presence, and otherwise has its default. The members of a `oneof` are ordinary optional
+//! fields, an enum becomes a string, and a wrapper such as `Int32Value` becomes its value.
 
-use super::well_known::{WellKnown, is_wrapper};
-use crate::converter::mapping::{self, Expansion};
+use super::well_known::{WellKnownType, is_wrapper};
+use crate::converter::mapping::{self, ExpansionBudget};
 use crate::data::{Schema, Type, Value};
 use prost_reflect::{
     DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value as Proto,
 };
 
-/// Fields that are not set take no bytes, so a small record can stand for many values. It may
-/// expand to about this size, plus the factor below.
+/// Fields that are not set take no bytes, so a small record can stand for many values. A record may
+/// expand to about this size, plus `MAX_EXPANSION` times the size of its payload.
 const BASE_BUDGET_BYTES: usize = 4 << 20;
 const MAX_EXPANSION: usize = 128;
 const BYTES_PER_FIELD: usize = 8;
 
 pub fn schema(message: &MessageDescriptor) -> Schema {
-    message_schema(message, &mut Expansion::new())
+    message_schema(message, &mut ExpansionBudget::new())
 }
 
-fn message_schema(message: &MessageDescriptor, expansion: &mut Expansion<String>) -> Schema {
-    if let Some(known) = WellKnown::of_message(message) {
+fn message_schema(message: &MessageDescriptor, expansion: &mut ExpansionBudget<String>) -> Schema {
+    if let Some(known) = WellKnownType::of_message(message) {
         return known.schema();
     }
-    let names = message.fields().map(|it| it.name().to_owned());
+    let names = message.fields().map(|field| field.name().to_owned());
     if !expansion.enter(message.full_name().to_owned(), names) {
         return mapping::untyped();
     }
     let fields = message
         .fields()
-        .map(|it| (it.name().to_owned(), field_schema(&it, expansion)));
+        .map(|field| (field.name().to_owned(), field_schema(&field, expansion)));
     let mut fields = Vec::from_iter(fields);
     expansion.leave();
     match fields.len() {
@@ -37,7 +40,7 @@ fn message_schema(message: &MessageDescriptor, expansion: &mut Expansion<String>
     }
 }
 
-fn field_schema(field: &FieldDescriptor, expansion: &mut Expansion<String>) -> Schema {
+fn field_schema(field: &FieldDescriptor, expansion: &mut ExpansionBudget<String>) -> Schema {
     let schema = match field.kind() {
         Kind::Message(entry) if field.is_map() => {
             let values = field_schema(&entry.map_entry_value_field(), expansion);
@@ -63,7 +66,8 @@ fn field_schema(field: &FieldDescriptor, expansion: &mut Expansion<String>) -> S
     }
 }
 
-/// The decoder has already bounded the depth.
+/// Converts a message to a Connect value. The recursion needs no limit of its own, because the
+/// depth was bounded when the message was decoded.
 pub fn value(message: &DynamicMessage, payload_bytes: usize) -> Result<Value, String> {
     read_message(
         message,
@@ -71,6 +75,7 @@ pub fn value(message: &DynamicMessage, payload_bytes: usize) -> Result<Value, St
     )
 }
 
+/// Charges a field's or an enum symbol's name to the budget, and returns a copy of the name.
 fn spend(budget_bytes: &mut usize, name: &str) -> Result<String, String> {
     *budget_bytes = budget_bytes
         .checked_sub(BYTES_PER_FIELD + name.len())
@@ -80,7 +85,7 @@ fn spend(budget_bytes: &mut usize, name: &str) -> Result<String, String> {
 
 fn read_message(message: &DynamicMessage, budget_bytes: &mut usize) -> Result<Value, String> {
     let descriptor = message.descriptor();
-    if let Some(known) = WellKnown::of_message(&descriptor) {
+    if let Some(known) = WellKnownType::of_message(&descriptor) {
         let value = known.read(message);
         return value.ok_or_else(|| format!("the {} is out of range", descriptor.name()));
     }
@@ -113,7 +118,10 @@ fn read(value: &Proto, kind: &Kind, budget_bytes: &mut usize) -> Result<Value, S
         Proto::F64(number) => mapping::from_double(*number),
         Proto::String(text) => Value::Text(text.clone()),
         Proto::Bytes(bytes) => Value::Bytes(bytes.clone()),
-        Proto::EnumNumber(number) => match kind.as_enum().and_then(|it| it.get_value(*number)) {
+        Proto::EnumNumber(number) => match kind
+            .as_enum()
+            .and_then(|symbols| symbols.get_value(*number))
+        {
             Some(symbol) => Value::Text(spend(budget_bytes, symbol.name())?),
             None => Value::Text(number.to_string()),
         },

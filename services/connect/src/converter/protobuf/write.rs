@@ -1,7 +1,12 @@
-//! From Connect to Protobuf. A value that is not a struct becomes the only field of a message.
+//! Converts Connect's schemas and values to Protobuf, for sources.
+//!
+//! [`to_schema_text`] generates a proto3 file with one message for each struct, and numbers the
+//! fields by position. [`to_json`] adapts a value to a registered message type, and
+//! `millrace_schema` encodes that JSON as binary. A value that is not a struct becomes the only
+//! field of a message.
 
-use super::well_known::{WellKnown, is_wrapper};
-use crate::converter::mapping::{self, Input, StructNames};
+use super::well_known::{WellKnownType, is_wrapper};
+use crate::converter::mapping::{self, DataRef, StructNames};
 use crate::data::{Schema, Type, Value};
 use crate::settings::simple_name;
 use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
@@ -20,7 +25,7 @@ pub fn to_schema_text(schema: &Schema) -> Result<String, String> {
     let imports = file
         .imports
         .iter()
-        .map(|it| format!("import \"{}\";\n", it.name_and_file().1));
+        .map(|known| format!("import \"{}\";\n", known.name_and_file().1));
     let imports = String::from_iter(imports);
     Ok(format!(
         "syntax = \"proto3\";\n{imports}{}",
@@ -30,7 +35,7 @@ pub fn to_schema_text(schema: &Schema) -> Result<String, String> {
 
 #[derive(Default)]
 struct ProtoFile {
-    imports: BTreeSet<WellKnown>,
+    imports: BTreeSet<WellKnownType>,
     messages: Vec<String>,
     names: StructNames,
 }
@@ -60,7 +65,7 @@ impl ProtoFile {
     }
 
     fn type_name(&mut self, schema: &Schema) -> Result<String, String> {
-        if let Some(known) = WellKnown::of_schema(schema) {
+        if let Some(known) = WellKnownType::of_schema(schema) {
             self.imports.insert(known);
             return Ok(format!(".{}", known.name_and_file().0));
         }
@@ -84,16 +89,17 @@ impl ProtoFile {
 fn identifier(name: &str) -> Result<&str, String> {
     match name
         .chars()
-        .all(|it| it.is_ascii_alphanumeric() || it == '_')
+        .all(|character| character.is_ascii_alphanumeric() || character == '_')
     {
         true => Ok(name),
         false => Err(format!("\"{name}\" is not a valid name in Protobuf")),
     }
 }
 
-/// Returns a record in the proto3 JSON mapping. The encoder checks what this leaves open.
-pub fn to_json(message: &MessageDescriptor, input: Input<'_>) -> Result<Json, String> {
-    let is_map = input.schema.is_some_and(|it| it.kind == Type::Map);
+/// Converts a Connect value to the proto3 JSON mapping of `message`. Values that need no conversion
+/// pass through unchecked, and `millrace_schema` validates them when it encodes the result.
+pub fn to_json(message: &MessageDescriptor, input: DataRef<'_>) -> Result<Json, String> {
+    let is_map = input.schema.is_some_and(|schema| schema.kind == Type::Map);
     let is_struct = matches!(input.value, Value::Object(_)) && !is_map;
     let mut fields = message.fields();
     match (fields.next(), fields.next()) {
@@ -104,8 +110,8 @@ pub fn to_json(message: &MessageDescriptor, input: Input<'_>) -> Result<Json, St
     }
 }
 
-fn message_json(message: &MessageDescriptor, input: Input<'_>) -> Result<Json, String> {
-    if let Some(known) = WellKnown::of_message(message) {
+fn message_json(message: &MessageDescriptor, input: DataRef<'_>) -> Result<Json, String> {
+    if let Some(known) = WellKnownType::of_message(message) {
         return known
             .to_json(input)
             .ok_or_else(|| input.mismatch(message.full_name()));
@@ -116,7 +122,9 @@ fn message_json(message: &MessageDescriptor, input: Input<'_>) -> Result<Json, S
     let mut fields = Map::new();
     for (name, input) in entries {
         let json = match message.get_field_by_name(name) {
-            Some(field) => field_json(&field, input).map_err(|it| format!("field {name}: {it}"))?,
+            Some(field) => {
+                field_json(&field, input).map_err(|error| format!("field {name}: {error}"))?
+            }
             None => json!(input.value),
         };
         fields.insert(name.to_owned(), json);
@@ -124,23 +132,26 @@ fn message_json(message: &MessageDescriptor, input: Input<'_>) -> Result<Json, S
     Ok(fields.into())
 }
 
-fn field_json(field: &FieldDescriptor, input: Input<'_>) -> Result<Json, String> {
+fn field_json(field: &FieldDescriptor, input: DataRef<'_>) -> Result<Json, String> {
     match (field.kind(), input.items(), input.entries()) {
         (Kind::Message(entry), _, Some(entries)) if field.is_map() => {
             let values = entry.map_entry_value_field();
             entries
-                .map(|(key, it)| Ok((key, field_json(&values, it)?)))
+                .map(|(key, value)| Ok((key, field_json(&values, value)?)))
                 .collect()
         }
-        (kind, Some(items), _) if field.is_list() => items.map(|it| single(&kind, it)).collect(),
+        (kind, Some(items), _) if field.is_list() => {
+            items.map(|item| single(&kind, item)).collect()
+        }
         (kind, _, _) => single(&kind, input),
     }
 }
 
-fn single(kind: &Kind, input: Input<'_>) -> Result<Json, String> {
+fn single(kind: &Kind, input: DataRef<'_>) -> Result<Json, String> {
     match (kind, input.value, input.bytes()) {
         (Kind::Message(message), _, _) => message_json(message, input),
-        // The JSON mapping would take text for base64, and the reverse.
+        // JSON holds bytes as base64, so text for a bytes field must be encoded, and bytes for a
+        // string field must not be.
         (Kind::Bytes, Value::Text(text), None) => Ok(json!(Value::Bytes(text.clone().into()))),
         (Kind::String, _, Some(bytes)) => {
             let text = str::from_utf8(&bytes).map_err(|_| input.mismatch("UTF-8 text"));
