@@ -1,7 +1,10 @@
 //! Broker addresses of the form `host:port`, as used in `bootstrap.servers`.
+//!
+//! Parsing checks only the syntax. A host name is resolved each time a connection is opened.
 
 use std::fmt;
 
+/// A broker's host name or IP address, and its port. An IPv6 address is stored without brackets.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct Address {
     pub host: String,
@@ -55,6 +58,7 @@ impl fmt::Display for Address {
     }
 }
 
+/// The error for text that is not an address. It holds that text.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid address \"{0}\": expected host:port, such as localhost:9092")]
 pub struct InvalidAddress(pub String);

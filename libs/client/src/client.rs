@@ -1,4 +1,9 @@
 //! The cluster client: broker connections, the metadata cache and the retry loop.
+//!
+//! A [`Client`] keeps one connection for each broker that it has addressed, and one more for
+//! requests that any broker can serve. Connections are opened on first use, and again after they
+//! close. No background task updates the metadata: callers use [`Client::refresh`] when it is too
+//! old, or when an error suggests that it is stale.
 
 use crate::connection::{Connection, ConnectionSlot};
 use crate::metadata::{Metadata, Topic};

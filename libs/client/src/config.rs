@@ -1,4 +1,7 @@
 //! Client configuration, using the setting names of Kafka's Java clients.
+//!
+//! A program starts from the defaults of [`ClientConfig::new`], and applies the user's
+//! [`Properties`] on top. Producers and consumers read their own settings in the same way.
 
 use crate::Error;
 use crate::address::Address;
@@ -10,6 +13,8 @@ use std::time::Duration;
 /// After this many attempts the retry backoff is at its maximum.
 const MAX_DOUBLINGS: usize = 16;
 
+/// The settings that all users of a client share: bootstrap servers, timeouts, backoff and
+/// security.
 #[derive(Clone, Debug)]
 pub struct ClientConfig {
     pub bootstrap: Vec<Address>,

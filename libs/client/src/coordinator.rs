@@ -29,6 +29,8 @@ pub enum CoordinatorType {
     Transaction = 1,
 }
 
+/// A connection to the coordinator of one group or transactional ID. It is opened on first use, and
+/// the coordinator is looked up again whenever it is reopened.
 #[derive(Debug)]
 pub struct CoordinatorConnection {
     client: Client,

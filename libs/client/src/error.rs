@@ -1,8 +1,14 @@
-//! The client's error type.
+//! The client's error type, and its classification.
+//!
+//! Retry loops ask an error whether it is retriable, whether it calls for new metadata, and whether
+//! authentication has failed. A broker's error keeps its protocol code, which callers match on
+//! through [`Error::code`].
 
 use millrace_wire::{ApiKey, ErrorCode};
 use std::time::Duration;
 
+/// A failure of a client operation. It can be cloned, because one failure, such as a lost
+/// connection, is reported to many requests or records.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum Error {
     #[error("cannot connect to {address}: {reason}")]
@@ -22,8 +28,10 @@ pub enum Error {
         bytes: i64,
         limit: usize,
     },
+    /// A request could not be encoded, or a response could not be decoded.
     #[error(transparent)]
     Wire(#[from] millrace_wire::Error),
+    /// A group member's subscription or assignment is malformed.
     #[error(transparent)]
     Group(#[from] millrace_wire::consumer_protocol::Error),
     /// An error code from a broker. `message` is the broker's error message, or the default message
@@ -32,8 +40,10 @@ pub enum Error {
     Kafka { code: ErrorCode, message: String },
     #[error("broker {0} is not in the cluster metadata")]
     UnknownBroker(i32),
+    /// A record batch could not be encoded or decoded, or a response is incomplete or invalid.
     #[error("{0}")]
     Records(String),
+    /// A setting or an argument is invalid, or another failure has no variant of its own.
     #[error("{0}")]
     Invalid(String),
     /// The result of a record that was still queued when its transaction failed or was aborted.

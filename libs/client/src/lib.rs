@@ -1,12 +1,19 @@
-//! A small asynchronous Kafka client, used by the command-line tools, the operator and tests.
+//! A small asynchronous Kafka client, used by the command-line tools, the operator, the gateway,
+//! the connectors and tests.
 //!
-//! - [`Client`]: broker connections, API version negotiation and cached cluster [`Metadata`].
-//! - [`admin`]: administrative operations, as methods on [`Client`].
-//! - [`producer`]: batching, compression, ordered retries, idempotence and transactions.
-//! - [`consumer`]: manual assignment or consumer groups, with seeking and `read_committed`.
-//! - [`connection`]: a single connection with pipelined requests and in-order responses.
-//! - [`security`]: TLS and SASL.
-//! - [`properties`]: client settings in the form Kafka's tools accept, from files or options.
+//! A program builds a [`ClientConfig`] and creates a [`Client`] from it. The client first connects
+//! to a *bootstrap server*, which is any broker whose address is configured. From there it fetches
+//! [`Metadata`], which names all brokers and each partition's leader. Records go to and from the
+//! leaders, and requests about a group or a transaction go to the broker that is its *coordinator*.
+//! An [`Error`] is *retriable* if the same request may succeed later, and most operations retry
+//! such errors until a deadline.
+//!
+//! - [`Client`] holds the connections and the cached metadata that the next three modules use.
+//! - [`admin`] adds administrative operations, as methods on [`Client`].
+//! - [`producer`] writes records, with batching, compression, idempotence and transactions.
+//! - [`consumer`] reads records, from assigned partitions or as a member of a consumer group.
+//! - [`connection`] is a single connection with pipelined requests and in-order responses.
+//! - [`config`] and [`security`] interpret Kafka's client settings, which [`properties`] reads.
 //!
 //! **Invariant:** every queue, frame and wait is bounded, so a misbehaving or unresponsive broker
 //! costs only a bounded amount of memory and time. This crate does not depend on the broker's code

@@ -1,4 +1,8 @@
 //! An immutable snapshot of cluster metadata: brokers, topics and partitions.
+//!
+//! A refresh builds a new snapshot from a Metadata response and, unless it requested all topics,
+//! from the previous snapshot's other topics. Readers keep a consistent view without holding a
+//! lock.
 
 use crate::Error;
 use crate::address::Address;
@@ -10,6 +14,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::sync::Arc;
 
+/// Identifies a partition by its topic's name and its index. It is displayed as `orders-0`.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub struct TopicPartition {
     pub topic: Arc<str>,
@@ -47,6 +52,7 @@ impl fmt::Display for TopicPartition {
     }
 }
 
+/// A broker, with the address that it advertises to this client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Broker {
     pub id: i32,
@@ -54,6 +60,7 @@ pub struct Broker {
     pub rack: Option<String>,
 }
 
+/// The leader and the replicas of one partition, as broker IDs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Partition {
     pub id: i32,
@@ -70,6 +77,7 @@ pub struct Partition {
     pub last_known_eligible_leaders: Option<Vec<i32>>,
 }
 
+/// A topic and its partitions, or the error that the broker reported for it; see [`Topic::check`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Topic {
     pub name: String,
@@ -116,6 +124,7 @@ impl Topic {
     }
 }
 
+/// The client's view of the cluster. It may be stale, and has only the topics that were requested.
 #[derive(Clone, Debug, Default)]
 pub struct Metadata {
     pub cluster_id: Option<String>,

@@ -1,5 +1,8 @@
 //! Client settings as Kafka's tools accept them, from files and command-line options, with typed
 //! accessors.
+//!
+//! Files have Java's `.properties` format. Values stay text until a configuration reads them, so
+//! one set of properties can serve the client, a producer and a consumer.
 
 use crate::Error;
 use crate::wire::properties as format;

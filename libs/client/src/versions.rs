@@ -1,4 +1,8 @@
 //! The API versions that a broker supports, and version selection.
+//!
+//! Each connection learns the broker's ranges from ApiVersions when it opens. A request then uses
+//! the highest version that both sides support. A caller can cap it, for example to avoid the
+//! versions that identify topics by ID.
 
 use crate::wire::messages::ApiVersionsResponse;
 use millrace_wire::ApiKey;

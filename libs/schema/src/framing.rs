@@ -1,4 +1,7 @@
-//! The prefix that serializers put before a key or a value: a zero byte and a big-endian schema id.
+//! The prefix that a registry's serializers put before a key or a value.
+//!
+//! It has five bytes: a zero, and the schema id as a big-endian 32-bit integer. The rest is the
+//! payload. Protobuf's message indexes count as part of the payload.
 
 const MAGIC: u8 = 0;
 
@@ -8,6 +11,7 @@ pub fn split(bytes: &[u8]) -> Option<(i32, &[u8])> {
     Some((i32::from_be_bytes(*id), payload))
 }
 
+/// Returns the payload with the prefix for schema `id`.
 pub fn join(id: i32, payload: &[u8]) -> Vec<u8> {
     [&[MAGIC][..], &id.to_be_bytes(), payload].concat()
 }

@@ -1,8 +1,16 @@
-//! Avro, Protobuf and JSON Schema, as Confluent's Schema Registry API and serializers use them.
+//! Avro, Protobuf and JSON Schema, as Confluent's Schema Registry API and serializers use them. The
+//! gateway's registry and Connect's converters are built on this crate.
 //!
-//! [`Schema`] parses a schema with its references, normalizes it, compares it with another one, and
-//! converts records between their binary form and JSON. [`framing`] handles the prefix that carries
-//! a record's schema id.
+//! A *record* here is the key or the value of a Kafka record. It consists of a schema id and a
+//! *payload* in that schema's encoding. A schema can use types from other schemas, its
+//! *dependencies*, which the caller supplies. Its *canonical* text is independent of layout, and
+//! lets a registry recognize a schema that it already has. A *reader's* schema is compatible with a
+//! *writer's* schema if it can read every record that the writer's allows.
+//!
+//! - [`Schema`] is the interface to all formats. It parses, normalizes and compares schemas, and
+//!   converts payloads to and from JSON.
+//! - [`avro`], [`protobuf`] and [`json`] implement one format each.
+//! - [`framing`] splits and joins the schema id and the payload.
 //!
 //! **Invariant:** this crate performs no I/O, and no schema or record makes it panic, overflow the
 //! stack, or use time or memory out of proportion to the input.
@@ -24,6 +32,7 @@ pub const MAX_DEPENDENCIES: usize = 256;
 /// The largest combined size of a schema's dependencies.
 pub const MAX_DEPENDENCY_BYTES: usize = 4 * 1024 * 1024;
 
+/// A schema language. It is serialized as the registry API's `schemaType`.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "UPPERCASE")]
 pub enum Format {
@@ -72,6 +81,7 @@ impl fmt::Display for Incompatibility {
     }
 }
 
+/// A parsed and validated schema in any format, with its references resolved.
 pub enum Schema {
     Avro(avro::AvroSchema),
     Protobuf(protobuf::ProtobufSchema),
@@ -121,8 +131,9 @@ impl Schema {
         }
     }
 
-    /// The text that a registry stores. Two schemas are the same if these are equal: layout does
-    /// not count, but documentation, defaults and properties do. Parsing it gives it back.
+    /// Returns the text that a registry stores. Two schemas are the same if their canonical texts
+    /// are equal: layout does not count, but documentation, defaults and properties do. A canonical
+    /// text is its own canonical text.
     pub fn canonical(&self) -> &str {
         dispatch!(self, schema => schema.canonical())
     }
@@ -147,8 +158,8 @@ impl Schema {
         }
     }
 
-    /// Converts what follows a record's schema id to JSON text. Avro uses its specification's JSON
-    /// encoding, which wraps union values in their type's name.
+    /// Converts a record's payload to JSON text. Avro uses its specification's JSON encoding, which
+    /// wraps union values in their type's name.
     pub fn decode(&self, payload: &[u8]) -> Result<String, Error> {
         dispatch!(self, schema => schema.decode(payload))
     }

@@ -1,4 +1,8 @@
-//! The parts of an ACL. They are displayed as Kafka's tools print them.
+//! The types that describe access control lists (ACLs). They are displayed as Kafka's tools print
+//! them.
+//!
+//! An [`AclBinding`] pairs a [`ResourcePattern`], which selects resources, with an [`AclEntry`],
+//! which allows or denies an operation on them. An [`AclFilter`] selects existing bindings.
 
 use std::fmt;
 
@@ -25,7 +29,7 @@ macro_rules! protocol_enum {
                 }
             }
 
-            /// Ignores case and underscores, so `AlterConfigs` and `ALTER_CONFIGS` both work.
+            /// Parses a name, ignoring case and underscores: `AlterConfigs` or `ALTER_CONFIGS`.
             pub fn from_name(name: &str) -> Option<Self> {
                 let name = name.replace('_', "");
                 $(if name.eq_ignore_ascii_case(stringify!($variant)) {
@@ -47,7 +51,7 @@ macro_rules! protocol_enum {
 }
 
 protocol_enum! {
-    /// `Any` is valid only in a filter.
+    /// The kind of resource that an ACL protects. `Any` is valid only in a filter.
     AclResourceType {
         Any = 1 "ANY",
         Topic = 2 "TOPIC",
@@ -60,8 +64,10 @@ protocol_enum! {
 }
 
 protocol_enum! {
+    /// The way in which a pattern's name is compared with a resource's name (KIP-290).
+    ///
     /// `Any` and `Match` are valid only in a filter. `Any` selects patterns with exactly the given
-    /// name, and `Match` selects all patterns that apply to a resource of that name (KIP-290).
+    /// name, and `Match` selects all patterns that apply to a resource of that name.
     PatternType {
         Any = 1 "ANY",
         Match = 2 "MATCH",
@@ -71,7 +77,7 @@ protocol_enum! {
 }
 
 protocol_enum! {
-    /// `Any` is valid only in a filter.
+    /// The action that an ACL allows or denies. `Any` is valid only in a filter.
     AclOperation {
         Any = 1 "ANY",
         All = 2 "ALL",
@@ -92,7 +98,7 @@ protocol_enum! {
 }
 
 protocol_enum! {
-    /// `Any` is valid only in a filter.
+    /// Whether an ACL allows or denies its operation. `Any` is valid only in a filter.
     AclPermission {
         Any = 1 "ANY",
         Deny = 2 "DENY",
@@ -147,7 +153,7 @@ impl fmt::Display for AclEntry {
     }
 }
 
-/// One ACL.
+/// One ACL: an access rule, and the resources to which it applies.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct AclBinding {
     pub pattern: ResourcePattern,

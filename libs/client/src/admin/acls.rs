@@ -1,4 +1,7 @@
 //! Creating, describing and deleting ACLs (KIP-140).
+//!
+//! Any broker describes ACLs, and changes go to the controller. The protocol has a result for each
+//! change, but these methods return only the first error.
 
 use super::acl_types::{
     AclBinding, AclEntry, AclFilter, AclOperation, AclPermission, AclResourceType, PatternType,
@@ -109,7 +112,7 @@ impl Client {
     }
 }
 
-/// A change of permissions without a result must not count as a success.
+/// Checks that every change has a result, so that a missing one does not count as a success.
 fn check_result_count(found: usize, expected: usize) -> Result<(), Error> {
     match found == expected {
         true => Ok(()),

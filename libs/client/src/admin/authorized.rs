@@ -1,4 +1,7 @@
 //! The operations that the client's principal may perform on a resource (KIP-430).
+//!
+//! Brokers add them to DescribeCluster and Metadata responses on request. A program can thus check
+//! a permission without attempting the operation, and without being allowed to read ACLs.
 
 use super::AclOperation;
 use crate::Error;
@@ -6,6 +9,7 @@ use crate::client::{Client, TopicSelection, metadata_request};
 use crate::wire::messages::{DescribeClusterRequest, MetadataRequest};
 use std::collections::BTreeMap;
 
+/// A set of permitted operations, with one bit for each [`AclOperation`] code.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AuthorizedOperations(i32);
 
@@ -24,7 +28,8 @@ impl Client {
         Ok(AuthorizedOperations(response.cluster_authorized_operations))
     }
 
-    /// A topic has an error if it does not exist or if the principal may not describe it.
+    /// Returns the permitted operations on each topic. A topic has an error if it does not exist or
+    /// if the principal may not describe it.
     pub async fn authorized_topic_operations(
         &self,
         topics: &[&str],

@@ -1,4 +1,8 @@
-//! Millrace's balancer: broker states, topic pins and the plan.
+//! Inspecting and steering Millrace's balancer, which moves replicas between brokers.
+//!
+//! A client can read the balancer's plan, cordon or drain brokers, and pin topics, whose replicas
+//! then move only off draining and dead brokers. These APIs are Millrace's own, so Apache Kafka
+//! does not support them.
 
 use crate::Error;
 use crate::client::Client;
@@ -9,16 +13,18 @@ use crate::wire::messages::{
 use millrace_wire::ErrorCode;
 use millrace_wire::features::MILLRACE_VERSION;
 
+/// The state that an administrator has set for a broker, which decides whether it gets replicas.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum BrokerState {
     #[default]
     Active = 0,
-    /// Keeps its replicas, but receives no new ones.
+    /// The broker keeps its replicas, but receives no new ones.
     Cordoned = 1,
-    /// Also loses its replicas and its vote in the metadata quorum.
+    /// The broker's replicas and its vote in the metadata quorum are moved to other nodes.
     Draining = 2,
 }
 
+/// The balancer's view of the cluster, with its planned moves if they were requested.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BalancerDescription {
     pub is_enabled: bool,
@@ -31,6 +37,7 @@ pub struct BalancerDescription {
     pub moves: Vec<PlannedMove>,
 }
 
+/// The roles, state and load of one node, as the balancer sees them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct BalancerNode {
     pub id: i32,
@@ -56,6 +63,7 @@ impl BalancerNode {
     }
 }
 
+/// A reassignment of one partition that the balancer plans, and the reason for it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedMove {
     pub topic: String,
@@ -73,8 +81,8 @@ impl Client {
     ) -> Result<BalancerDescription, Error> {
         let request = DescribeBalancerRequest::default().with_include_plan(include_plan);
         let response = self
-            .send_extension("describeBalancer", &request, |it| {
-                Error::check(it.error_code, it.error_message.as_deref())
+            .send_extension("describeBalancer", &request, |response| {
+                Error::check(response.error_code, response.error_message.as_deref())
             })
             .await?;
         let nodes = response.nodes.into_iter().map(|node| BalancerNode {
@@ -133,8 +141,8 @@ impl Client {
             .with_broker_ids(brokers.to_vec())
             .with_state(state as i8)
             .with_validate_only(validate_only);
-        let sent = self.send_extension("alterBrokerStates", &request, |it| {
-            Error::check(it.error_code, it.error_message.as_deref())
+        let sent = self.send_extension("alterBrokerStates", &request, |response| {
+            Error::check(response.error_code, response.error_message.as_deref())
         });
         sent.await.map(drop)
     }
@@ -144,12 +152,12 @@ impl Client {
             .with_topic(StrBytes::from_string(topic.to_owned()))
             .with_is_pinned(is_pinned);
         // The broker's metadata is current, so retrying would not find the topic.
-        let check =
-            |it: &<AlterTopicPinRequest as Request>::Response| match ErrorCode::from(it.error_code)
-            {
-                ErrorCode::UnknownTopicOrPartition => Ok(()),
-                _ => Error::check(it.error_code, it.error_message.as_deref()),
-            };
+        let check = |response: &<AlterTopicPinRequest as Request>::Response| match ErrorCode::from(
+            response.error_code,
+        ) {
+            ErrorCode::UnknownTopicOrPartition => Ok(()),
+            _ => Error::check(response.error_code, response.error_message.as_deref()),
+        };
         let response = self
             .send_extension("alterTopicPin", &request, check)
             .await?;

@@ -1,4 +1,7 @@
 //! Cluster operations: brokers, their API versions and their log directories.
+//!
+//! Any broker can describe the cluster or accept the request to unregister a broker. API versions
+//! and log directories are requested from the broker that they belong to.
 
 use crate::client::{Client, TopicSelection};
 use crate::wire::messages::{
@@ -7,6 +10,7 @@ use crate::wire::messages::{
 use crate::{Error, TopicPartition, Versions};
 use millrace_wire::ErrorCode;
 
+/// A registered broker. Unlike [`crate::Broker`], it may be fenced, and so not serve clients.
 #[derive(Clone, Debug)]
 pub struct DescribedBroker {
     pub id: i32,
@@ -16,6 +20,7 @@ pub struct DescribedBroker {
     pub is_fenced: bool,
 }
 
+/// The cluster's ID, the node that it reports as controller, and its brokers sorted by ID.
 #[derive(Clone, Debug)]
 pub struct ClusterDescription {
     pub cluster_id: String,
@@ -23,14 +28,17 @@ pub struct ClusterDescription {
     pub brokers: Vec<DescribedBroker>,
 }
 
+/// The size and lag of one replica in a log directory.
 #[derive(Clone, Debug)]
 pub struct LogDirReplica {
     pub partition: TopicPartition,
     pub size_bytes: i64,
     pub offset_lag: i64,
+    /// Whether the replica is the target of an unfinished move between log directories (KIP-113).
     pub is_future: bool,
 }
 
+/// One log directory of a broker, with its replicas, and its volume's capacity if that is reported.
 #[derive(Clone, Debug)]
 pub struct LogDir {
     pub path: String,

@@ -1,4 +1,7 @@
 //! Describing and altering the configuration of topics, brokers and other resources.
+//!
+//! Requests about one broker or its loggers go to that broker, and the others to any broker.
+//! Changes are incremental (KIP-339): settings that a request does not name keep their values.
 
 use super::topics::{classify_result, missing_result};
 use crate::Error;
@@ -12,6 +15,7 @@ use crate::wire::messages::{
     DescribeConfigsRequest, IncrementalAlterConfigsRequest, ListConfigResourcesRequest, StrBytes,
 };
 
+/// The kind of resource that a configuration belongs to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ResourceType {
     Topic,
@@ -71,6 +75,8 @@ impl ConfigResource {
     }
 }
 
+/// The origin of a setting's value. Dynamic values were set through the API, and static ones when
+/// the broker started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ConfigSource {
     DynamicTopic,
@@ -115,6 +121,8 @@ impl ConfigSource {
     }
 }
 
+/// One of the values that a setting has or inherits, such as the broker's `log.retention.ms` for a
+/// topic's `retention.ms`.
 #[derive(Clone, Debug)]
 pub struct ConfigSynonym {
     pub name: String,
@@ -122,6 +130,7 @@ pub struct ConfigSynonym {
     pub source: ConfigSource,
 }
 
+/// The effective value of one setting, with its source, and its synonyms in order of precedence.
 #[derive(Clone, Debug)]
 pub struct ConfigEntry {
     pub name: String,
@@ -133,6 +142,8 @@ pub struct ConfigEntry {
     pub synonyms: Vec<ConfigSynonym>,
 }
 
+/// A change to one setting, as its name and a value. `Delete` restores the inherited value.
+/// `Append` and `Subtract` add and remove items of a list.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum AlterConfig {
     Set(String, String),

@@ -1,4 +1,7 @@
 //! Listing, altering and deleting a group's committed offsets without joining the group.
+//!
+//! All requests go to the group's coordinator. The group consumer uses the same functions for
+//! OffsetFetch and OffsetCommit, and identifies itself as a member with a [`Committer`].
 
 use super::groups::{group_id, missing_group_result};
 use crate::client::{Client, topic_name};
@@ -29,10 +32,12 @@ const MAX_OFFSET_COMMIT_VERSION: i16 = 9;
 /// The generation sent by a client that is not a group member.
 pub(crate) const NO_GENERATION: i32 = -1;
 
+/// A group's stored position in one partition: the offset of the next record to consume.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommittedOffset {
     pub offset: i64,
     pub leader_epoch: Option<i32>,
+    /// Text of the committer's choice, which the coordinator stores with the offset.
     pub metadata: String,
 }
 

@@ -73,6 +73,7 @@ impl fmt::Display for GroupState {
     }
 }
 
+/// The ID and address of the broker that manages a group or a transactional ID.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Coordinator {
     pub broker: i32,
@@ -88,6 +89,7 @@ pub struct GroupFilter {
     pub types: Vec<String>,
 }
 
+/// The summary of a group that [`Client::list_groups`] returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedGroup {
     pub name: String,
@@ -98,6 +100,7 @@ pub struct ListedGroup {
     pub kind: Option<String>,
 }
 
+/// One member of a described group: its IDs, its host and the partitions that it consumes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct GroupMember {
     pub id: String,
@@ -110,6 +113,7 @@ pub struct GroupMember {
     pub assignment: Vec<TopicPartition>,
 }
 
+/// A group's state, protocol and members, as its coordinator reports them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedGroup {
     pub name: String,
@@ -121,6 +125,7 @@ pub struct DescribedGroup {
     pub members: Vec<GroupMember>,
 }
 
+/// Identifies a group member by its member ID, or a static member by its `group.instance.id`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberRef {
     Id(String),

@@ -1,4 +1,7 @@
 //! Looking up offsets (ListOffsets) and advancing log start offsets (DeleteRecords).
+//!
+//! Both requests must go to each partition's leader. The partitions are grouped by leader, and only
+//! those with a retriable error are sent again. `producers.rs` uses the same helpers.
 
 use super::millis;
 use super::topics::classify_result;
@@ -12,13 +15,20 @@ use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+/// The offset to look up in a partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetSpec {
+    /// The high watermark, or the last stable offset with `read_committed`.
     Latest,
+    /// The log start offset.
     Earliest,
+    /// The record with the highest timestamp.
     MaxTimestamp,
+    /// The first offset on the leader's own disk.
     EarliestLocal,
+    /// The last offset in tiered storage.
     LatestTiered,
+    /// The first offset that is not yet in tiered storage.
     EarliestPendingUpload,
     /// The first record with at least this timestamp.
     Timestamp(i64),
@@ -56,6 +66,7 @@ pub struct FoundOffset {
     pub timestamp_ms: i64,
 }
 
+/// The results of an operation that succeeds or fails separately for each partition.
 pub(super) type ResultsByPartition<T> = BTreeMap<TopicPartition, Result<T, Error>>;
 
 impl Client {

@@ -1,4 +1,7 @@
 //! Describing the producers of partitions, and aborting a hanging transaction (KIP-664).
+//!
+//! A transaction hangs if it is open in a partition but its coordinator will never end it. It
+//! blocks `read_committed` consumers until an abort marker is written to that partition.
 
 use super::group_offsets::by_topic;
 use super::offsets::ResultsByPartition;
@@ -11,7 +14,7 @@ use crate::wire::messages::{DescribeProducersRequest, ProducerId, WriteTxnMarker
 use crate::{Error, TopicPartition};
 use millrace_wire::ErrorCode;
 
-/// What a replica knows about one producer.
+/// The state that a replica keeps for one idempotent or transactional producer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActiveProducer {
     pub producer_id: i64,
@@ -24,7 +27,7 @@ pub struct ActiveProducer {
     pub transaction_start_offset: Option<i64>,
 }
 
-/// An abort marker for one partition.
+/// The partition, producer and epochs of the control record that aborts a hanging transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AbortMarker {
     pub partition: TopicPartition,

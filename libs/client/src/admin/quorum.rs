@@ -1,4 +1,8 @@
 //! Operations on the metadata quorum and on cluster feature levels.
+//!
+//! The quorum is the raft group that replicates the cluster's metadata. Its *voters* elect the
+//! leader, and its *observers* only follow the log. A feature's *finalized* level is the level in
+//! effect for the whole cluster (KIP-584), which brokers report in their ApiVersions responses.
 
 use super::millis;
 use crate::Error;
@@ -18,6 +22,7 @@ use std::fmt;
 /// The name of Kafka's metadata topic.
 const METADATA_TOPIC: &str = "__cluster_metadata";
 
+/// The replication progress of one voter or observer, as the quorum's leader sees it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct QuorumReplica {
     pub id: i32,
@@ -28,6 +33,7 @@ pub struct QuorumReplica {
     pub last_caught_up_ms: Option<i64>,
 }
 
+/// The leader, high watermark and members of the metadata quorum.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Quorum {
     pub leader: i32,
@@ -76,6 +82,7 @@ pub struct Feature {
     pub finalized: Option<i16>,
 }
 
+/// The features that one broker supports, and the levels that the cluster has finalized.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Features {
     pub by_name: BTreeMap<String, Feature>,
@@ -83,6 +90,8 @@ pub struct Features {
     pub epoch: Option<i64>,
 }
 
+/// The direction in which a feature level may change. A safe downgrade is rejected if it would lose
+/// metadata, and an unsafe one accepts that loss.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum UpgradeType {
     Upgrade,

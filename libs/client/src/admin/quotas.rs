@@ -1,4 +1,7 @@
-//! Client quotas for users, client IDs and IP addresses.
+//! Describing and altering the quotas of users, client IDs and IP addresses (KIP-546).
+//!
+//! A quota is a named limit, such as `producer_byte_rate`, on a [`QuotaEntity`]. Any broker
+//! describes quotas, and changes go to the controller.
 
 use crate::Error;
 use crate::client::Client;
@@ -11,6 +14,8 @@ use std::collections::BTreeMap;
 /// or to `None` for that type's default.
 pub type QuotaEntity = BTreeMap<String, Option<String>>;
 
+/// A filter for one entity type. It matches one name, the type's default, or any entity of the
+/// type.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum QuotaMatch {
     Name(String),
@@ -18,6 +23,7 @@ pub enum QuotaMatch {
     Any,
 }
 
+/// Sets or removes one quota of an entity, by a name such as `producer_byte_rate`.
 #[derive(Clone, Debug, PartialEq)]
 pub enum QuotaChange {
     Set(String, f64),

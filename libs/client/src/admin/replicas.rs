@@ -1,4 +1,7 @@
 //! Replica placement and leadership: reassignments, leader elections and log directory moves.
+//!
+//! Reassignments and elections go to the controller, and a move between log directories goes to the
+//! replica's broker. Reassignments and moves continue in the background after the call returns.
 
 use super::millis;
 use crate::client::{Client, TopicSelection, topic_name};
@@ -24,9 +27,12 @@ pub struct Reassignment {
     pub removing: Vec<i32>,
 }
 
+/// The kind of leader election to trigger (KIP-460).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ElectionType {
+    /// Moves leadership to the first replica in the partition's assignment.
     Preferred,
+    /// Lets an out-of-sync replica lead a partition that has no leader, which can lose records.
     Unclean,
 }
 

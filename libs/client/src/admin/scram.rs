@@ -18,6 +18,7 @@ use std::collections::BTreeMap;
 /// The number of iterations of each credential that a user has.
 pub type ScramIterations = BTreeMap<ScramMechanism, i32>;
 
+/// Sets or deletes a user's credential for one SCRAM mechanism.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ScramChange {
     Set {

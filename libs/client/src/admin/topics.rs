@@ -1,4 +1,8 @@
 //! Creating, deleting and describing topics, and adding partitions.
+//!
+//! Changes go to the controller, and have a result for each topic. Descriptions come from any
+//! broker and bypass the client's metadata cache. DescribeTopicPartitions returns them in pages,
+//! which are joined here.
 
 use super::millis;
 use crate::client::{Client, TopicSelection, topic_name};
@@ -20,6 +24,7 @@ use crate::{Error, Partition, Topic};
 use millrace_wire::{ApiKey, ErrorCode};
 use std::collections::BTreeMap;
 
+/// The name, size and settings of a topic to create.
 #[derive(Clone, Debug, Default)]
 pub struct NewTopic {
     pub name: String,
@@ -31,6 +36,7 @@ pub struct NewTopic {
     pub configs: Vec<(String, Option<String>)>,
 }
 
+/// A request to grow a topic to `total` partitions, including those that it already has.
 #[derive(Clone, Debug)]
 pub struct NewPartitions {
     pub topic: String,
@@ -39,6 +45,7 @@ pub struct NewPartitions {
     pub assignment: Option<Vec<Vec<i32>>>,
 }
 
+/// Identifies a topic by name or by ID. An ID never matches a recreated topic of the same name.
 #[derive(Clone, Debug)]
 pub enum TopicRef {
     Name(String),

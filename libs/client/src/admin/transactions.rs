@@ -1,4 +1,7 @@
 //! Listing and describing transactions on their coordinators (KIP-664), and fencing producers.
+//!
+//! Each broker knows only the transactional IDs that it coordinates, so a listing asks all brokers.
+//! Fencing requests a new epoch for an ID, as a restarted producer would.
 
 use crate::client::{Client, TopicSelection, transactional_id};
 use crate::coordinator::CoordinatorType;
@@ -23,6 +26,7 @@ pub struct TransactionFilter {
     pub id_pattern: Option<String>,
 }
 
+/// The summary of a transactional ID that [`Client::list_transactions`] returns.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedTransaction {
     pub transactional_id: String,
@@ -32,6 +36,7 @@ pub struct ListedTransaction {
     pub state: String,
 }
 
+/// The producer and the latest transaction of a transactional ID, as its coordinator reports them.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DescribedTransaction {
     pub coordinator: i32,

@@ -33,6 +33,7 @@ const MAX_SESSION_LIFETIME: Duration = Duration::from_secs(365 * 24 * 60 * 60);
 /// When to renew a session, or `None` if it does not expire.
 type RenewalTime = Option<Instant>;
 
+/// The expiring login of one connection, with the credentials to renew it.
 #[derive(Debug)]
 pub(super) struct SaslSession {
     /// A handle without a session, so that the requests of a login do not wait for that login.
@@ -183,7 +184,8 @@ async fn handshake(connection: &Connection, mechanism: Mechanism) -> Result<(), 
     Error::check(response.error_code, message.as_deref())
 }
 
-/// Takes no in-flight permit, because the requests that wait for the login may hold them all.
+/// Sends a request of a login. It takes no in-flight permit, because the requests that wait for the
+/// login may hold them all.
 async fn send<R: Request>(
     connection: &Connection,
     version: i16,

@@ -37,6 +37,8 @@ use tokio::time::Instant;
 /// The maximum number of in-flight requests per connection. Further requests wait for a permit.
 const MAX_IN_FLIGHT: usize = 64;
 
+/// A handle to one connection to a broker. Clones share the socket, and may send concurrently. A
+/// connection that has closed never reopens.
 #[derive(Clone, Debug)]
 pub struct Connection {
     shared: Arc<Shared>,

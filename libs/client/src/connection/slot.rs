@@ -1,10 +1,15 @@
 //! Holds a connection for reuse, and opens a new one when needed.
+//!
+//! The owner keeps a slot behind an async mutex, so that concurrent requests share one connection.
+//! Addresses are tried in order. An authentication failure ends the attempt, because the other
+//! brokers would reject the client too.
 
 use super::Connection;
 use crate::address::Address;
 use crate::{ClientConfig, Error};
 use tokio_util::task::AbortOnDropHandle;
 
+/// The current connection to one destination, or the unfinished attempt to open it.
 #[derive(Debug, Default)]
 pub(crate) struct ConnectionSlot {
     connection: Option<Connection>,

@@ -1,4 +1,9 @@
 //! The writer task and the reader task of a connection.
+//!
+//! The writer takes encoded requests from a channel, appends them to the in-flight queue, and
+//! writes them to the socket. The reader matches each response with the oldest request in that
+//! queue, checks its correlation ID, and enforces its deadline. After any failure, the reader stops
+//! the writer and fails all requests in flight.
 
 use super::{MAX_IN_FLIGHT, transport};
 use crate::address::Address;
@@ -21,18 +26,20 @@ const IDLE_WAKEUP_INTERVAL: Duration = Duration::from_secs(3600);
 /// How long the writer waits to send the TLS alert that announces the end of the connection.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(1);
 
+/// An encoded request on its way to the writer task.
 pub(super) struct OutgoingRequest {
     pub frame: BytesMut,
     pub outcome: RequestOutcome,
 }
 
-/// What the sender of a request waits for.
+/// The event that completes a request: its response, or only its write to the socket.
 pub(super) enum RequestOutcome {
     Response(InFlightRequest),
     /// The request gets no response, as for Produce with `acks=0`.
     Written(oneshot::Sender<()>),
 }
 
+/// A request that awaits its response, with the channel on which the reader delivers the body.
 pub(super) struct InFlightRequest {
     pub api: ApiKey,
     pub version: i16,

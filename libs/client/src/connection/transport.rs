@@ -1,4 +1,8 @@
 //! Opens TCP and TLS connections, and explains their failures.
+//!
+//! A failure that would recur, such as an untrusted certificate, becomes [`Error::Tls`], which is
+//! not retried. Any other becomes the retriable [`Error::Connect`]. Where a setting is the likely
+//! cause, the message names it.
 
 use super::tasks::{self, OutgoingRequest};
 use crate::address::Address;

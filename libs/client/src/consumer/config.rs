@@ -1,9 +1,14 @@
 //! Kafka's consumer settings, except those for consumer groups.
+//!
+//! [`ConsumerConfig::apply`] reads them under the Java consumer's names, and ignores unknown names.
+//! The two limits on memory have no such name, and are set only by programs.
 
 use crate::Error;
 use crate::properties::Properties;
 use std::time::Duration;
 
+/// The visibility of transactional records (`isolation.level`). `ReadCommitted` skips aborted
+/// records, and stops before the first open transaction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Isolation {
     ReadUncommitted,
@@ -29,7 +34,8 @@ impl Isolation {
     }
 }
 
-/// What to do when the position is out of range (`auto.offset.reset`).
+/// The position from which to continue if an offset is out of range, or a group has not committed
+/// one (`auto.offset.reset`). `None` reports an error instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OffsetReset {
     Earliest,
@@ -37,6 +43,7 @@ pub enum OffsetReset {
     None,
 }
 
+/// The settings that control a consumer's fetches and its buffer.
 #[derive(Clone, Debug)]
 pub struct ConsumerConfig {
     pub isolation: Isolation,

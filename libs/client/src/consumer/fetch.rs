@@ -1,5 +1,7 @@
-//! A single Fetch request to one broker. Fetch sessions (KIP-227) are not used, so every request
-//! lists all its partitions.
+//! A single Fetch request to one broker.
+//!
+//! The consumer runs each [`FetchTask`] in the background, where the response is also decompressed
+//! and decoded. Fetch sessions (KIP-227) are not used, so every request lists all its partitions.
 
 use super::ConsumerConfig;
 use super::records::{DecodedRecords, decode_partition};
@@ -23,21 +25,23 @@ pub struct FetchTarget {
     pub offset: i64,
 }
 
-pub struct Fetch {
+/// The inputs of a task that fetches some partitions from their leader once.
+pub struct FetchTask {
     pub client: Client,
     pub config: ConsumerConfig,
     pub broker: i32,
     pub targets: Vec<FetchTarget>,
 }
 
+/// The records or the error that a fetch returned for one partition.
 pub struct FetchedPartition {
     pub partition: TopicPartition,
-    /// The requested offset.
+    /// The requested offset, by which the consumer detects a response from before a seek.
     pub offset: i64,
     pub result: Result<DecodedRecords, Error>,
 }
 
-impl Fetch {
+impl FetchTask {
     pub async fn run(self) -> Result<Vec<FetchedPartition>, Error> {
         let connection = self.client.broker(self.broker).await?;
         let version = connection.negotiated_version::<FetchRequest>(MAX_FETCH_VERSION)?;

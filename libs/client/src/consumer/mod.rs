@@ -21,7 +21,7 @@ pub use records::ConsumerRecord;
 
 use crate::client::TopicSelection;
 use crate::{Client, Error, TopicPartition};
-use fetch::{Fetch, FetchTarget, FetchedPartition};
+use fetch::{FetchTarget, FetchTask, FetchedPartition};
 use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -76,6 +76,8 @@ struct FetchResult {
     result: Result<Vec<FetchedPartition>, Error>,
 }
 
+/// A consumer without a group, which keeps its positions only in memory. Choose partitions with
+/// [`Consumer::assign`] or [`Consumer::subscribe`], and then call [`Consumer::poll`] in a loop.
 #[derive(Debug)]
 pub struct Consumer {
     client: Client,
@@ -174,8 +176,8 @@ impl Consumer {
     /// a transaction marker or to a resolved start offset.
     pub async fn poll_progress(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let before = Vec::from_iter(self.positions().map(|(_, offset)| offset));
-        let has_moved = |this: &Consumer| {
-            let offsets = this.positions().map(|(_, offset)| offset);
+        let has_moved = |consumer: &Consumer| {
+            let offsets = consumer.positions().map(|(_, offset)| offset);
             offsets.ne(before.iter().copied())
         };
         self.poll_until(wait, has_moved).await
@@ -405,7 +407,7 @@ impl Consumer {
                     position.is_fetching = true;
                 }
             }
-            let fetch = Fetch {
+            let fetch = FetchTask {
                 client: self.client.clone(),
                 config: self.config.clone(),
                 broker,

@@ -1,4 +1,8 @@
 //! Decodes fetched batches into the records that are visible to the consumer.
+//!
+//! A broker returns whole batches, so records before the requested offset are dropped here, as are
+//! transaction markers. With `read_committed`, the response also lists the aborted transactions,
+//! and their producers' batches are skipped up to each abort marker. This module does no I/O.
 
 use super::{ConsumerConfig, Isolation};
 use crate::wire::messages::fetch_response::{AbortedTransaction, PartitionData};
@@ -10,6 +14,7 @@ use millrace_wire::record::Headers;
 use std::collections::{HashSet, VecDeque};
 use std::sync::Arc;
 
+/// A record that was read from a partition, with its position. A `value` of `None` is a tombstone.
 #[derive(Clone, Debug)]
 pub struct ConsumerRecord {
     pub topic: Arc<str>,

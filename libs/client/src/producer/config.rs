@@ -1,10 +1,16 @@
 //! The Kafka producer settings that this client supports.
+//!
+//! [`ProducerConfig::apply`] reads them under the Java producer's names, and checks how they
+//! combine. Transactions need idempotence, which needs `acks=all`, retries, and at most five
+//! requests in flight.
 
 use crate::Error;
 use crate::properties::Properties;
 use millrace_wire::Compression;
 use std::time::Duration;
 
+/// The acknowledgment that a producer asks for (`acks`): no response, a response after the leader's
+/// write, or a response after replication.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Acks {
     None,
@@ -33,6 +39,7 @@ impl Acks {
     }
 }
 
+/// The settings that control a producer's batching, memory, retries and delivery guarantees.
 #[derive(Clone, Debug)]
 pub struct ProducerConfig {
     pub acks: Acks,

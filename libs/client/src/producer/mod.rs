@@ -38,6 +38,8 @@ use tokio::task::JoinHandle;
 use tracing::warn;
 use transaction::TransactionManager;
 
+/// A record to send. Without a timestamp, it gets the current time. A `value` of `None` is a
+/// tombstone.
 #[derive(Clone, Debug, Default)]
 pub struct ProducerRecord {
     pub topic: Arc<str>,

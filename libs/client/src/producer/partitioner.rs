@@ -1,4 +1,7 @@
 //! Partition selection, compatible with Kafka's default partitioner.
+//!
+//! A record with a key goes to the partition that the key's murmur2 hash selects, as with the Java
+//! client. Records without a key stay on one partition for a while, so that they fill its batches.
 
 use rand::seq::IndexedRandom;
 

@@ -1,5 +1,10 @@
 //! The sender task, which collects ready batches, and one task per broker, which encodes them and
 //! sends them in order.
+//!
+//! Each time it wakes, the sender scans all queues, expires old batches, and takes at most one
+//! ready batch from each partition, grouped by leader. If a producer ID is missing, or partitions
+//! must be added to the transaction, it does that first. Each response is awaited in its own task,
+//! so a broker can have up to `max_in_flight` requests outstanding.
 
 use super::queue::{
     Completion, OutgoingBatch, PartitionQueue, Payload, ProducerIdentity, Readiness, RetryLimits,

@@ -1,7 +1,7 @@
 //! How a client secures its connections: with TLS, with SASL, with both or with neither.
 //!
-//! [`ClientConfig::apply`](crate::ClientConfig::apply) reads this from Kafka's client settings. A
-//! program can also set it directly:
+//! [`ClientConfig::apply`](crate::ClientConfig::apply) reads that choice from Kafka's client
+//! settings. A program can also set it directly:
 //!
 //! ```
 //! use millrace_client::ClientConfig;
@@ -28,7 +28,8 @@ use millrace_sasl::oauth::{Extensions, TokenSource};
 use std::fmt;
 use std::sync::Arc;
 
-/// The default is `PLAINTEXT`. Clones share the TLS configuration and the cached OAuth token.
+/// The TLS and SASL settings of a client's connections. The default is `PLAINTEXT`, which uses
+/// neither. Clones share the TLS configuration and the cached OAuth token.
 #[derive(Clone, Default)]
 pub struct Security {
     tls: Option<Arc<rustls::ClientConfig>>,

@@ -1,4 +1,8 @@
-//! Reads Kafka's `sasl.*` client settings.
+//! Builds a [`SaslLogin`] from Kafka's `sasl.*` client settings.
+//!
+//! `sasl.mechanism` selects the mechanism. PLAIN and SCRAM take the user and the password from
+//! `sasl.jaas.config`, and OAUTHBEARER gets its tokens from a URL. A login class or a callback
+//! handler is accepted only if it is one of Kafka's own whose behavior this client implements.
 
 use super::{SaslLogin, check_class, setting, tls_settings};
 use crate::Error;
@@ -125,7 +129,8 @@ fn oauth(properties: &Properties, options: &Properties) -> Result<SaslLogin, Err
     })
 }
 
-/// The settings of KIP-1139 take precedence over the older options of the login module.
+/// Returns the OAuth client's ID and secret, if both are set. The settings of KIP-1139 take
+/// precedence over the older options of the login module.
 fn client_credentials(
     properties: &Properties,
     options: &Properties,

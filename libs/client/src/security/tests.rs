@@ -1,3 +1,5 @@
+//! Tests of reading the TLS and SASL settings.
+
 use super::*;
 use crate::ClientConfig;
 use millrace_tls::StoreSource;

@@ -21,6 +21,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::TcpListener;
 use tokio_rustls::TlsAcceptor;
 
+/// The settings and the state of the fake broker, which a test shares with its connections.
 #[derive(Default)]
 pub struct FakeBroker {
     pub tls: Option<TlsAcceptor>,

@@ -1,11 +1,16 @@
 //! Reads Avro's binary encoding, one value at a time.
+//!
+//! The encoding has no tags or field names, so the caller names the type that comes next and gets a
+//! [`Token`]. The caller also does the recursion, and can thus build any representation: JSON text
+//! in `decode.rs`, or Connect's values. [`Reader`] enforces the limits on depth and size.
 
 use super::model::{Field, Kind, Type, TypeId, Types};
 use super::{Logical, MAX_DEPTH};
 use crate::Error;
 
 /// Nulls and empty records take no bytes, and names are not in the payload, so a few bytes can
-/// stand for any amount of output. A record may expand to about this size, plus the factor below.
+/// stand for any amount of output. A record may expand to about this size, plus `MAX_EXPANSION`
+/// times the size of its payload.
 const BASE_BUDGET_BYTES: usize = 1024 * 1024;
 const MAX_EXPANSION: usize = 128;
 const BYTES_PER_VALUE: usize = 8;
@@ -20,15 +25,18 @@ pub enum Token<'a> {
     Bytes(&'a [u8]),
     /// A string or the symbol of an enum.
     Text(&'a str),
-    /// The type of a union's value.
+    /// The branch that a union has selected. Read one value of that type next.
     Branch(TypeId),
+    /// The start of a record. Read one value for each field next.
     Record(&'a [Field]),
-    /// [`Reader::has_item`] precedes each item.
+    /// The start of an array, with its item type. Call [`Reader::has_item`] before each item.
     Array(TypeId),
-    /// [`Reader::has_item`] and [`Reader::text`], for the key, precede each value.
+    /// The start of a map, with its value type. Before each value, call [`Reader::has_item`], and
+    /// then [`Reader::text`] for the key.
     Map(TypeId),
 }
 
+/// A cursor in one binary payload, with a budget for the size of the decoded values.
 pub struct Reader<'a> {
     types: &'a Types,
     rest: &'a [u8],
@@ -49,9 +57,9 @@ impl<'a> Reader<'a> {
         if depth > MAX_DEPTH {
             return Err(Error(format!("the nesting exceeds {MAX_DEPTH} levels")));
         }
-        let this = &self.types[id];
-        let token = self.token(this)?;
-        let implied_bytes = match (&token, this.logical) {
+        let avro_type = &self.types[id];
+        let token = self.token(avro_type)?;
+        let implied_bytes = match (&token, avro_type.logical) {
             (Token::Record(fields), _) => fields.iter().map(|field| field.name.len()).sum(),
             (Token::Branch(branch), _) => self.types[*branch].full_name().len(),
             (Token::Text(text), _) => text.len(),
@@ -69,8 +77,8 @@ impl<'a> Reader<'a> {
         Ok(token)
     }
 
-    fn token(&mut self, this: &'a Type) -> Result<Token<'a>, Error> {
-        Ok(match &this.kind {
+    fn token(&mut self, avro_type: &'a Type) -> Result<Token<'a>, Error> {
+        Ok(match &avro_type.kind {
             Kind::Null => Token::Null,
             Kind::Boolean => match self.array()? {
                 [byte @ (0 | 1)] => Token::Boolean(byte == 1),
@@ -112,7 +120,7 @@ impl<'a> Reader<'a> {
         str::from_utf8(self.bytes()?).map_err(|_| Error("a string is not UTF-8".to_owned()))
     }
 
-    /// Bytes that are left over mean that another schema wrote the record.
+    /// Checks that the whole payload was read. Leftover bytes suggest that it has another schema.
     pub fn finish(&self) -> Result<(), Error> {
         match self.rest.len() {
             0 => Ok(()),
@@ -122,7 +130,9 @@ impl<'a> Reader<'a> {
 
     fn choose<T>(&mut self, what: &str, choices: &'a [T]) -> Result<&'a T, Error> {
         let index = self.long()?;
-        let choice = usize::try_from(index).ok().and_then(|it| choices.get(it));
+        let choice = usize::try_from(index)
+            .ok()
+            .and_then(|index| choices.get(index));
         choice.ok_or_else(|| Error(format!("the schema has no {what} number {index}")))
     }
 

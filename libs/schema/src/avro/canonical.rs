@@ -9,11 +9,13 @@ use crate::{Error, MAX_SCHEMA_BYTES};
 use serde_json::Value;
 use std::collections::{BTreeMap, HashSet};
 
-/// The JSON parser accepts no deeper text.
+/// The depth limit of `serde_json`, which must be able to parse the output again.
 const MAX_NESTING: usize = 128;
 
+/// The degree to which equivalent schemas are made to have the same text.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Form {
+pub enum TextForm {
+    /// The text that a registry stores, in which aliases keep their order.
     Canonical,
     /// Also sorts aliases, and writes the default 1 of a floating-point field as 1.0.
     Normalized,
@@ -26,32 +28,32 @@ pub fn too_large() -> Error {
     ))
 }
 
-pub fn write(types: &Types, root: TypeId, form: Form) -> Result<String, Error> {
-    let mut writer = Writer {
+pub fn write(types: &Types, root: TypeId, form: TextForm) -> Result<String, Error> {
+    let mut printer = SchemaPrinter {
         types,
         form,
         defined: HashSet::new(),
         output: Vec::new(),
     };
-    writer.schema(root, "", 0)?;
-    Ok(into_string(writer.output))
+    printer.schema(root, "", 0)?;
+    Ok(into_string(printer.output))
 }
 
-struct Writer<'a> {
+struct SchemaPrinter<'a> {
     types: &'a Types,
-    form: Form,
+    form: TextForm,
     defined: HashSet<TypeId>,
     output: Vec<u8>,
 }
 
-impl Writer<'_> {
+impl SchemaPrinter<'_> {
     fn schema(&mut self, id: TypeId, namespace: &str, depth: usize) -> Result<(), Error> {
         if depth > MAX_NESTING || self.output.len() > MAX_SCHEMA_BYTES {
             return Err(too_large());
         }
-        let this = &self.types[id];
-        match (&this.kind, &this.name) {
-            (_, Some(name)) if this.is_from_dependency || !self.defined.insert(id) => {
+        let avro_type = &self.types[id];
+        match (&avro_type.kind, &avro_type.name) {
+            (_, Some(name)) if avro_type.is_from_dependency || !self.defined.insert(id) => {
                 // A record may be called `a.string`, but `string` always means the primitive.
                 let is_relative =
                     name.namespace() == namespace && Kind::primitive(name.simple()).is_none();
@@ -71,23 +73,23 @@ impl Writer<'_> {
                 self.output.push(b']');
             }
             (kind, _)
-                if Kind::primitive(kind.keyword()).is_some() && this.properties.is_empty() =>
+                if Kind::primitive(kind.keyword()).is_some() && avro_type.properties.is_empty() =>
             {
                 push_json(&mut self.output, kind.keyword());
             }
-            _ => self.object(this, namespace, depth + 1)?,
+            _ => self.object(avro_type, namespace, depth + 1)?,
         }
         Ok(())
     }
 
-    fn object(&mut self, this: &Type, enclosing: &str, depth: usize) -> Result<(), Error> {
-        let namespace = this.name.as_ref().map_or(enclosing, Name::namespace);
+    fn object(&mut self, avro_type: &Type, enclosing: &str, depth: usize) -> Result<(), Error> {
+        let namespace = avro_type.name.as_ref().map_or(enclosing, Name::namespace);
         self.output.push(b'{');
-        self.text("type", Some(this.kind.keyword()));
-        self.text("name", this.name.as_ref().map(Name::simple));
+        self.text("type", Some(avro_type.kind.keyword()));
+        self.text("name", avro_type.name.as_ref().map(Name::simple));
         self.text("namespace", (namespace != enclosing).then_some(namespace));
-        self.text("doc", this.doc.as_deref());
-        match &this.kind {
+        self.text("doc", avro_type.doc.as_deref());
+        match &avro_type.kind {
             Kind::Array(items) => self.key("items").schema(*items, namespace, depth)?,
             Kind::Map(values) => self.key("values").schema(*values, namespace, depth)?,
             Kind::Fixed(size) => push_json(&mut self.key("size").output, size),
@@ -104,11 +106,16 @@ impl Writer<'_> {
             }
             _ => {}
         }
-        self.properties(&this.properties);
-        self.aliases(this.aliases.iter().map(|alias| match alias.namespace() {
-            same if same == namespace => alias.simple().to_owned(),
-            other => format!("{other}.{}", alias.simple()),
-        }));
+        self.properties(&avro_type.properties);
+        self.aliases(
+            avro_type
+                .aliases
+                .iter()
+                .map(|alias| match alias.namespace() {
+                    same if same == namespace => alias.simple().to_owned(),
+                    other => format!("{other}.{}", alias.simple()),
+                }),
+        );
         self.output.push(b'}');
         Ok(())
     }
@@ -122,7 +129,7 @@ impl Writer<'_> {
         if let Some(default) = &field.default {
             let is_float = matches!(self.types[field.type_id].kind, Kind::Float | Kind::Double);
             match default.as_f64() {
-                Some(number) if is_float && self.form == Form::Normalized => {
+                Some(number) if is_float && self.form == TextForm::Normalized => {
                     self.key("default").value(&number.into());
                 }
                 _ => self.key("default").value(default),
@@ -137,7 +144,7 @@ impl Writer<'_> {
 
     fn aliases(&mut self, aliases: impl Iterator<Item = String>) {
         let mut aliases: Vec<String> = aliases.collect();
-        if self.form == Form::Normalized {
+        if self.form == TextForm::Normalized {
             aliases.sort();
         }
         if !aliases.is_empty() {
@@ -151,7 +158,8 @@ impl Writer<'_> {
         }
     }
 
-    /// Sorts keys itself, because a Cargo feature of `serde_json` can change the order of its maps.
+    /// Writes a JSON value with sorted keys. It cannot rely on the order of `serde_json`'s maps,
+    /// which a Cargo feature can change.
     fn value(&mut self, value: &Value) {
         match value {
             Value::Array(items) => {

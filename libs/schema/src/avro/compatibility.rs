@@ -28,27 +28,29 @@ enum Problem<'a> {
     AmbiguousAlias(&'a Field),
 }
 
-struct Pair<'a> {
+/// A type of the reader, and a type of the writer that it must be able to read.
+struct TypePair<'a> {
     reader: TypeId,
     writer: TypeId,
     problems: Vec<Problem<'a>>,
     /// The pairs that this one depends on, each with the field that leads to it.
     children: Vec<(usize, Option<&'a str>)>,
     parents: Vec<usize>,
-    /// The pair fails at zero. A reader's union needs one of its children, and other types all.
+    /// The number of children that must still fail for this pair to fail. A reader's union fails
+    /// when all its children do, and any other type when one does.
     failures_left: usize,
 }
 
-struct Graph<'a> {
+struct PairGraph<'a> {
     reader: &'a Types,
     writer: &'a Types,
-    pairs: Vec<Pair<'a>>,
+    pairs: Vec<TypePair<'a>>,
     indexes: HashMap<(TypeId, TypeId), usize>,
     steps: usize,
 }
 
 pub fn check(reader: &AvroSchema, writer: &AvroSchema) -> Vec<Incompatibility> {
-    let mut graph = Graph {
+    let mut graph = PairGraph {
         reader: &reader.types,
         writer: &writer.types,
         pairs: Vec::new(),
@@ -88,10 +90,10 @@ fn mismatch(reader: &Type, writer: &Type) -> Option<Problem<'static>> {
     }
 }
 
-impl<'a> Graph<'a> {
+impl<'a> PairGraph<'a> {
     fn index(&mut self, reader: TypeId, writer: TypeId) -> usize {
         *self.indexes.entry((reader, writer)).or_insert_with(|| {
-            self.pairs.push(Pair {
+            self.pairs.push(TypePair {
                 reader,
                 writer,
                 problems: Vec::new(),
@@ -143,7 +145,7 @@ impl<'a> Graph<'a> {
                 self.steps += symbols.len();
                 let missing = symbols
                     .iter()
-                    .filter(|it| !reader.positions.contains_key(*it));
+                    .filter(|symbol| !reader.positions.contains_key(*symbol));
                 problems.extend(missing.map(|symbol| Problem::Symbol(symbol)));
             }
             (Kind::Record { fields, .. }, _) => {
@@ -213,7 +215,11 @@ impl<'a> Graph<'a> {
                 path.reverse();
                 report.push(self.explain(pair, *problem, path));
             }
-            for (child, field) in pair.children.iter().filter(|it| seen.insert(it.0)) {
+            for (child, field) in pair
+                .children
+                .iter()
+                .filter(|(child, _)| seen.insert(*child))
+            {
                 reached_from.insert(*child, (index, *field));
                 queue.push_back(*child);
             }
@@ -223,7 +229,7 @@ impl<'a> Graph<'a> {
 
     fn explain(
         &self,
-        pair: &Pair,
+        pair: &TypePair,
         problem: Problem<'a>,
         mut path: Vec<&'a str>,
     ) -> Incompatibility {

@@ -1,4 +1,7 @@
-//! Converts a binary record to JSON text.
+//! Converts an Avro payload to JSON text.
+//!
+//! The text is written directly from the tokens of a [`Reader`], so fields keep the schema's order.
+//! Bytes become a string with one code point for each byte. NaN and the infinities become strings.
 
 use super::binary::{Reader, Token};
 use super::model::{Kind, TypeId, Types};
@@ -6,15 +9,16 @@ use super::text::{into_string, push_json, quote};
 use super::{AvroSchema, FieldError};
 use crate::Error;
 
+/// The form of the JSON output: for programs that may encode it again, or for people.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Style {
+pub enum JsonStyle {
     /// The specification's JSON encoding.
     Specification,
     /// Unions have no wrapper, and logical types are formatted.
     Readable,
 }
 
-pub fn to_json(schema: &AvroSchema, payload: &[u8], style: Style) -> Result<String, Error> {
+pub fn to_json(schema: &AvroSchema, payload: &[u8], style: JsonStyle) -> Result<String, Error> {
     let mut decoder = Decoder {
         types: &schema.types,
         reader: Reader::new(&schema.types, payload),
@@ -30,14 +34,14 @@ pub fn to_json(schema: &AvroSchema, payload: &[u8], style: Style) -> Result<Stri
 struct Decoder<'a> {
     types: &'a Types,
     reader: Reader<'a>,
-    style: Style,
+    style: JsonStyle,
     output: Vec<u8>,
 }
 
 impl Decoder<'_> {
     fn value(&mut self, id: TypeId, depth: usize) -> Result<(), FieldError> {
         let token = self.reader.read(id, depth)?;
-        let is_readable = self.style == Style::Readable;
+        let is_readable = self.style == JsonStyle::Readable;
         let logical = self.types[id].logical.filter(|_| is_readable);
         if let Some(json) = logical.and_then(|logical| logical.to_json(&token)) {
             self.output.extend(json.as_bytes());
@@ -85,7 +89,8 @@ impl Decoder<'_> {
         self.output.push(b'[');
         while self.reader.has_item(&mut left_in_block)? {
             self.output.extend((index > 0).then_some(b','));
-            self.value(items, depth).map_err(|it| it.within(index))?;
+            self.value(items, depth)
+                .map_err(|error| error.within(index))?;
             index += 1;
         }
         self.output.push(b']');
@@ -99,7 +104,7 @@ impl Decoder<'_> {
             let key = self.reader.text()?;
             self.key(key);
             self.value(values, depth)
-                .map_err(|it| it.within(quote(key)))?;
+                .map_err(|error| error.within(quote(key)))?;
         }
         self.output.push(b'}');
         Ok(())

@@ -1,11 +1,14 @@
-//! Validates the defaults of fields, as leniently as Java does.
+//! Checks that each field's default has the field's type, as leniently as Avro's Java library does.
+//!
+//! The check runs after parsing, because a default may have a type that is defined later. The
+//! default of a union may match any of its branches.
 
 use super::model::{Kind, TypeId, Types};
 use super::text::describe;
 use crate::Error;
 use serde_json::Value;
 
-/// Nested unions of records can otherwise take exponential time.
+/// Bounds the check, which can take exponential time for nested unions of records.
 const MAX_STEPS: usize = 2_000_000;
 
 /// Reads a number, or one of the strings that stand for the numbers that JSON lacks.
@@ -18,7 +21,7 @@ pub fn as_float(value: &Value) -> Option<f64> {
     }
 }
 
-/// Java accepts a floating-point default in quotes, and writes it without them.
+/// Converts a quoted floating-point default to a number, as Java does.
 pub fn unquote(kind: &Kind, default: Value) -> Value {
     let number = default.as_str().and_then(|text| text.trim().parse().ok());
     match (kind, number.and_then(serde_json::Number::from_f64)) {
@@ -32,7 +35,8 @@ pub fn validate(types: &Types) -> Result<(), Error> {
     for record in &types.0 {
         for field in record.fields() {
             let default = field.default.as_ref();
-            if let Some(default) = default.filter(|it| !validator.is_valid(field.type_id, it)) {
+            if let Some(default) = default.filter(|value| !validator.is_valid(field.type_id, value))
+            {
                 let problem = match validator.steps > MAX_STEPS {
                     true => "is too complex to check against",
                     false => "does not have",
@@ -67,15 +71,21 @@ impl Validator<'_> {
         }
         match (&self.types[id].kind, value) {
             (Kind::Null, Value::Null) | (Kind::Boolean, Value::Bool(_)) => true,
-            (Kind::Int, _) => value.as_i64().is_some_and(|it| i32::try_from(it).is_ok()),
+            (Kind::Int, _) => value
+                .as_i64()
+                .is_some_and(|number| i32::try_from(number).is_ok()),
             (Kind::Long, _) => value.is_i64(),
             (Kind::Float | Kind::Double, _) => as_float(value).is_some(),
             // Java checks neither the symbol of an enum nor the size of a fixed.
             (Kind::String | Kind::Bytes | Kind::Enum { .. } | Kind::Fixed(_), _) => {
                 value.is_string()
             }
-            (Kind::Array(id), Value::Array(items)) => items.iter().all(|it| self.is_valid(*id, it)),
-            (Kind::Map(id), Value::Object(map)) => map.values().all(|it| self.is_valid(*id, it)),
+            (Kind::Array(id), Value::Array(items)) => {
+                items.iter().all(|item| self.is_valid(*id, item))
+            }
+            (Kind::Map(id), Value::Object(map)) => {
+                map.values().all(|value| self.is_valid(*id, value))
+            }
             (Kind::Union(branches), _) => branches.iter().any(|id| self.is_valid(*id, value)),
             (Kind::Record { fields, .. }, Value::Object(map)) => {
                 fields.iter().all(|field| match map.get(&field.name) {

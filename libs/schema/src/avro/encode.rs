@@ -1,5 +1,8 @@
-//! Converts JSON to a binary record. A missing field has its default, and a union value without a
-//! wrapper has the first branch that fits it.
+//! Converts JSON to an Avro payload, and validates it against the schema on the way.
+//!
+//! The input is Avro's JSON encoding, with two relaxations. A missing field gets its default. A
+//! union value need not have a wrapper such as `{"int": 1}`: the branches are then tried in order,
+//! and the output of a branch that does not fit is discarded.
 
 use super::defaults::as_float;
 use super::model::{Kind, Type, TypeId, Types};
@@ -30,7 +33,12 @@ fn size(value: &Value) -> usize {
     match value {
         Value::String(text) => 2 + text.len(),
         Value::Array(items) => 2 + items.iter().map(size).sum::<usize>(),
-        Value::Object(map) => 4 + map.iter().map(|it| it.0.len() + size(it.1)).sum::<usize>(),
+        Value::Object(map) => {
+            4 + map
+                .iter()
+                .map(|(key, member)| key.len() + size(member))
+                .sum::<usize>()
+        }
         _ => 4,
     }
 }
@@ -38,7 +46,8 @@ fn size(value: &Value) -> usize {
 struct Encoder<'a> {
     types: &'a Types,
     budget_bytes: usize,
-    /// A default has no union wrappers, and may have fields that its record lacks.
+    /// Whether a field's default is being encoded. A default has no union wrappers, and may have
+    /// fields that its record lacks.
     is_in_default: bool,
     output: Vec<u8>,
 }
@@ -58,10 +67,10 @@ impl Encoder<'_> {
         if depth > MAX_DEPTH {
             return Err(format!("the nesting exceeds {MAX_DEPTH} levels").into());
         }
-        let this = &self.types[id];
-        match (&this.kind, value) {
+        let avro_type = &self.types[id];
+        match (&avro_type.kind, value) {
             (Kind::Union(branches), _) => self.union(id, branches, value, depth + 1)?,
-            (Kind::Record { .. }, Value::Object(map)) => self.record(this, map, depth + 1)?,
+            (Kind::Record { .. }, Value::Object(map)) => self.record(avro_type, map, depth + 1)?,
             (Kind::Array(id), Value::Array(items)) => {
                 self.block(items.len());
                 for (index, item) in items.iter().enumerate() {
@@ -81,25 +90,27 @@ impl Encoder<'_> {
                 self.long(0);
             }
             _ => self
-                .scalar(this, value)
+                .scalar(avro_type, value)
                 .ok_or_else(|| self.mismatch(id, value))?,
         }
         Ok(())
     }
 
-    /// Writes nothing if the value does not have the type.
-    fn scalar(&mut self, this: &Type, value: &Value) -> Option<()> {
+    /// Encodes a scalar. Returns `None` and writes nothing if the value does not have the type.
+    fn scalar(&mut self, avro_type: &Type, value: &Value) -> Option<()> {
         let code_points = || -> Option<Vec<u8>> {
             let characters = value.as_str()?.chars();
-            characters.map(|it| u8::try_from(it).ok()).collect()
+            characters
+                .map(|character| u8::try_from(character).ok())
+                .collect()
         };
-        match &this.kind {
+        match &avro_type.kind {
             Kind::Null => value.as_null()?,
             Kind::Boolean => self.output.push(value.as_bool()?.into()),
             Kind::Int => self.long(i32::try_from(value.as_i64()?).ok()?.into()),
             Kind::Long => self.long(value.as_i64()?),
             Kind::Float => {
-                let fits = |it: &f64| (*it as f32).is_finite() == it.is_finite();
+                let fits = |number: &f64| (*number as f32).is_finite() == number.is_finite();
                 let number = as_float(value).filter(fits)? as f32;
                 self.output.extend(number.to_le_bytes());
             }
@@ -108,8 +119,8 @@ impl Encoder<'_> {
             Kind::Bytes => self.bytes(&code_points()?),
             Kind::Fixed(size) => self
                 .output
-                .extend(code_points().filter(|it| it.len() == *size)?),
-            Kind::Enum { .. } => self.long(*this.positions.get(value.as_str()?)? as i64),
+                .extend(code_points().filter(|bytes| bytes.len() == *size)?),
+            Kind::Enum { .. } => self.long(*avro_type.positions.get(value.as_str()?)? as i64),
             _ => return None,
         }
         Some(())
@@ -128,17 +139,17 @@ impl Encoder<'_> {
 
     fn record(
         &mut self,
-        this: &Type,
+        avro_type: &Type,
         map: &Map<String, Value>,
         depth: usize,
     ) -> Result<(), FieldError> {
         for name in map.keys() {
             self.spend(name.len())?;
-            if !self.is_in_default && this.field(name).is_none() {
+            if !self.is_in_default && avro_type.field(name).is_none() {
                 return Err(format!("the schema has no field {}", quote(name)).into());
             }
         }
-        for field in this.fields() {
+        for field in avro_type.fields() {
             let result = match (map.get(&field.name), &field.default) {
                 (Some(value), _) => self.value(field.type_id, value, depth),
                 (None, Some(default)) => {
@@ -165,9 +176,9 @@ impl Encoder<'_> {
         let types = self.types;
         let wrapper = value
             .as_object()
-            .filter(|it| it.len() == 1 && !self.is_in_default);
+            .filter(|object| object.len() == 1 && !self.is_in_default);
         let wrapped = wrapper
-            .and_then(|it| it.iter().next())
+            .and_then(|object| object.iter().next())
             .and_then(|(name, inner)| {
                 let find = |spelling: fn(&Type) -> &str| {
                     branches.iter().position(|id| spelling(&types[*id]) == name)
@@ -177,7 +188,8 @@ impl Encoder<'_> {
                     inner,
                 ))
             });
-        let bare = (0..branches.len()).filter(|it| may_fit(&types[branches[*it]].kind, value));
+        let bare =
+            (0..branches.len()).filter(|index| may_fit(&types[branches[*index]].kind, value));
         let start = self.output.len();
         let mut best: Option<FieldError> = None;
         for (index, value) in wrapped.into_iter().chain(bare.map(|index| (index, value))) {

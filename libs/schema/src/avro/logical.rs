@@ -1,4 +1,7 @@
-//! Logical types, and their readable form.
+//! Recognizes Avro's logical types, and formats their values for people.
+//!
+//! A logical type is an annotation that gives a plain type a meaning, such as a `long` that counts
+//! milliseconds since 1970. It changes neither the binary encoding nor compatibility.
 
 use super::binary::Token;
 use super::model::{Kind, Properties};
@@ -9,7 +12,8 @@ const MAX_DECIMAL_BYTES: usize = 512;
 const MAX_DECIMAL_SCALE: u64 = 1000;
 const SECONDS_PER_DAY: i64 = 86_400;
 
-/// `digits` is the precision of the unit: 3 for milliseconds, 6 for microseconds.
+/// The meaning that a `logicalType` attribute gives to a type. `digits` is the precision of the
+/// unit: 3 for milliseconds, 6 for microseconds and 9 for nanoseconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Logical {
     Decimal { precision: u64, scale: usize },
@@ -20,13 +24,19 @@ pub enum Logical {
 }
 
 impl Logical {
-    /// An unknown or invalid logical type is ignored, as the specification requires.
+    /// Reads a type's annotation. An unknown or invalid one is ignored, as the specification says.
     pub(super) fn of(kind: &Kind, properties: &Properties) -> Option<Logical> {
         Some(match (properties.get("logicalType")?.as_str()?, kind) {
             ("decimal", Kind::Bytes | Kind::Fixed(_)) => {
-                let precision = properties.get("precision")?.as_u64().filter(|it| *it > 0)?;
-                let scale = properties.get("scale").map_or(Some(0), |it| it.as_u64());
-                let scale = scale.filter(|it| *it <= precision.min(MAX_DECIMAL_SCALE))? as usize;
+                let precision = properties
+                    .get("precision")?
+                    .as_u64()
+                    .filter(|digits| *digits > 0)?;
+                let scale = properties
+                    .get("scale")
+                    .map_or(Some(0), |scale| scale.as_u64());
+                let scale =
+                    scale.filter(|scale| *scale <= precision.min(MAX_DECIMAL_SCALE))? as usize;
                 Logical::Decimal { precision, scale }
             }
             ("uuid", Kind::String | Kind::Fixed(16)) => Logical::Uuid,
@@ -46,7 +56,8 @@ impl Logical {
         })
     }
 
-    /// Returns `None` if the value is out of range, or is already readable.
+    /// Formats a value as a decimal number, a UUID or an ISO 8601 date or time. Returns `None` if
+    /// the value is out of range, or is already text.
     pub fn to_text(self, token: &Token) -> Option<String> {
         match (self, token) {
             (Logical::Decimal { scale, .. }, Token::Bytes(bytes)) => decimal(bytes, scale),

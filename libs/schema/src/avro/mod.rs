@@ -3,6 +3,11 @@
 //! Where the specification leaves a choice, this module follows Apache Avro's Java library, which
 //! most registered schemas have passed through. The `apache-avro` crate is not used: it parses a
 //! different set of schemas, and has no JSON encoding.
+//!
+//! - `parse` builds the types in `model`, `defaults` checks them, and `canonical` prints them.
+//! - `compatibility` compares a reader's schema with a writer's.
+//! - `binary` reads payloads. `decode` and `encode` convert them to and from JSON.
+//! - `logical` formats dates, times, decimals and UUIDs.
 
 mod binary;
 mod canonical;
@@ -27,6 +32,8 @@ use serde_json::Value;
 /// The deepest nesting of records, arrays, maps and unions in a record.
 pub const MAX_DEPTH: usize = 256;
 
+/// A parsed Avro schema: a table of types, and the root type that its records have.
+/// [`crate::Schema`] documents the methods that all formats have.
 pub struct AvroSchema {
     types: Types,
     root: TypeId,
@@ -37,7 +44,7 @@ impl AvroSchema {
     pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<AvroSchema, Error> {
         let (types, root) = parse::parse(text, dependencies)?;
         defaults::validate(&types)?;
-        let canonical = canonical::write(&types, root, canonical::Form::Canonical)?;
+        let canonical = canonical::write(&types, root, canonical::TextForm::Canonical)?;
         // Moving a definition to its first use can make the text deeper than the original.
         if canonical.len() > MAX_SCHEMA_BYTES || text::parse_json(&canonical).is_err() {
             return Err(canonical::too_large());
@@ -54,7 +61,7 @@ impl AvroSchema {
     }
 
     pub fn normalized(&self) -> String {
-        canonical::write(&self.types, self.root, canonical::Form::Normalized)
+        canonical::write(&self.types, self.root, canonical::TextForm::Normalized)
             .unwrap_or_else(|_| self.canonical.clone())
     }
 
@@ -63,11 +70,11 @@ impl AvroSchema {
     }
 
     pub fn decode(&self, payload: &[u8]) -> Result<String, Error> {
-        decode::to_json(self, payload, decode::Style::Specification)
+        decode::to_json(self, payload, decode::JsonStyle::Specification)
     }
 
     pub fn display(&self, payload: &[u8]) -> Result<String, Error> {
-        decode::to_json(self, payload, decode::Style::Readable)
+        decode::to_json(self, payload, decode::JsonStyle::Readable)
     }
 
     pub fn encode(&self, json: &str) -> Result<Vec<u8>, Error> {

@@ -1,13 +1,18 @@
-//! A parsed schema. Types refer to each other by index, so recursive types need no special case.
+//! The in-memory form of an Avro schema.
+//!
+//! All types are in one table, [`Types`], and refer to each other by [`TypeId`], so recursive types
+//! need no special case. A named type has one entry, however often it is used.
 
 use super::Logical;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
 use std::ops::Index;
 
+/// The index of a type in [`Types`]. It is meaningful only for the schema that it came from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct TypeId(pub(super) usize);
 
+/// The table of all types in a schema and its dependencies.
 #[derive(Debug, Default)]
 pub struct Types(pub(super) Vec<Type>);
 
@@ -22,6 +27,7 @@ impl Index<TypeId> for Types {
 /// The attributes that the specification does not reserve, including those of logical types.
 pub type Properties = BTreeMap<String, Value>;
 
+/// One Avro type: its structure, and its name and annotations if it has any.
 #[derive(Debug, Default)]
 pub struct Type {
     pub kind: Kind,
@@ -36,6 +42,8 @@ pub struct Type {
     pub(super) is_from_dependency: bool,
 }
 
+/// The structure of an Avro type, which determines its binary encoding. `Array` and `Map` hold the
+/// type of their elements, and `Fixed` its size in bytes.
 #[derive(Debug, Default)]
 pub enum Kind {
     #[default]
@@ -61,6 +69,7 @@ pub enum Kind {
     Fixed(usize),
 }
 
+/// A field of an Avro record. Its default is kept as JSON.
 #[derive(Debug)]
 pub struct Field {
     pub name: String,
@@ -145,7 +154,7 @@ impl Type {
         self.name.as_ref().map_or(self.kind.keyword(), Name::simple)
     }
 
-    /// Empty for all types but records.
+    /// Returns a record's fields, or none for any other type.
     pub fn fields(&self) -> &[Field] {
         match &self.kind {
             Kind::Record { fields, .. } => fields,
@@ -159,7 +168,7 @@ impl Type {
 }
 
 impl Types {
-    /// Names a type in a message.
+    /// Describes a type for an error message, as in `record com.example.Order`.
     pub fn describe(&self, id: TypeId) -> String {
         const MAX_BRANCHES: usize = 8;
         match (&self[id].kind, &self[id].name) {

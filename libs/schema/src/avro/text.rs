@@ -1,4 +1,6 @@
-//! JSON text, and the pieces of error messages.
+//! Helpers for reading and writing JSON text, and for quoting input in error messages.
+//!
+//! Strings and paths are shortened in messages, so that a huge input does not cause a huge error.
 
 use serde_json::Value;
 

@@ -1,9 +1,13 @@
-//! Builds the graph from the subschemas that the root can reach.
+//! Compiles a JSON Schema document and its references to a [`Graph`].
+//!
+//! Each subschema that the root can reach becomes one node, and `$ref` becomes an edge. The drafts'
+//! different spellings are unified here, such as an `items` array and `prefixItems`, so that
+//! validation and comparison need not know the draft.
 
-use super::graph::{ANY, Assertions, Count, Graph, Node, NodeId, Types};
+use super::graph::{ANY, Assertions, CountRange, Graph, Node, NodeId, TypeSet};
 use super::matcher::Matchers;
 use super::number::Bound;
-use super::resolve::{Located, MAX_SUBSCHEMAS, Resolver, too_many_subschemas};
+use super::resolve::{MAX_SUBSCHEMAS, Resolver, Subschema, too_many_subschemas};
 use super::text::identity;
 use crate::Error;
 use jsonschema::Draft;
@@ -45,15 +49,15 @@ pub fn compile(document: &Value, references: &[(&str, Value)]) -> Result<Graph, 
 
 struct Compiler<'a> {
     resolver: Resolver<'a>,
-    root: Located<'a>,
+    root: Subschema<'a>,
     ids: HashMap<*const Value, NodeId>,
     /// The subschemas that have an id but no node yet, in the order of their ids.
-    pending: VecDeque<Located<'a>>,
+    pending: VecDeque<Subschema<'a>>,
     matchers: Matchers,
 }
 
 impl<'a> Compiler<'a> {
-    fn id_of(&mut self, located: Located<'a>) -> NodeId {
+    fn id_of(&mut self, located: Subschema<'a>) -> NodeId {
         let next = self.ids.len() + 1;
         *self.ids.entry(located.schema).or_insert_with(|| {
             self.pending.push_back(located);
@@ -61,21 +65,21 @@ impl<'a> Compiler<'a> {
         })
     }
 
-    fn child(&mut self, parent: &Located<'a>, schema: &'a Value) -> NodeId {
+    fn child(&mut self, parent: &Subschema<'a>, schema: &'a Value) -> NodeId {
         self.id_of(self.resolver.locate(parent, schema))
     }
 
-    fn single(&mut self, parent: &Located<'a>, name: &str) -> Option<NodeId> {
+    fn single(&mut self, parent: &Subschema<'a>, name: &str) -> Option<NodeId> {
         keyword(parent, name).map(|schema| self.child(parent, schema))
     }
 
-    fn list(&mut self, parent: &Located<'a>, name: &str) -> Vec<NodeId> {
+    fn list(&mut self, parent: &Subschema<'a>, name: &str) -> Vec<NodeId> {
         let schemas = keyword(parent, name).and_then(Value::as_array);
         let schemas = schemas.into_iter().flatten();
         schemas.map(|schema| self.child(parent, schema)).collect()
     }
 
-    fn map(&mut self, parent: &Located<'a>, name: &str) -> BTreeMap<String, NodeId> {
+    fn map(&mut self, parent: &Subschema<'a>, name: &str) -> BTreeMap<String, NodeId> {
         // The arrays in `dependencies` list required properties.
         let schemas = members(parent, name).filter(|(_, schema)| !schema.is_array());
         schemas
@@ -83,12 +87,12 @@ impl<'a> Compiler<'a> {
             .collect()
     }
 
-    fn node(&mut self, at: &Located<'a>) -> Result<Node, Error> {
+    fn node(&mut self, at: &Subschema<'a>) -> Result<Node, Error> {
         let mut node = Node::default();
         match at.schema {
             Value::Object(_) | Value::Bool(true) => {}
             Value::Bool(false) => {
-                node.assertions.types = Types::NONE;
+                node.assertions.types = TypeSet::NONE;
                 return Ok(node);
             }
             other => {
@@ -123,7 +127,7 @@ impl<'a> Compiler<'a> {
         Ok(node)
     }
 
-    fn applicators(&mut self, at: &Located<'a>, node: &mut Node) {
+    fn applicators(&mut self, at: &Subschema<'a>, node: &mut Node) {
         node.properties = self.map(at, "properties");
         node.pattern_properties = self.map(at, "patternProperties");
         node.additional_properties = self.single(at, "additionalProperties");
@@ -158,7 +162,7 @@ impl<'a> Compiler<'a> {
 }
 
 /// Returns the value of a keyword, unless the subschema's draft does not define it.
-fn keyword<'a>(at: &Located<'a>, name: &str) -> Option<&'a Value> {
+fn keyword<'a>(at: &Subschema<'a>, name: &str) -> Option<&'a Value> {
     let defined = match name {
         "const" | "contains" | "propertyNames" => at.draft != Draft::Draft4,
         "if" => !matches!(at.draft, Draft::Draft4 | Draft::Draft6),
@@ -176,7 +180,7 @@ fn keyword<'a>(at: &Located<'a>, name: &str) -> Option<&'a Value> {
 }
 
 fn members<'a>(
-    at: &Located<'a>,
+    at: &Subschema<'a>,
     name: &str,
 ) -> impl Iterator<Item = (&'a String, &'a Value)> + use<'a> {
     let object = keyword(at, name).and_then(Value::as_object);
@@ -188,10 +192,10 @@ fn strings(list: &Value) -> impl Iterator<Item = &str> {
     items.filter_map(Value::as_str)
 }
 
-fn assertions(at: &Located) -> Assertions {
+fn assertions(at: &Subschema) -> Assertions {
     let schema = at.schema;
     let size = |name| keyword(at, name)?.as_f64().map(|size| size as usize);
-    let count = |min, max, default_min| Count {
+    let count = |min, max, default_min| CountRange {
         min: size(min).unwrap_or(default_min),
         max: size(max).unwrap_or(usize::MAX),
     };
@@ -200,9 +204,9 @@ fn assertions(at: &Located) -> Assertions {
     let has_contains = keyword(at, "contains").is_some();
     Assertions {
         types: match &schema["type"] {
-            Value::String(name) => Types::named([name.as_str()].into_iter()),
-            list @ Value::Array(_) => Types::named(strings(list)),
-            _ => Types::ALL,
+            Value::String(name) => TypeSet::named([name.as_str()].into_iter()),
+            list @ Value::Array(_) => TypeSet::named(strings(list)),
+            _ => TypeSet::ALL,
         },
         values: values(at),
         bounds: bounds(schema),
@@ -222,7 +226,7 @@ fn assertions(at: &Located) -> Assertions {
     }
 }
 
-fn values(at: &Located) -> Option<BTreeMap<String, Value>> {
+fn values(at: &Subschema) -> Option<BTreeMap<String, Value>> {
     let entry = |value: &Value| (identity(value), value.clone());
     let listed = at.schema["enum"].as_array();
     let listed: Option<BTreeMap<_, _>> = listed.map(|list| list.iter().map(entry).collect());

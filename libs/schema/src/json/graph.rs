@@ -1,17 +1,24 @@
 //! The compiled form of a schema: one node for each subschema, with references resolved.
+//!
+//! JSON Schema has two kinds of keywords. *Assertions*, such as `minimum`, test a value directly.
+//! *Applicators*, such as `properties` and `allOf`, apply other subschemas to the value or to its
+//! members, and are the graph's edges. A recursive schema has cycles, but each passes through a
+//! property or an item.
 
-use super::budget::{Budget, Exhausted};
+use super::budget::{Budget, BudgetExhausted};
 use super::matcher::Matchers;
 use super::number::{self, Bound};
 use serde_json::{Number, Value};
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The index of a subschema in [`Graph::nodes`].
 pub type NodeId = usize;
 
 /// The schema that accepts everything. It stands for every absent subschema.
 pub const ANY: NodeId = 0;
 pub const ROOT: NodeId = 1;
 
+/// A compiled schema, which starts at [`ROOT`], with its compiled patterns and formats.
 pub struct Graph {
     pub nodes: Vec<Node>,
     pub matchers: Matchers,
@@ -19,6 +26,7 @@ pub struct Graph {
     pub has_unevaluated: bool,
 }
 
+/// One subschema: its assertions, and the nodes that its applicators refer to.
 #[derive(Default)]
 pub struct Node {
     pub assertions: Assertions,
@@ -38,7 +46,7 @@ pub struct Node {
     /// The schema of the items that follow `prefix_items`.
     pub items: Option<NodeId>,
     pub contains: Option<NodeId>,
-    /// Includes the target of `$ref`.
+    /// The subschemas of `allOf`, and the target of `$ref`, which has the same effect.
     pub all_of: Vec<NodeId>,
     pub any_of: Vec<NodeId>,
     pub one_of: Vec<NodeId>,
@@ -49,32 +57,33 @@ pub struct Node {
     pub unevaluated_items: Option<NodeId>,
 }
 
-/// The keywords that have no subschema.
+/// The keywords of a subschema that test a value directly. The default accepts every value.
 #[derive(Default, PartialEq)]
 pub struct Assertions {
-    pub types: Types,
-    /// `enum` and `const`, by their `text::identity`.
+    pub types: TypeSet,
+    /// The values that `enum` and `const` allow, keyed by their `text::identity`.
     pub values: Option<BTreeMap<String, Value>>,
     pub bounds: Vec<Bound>,
     pub multiple_of: Option<Number>,
-    pub length: Count,
+    pub length: CountRange,
     pub pattern: Option<String>,
     pub format: Option<String>,
-    pub item_count: Count,
+    pub item_count: CountRange,
     pub unique_items: bool,
-    pub contains_count: Count,
-    pub property_count: Count,
+    pub contains_count: CountRange,
+    pub property_count: CountRange,
     pub required: BTreeSet<String>,
     pub dependent_required: BTreeMap<String, BTreeSet<String>>,
 }
 
+/// Inclusive limits on a number of characters, items or properties. The default allows any number.
 #[derive(Clone, Copy, PartialEq)]
-pub struct Count {
+pub struct CountRange {
     pub min: usize,
     pub max: usize,
 }
 
-impl Default for Count {
+impl Default for CountRange {
     fn default() -> Self {
         Self {
             min: 0,
@@ -85,77 +94,77 @@ impl Default for Count {
 
 /// A set of JSON types.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
-pub struct Types(u8);
+pub struct TypeSet(u8);
 
-impl Types {
-    pub const NONE: Types = Types(0);
-    pub const NULL: Types = Types(1);
-    pub const BOOLEAN: Types = Types(2);
-    pub const INTEGER: Types = Types(4);
+impl TypeSet {
+    pub const NONE: TypeSet = TypeSet(0);
+    pub const NULL: TypeSet = TypeSet(1);
+    pub const BOOLEAN: TypeSet = TypeSet(2);
+    pub const INTEGER: TypeSet = TypeSet(4);
     /// Numbers that are not integers.
-    pub const FRACTION: Types = Types(8);
-    pub const NUMBER: Types = Types(4 | 8);
-    pub const STRING: Types = Types(16);
-    pub const ARRAY: Types = Types(32);
-    pub const OBJECT: Types = Types(64);
-    pub const ALL: Types = Types(127);
+    pub const FRACTION: TypeSet = TypeSet(8);
+    pub const NUMBER: TypeSet = TypeSet(4 | 8);
+    pub const STRING: TypeSet = TypeSet(16);
+    pub const ARRAY: TypeSet = TypeSet(32);
+    pub const OBJECT: TypeSet = TypeSet(64);
+    pub const ALL: TypeSet = TypeSet(127);
 
-    const NAMES: [(&str, Types); 7] = [
-        ("null", Types::NULL),
-        ("boolean", Types::BOOLEAN),
-        ("number", Types::NUMBER),
-        ("integer", Types::INTEGER),
-        ("string", Types::STRING),
-        ("array", Types::ARRAY),
-        ("object", Types::OBJECT),
+    const NAMES: [(&str, TypeSet); 7] = [
+        ("null", TypeSet::NULL),
+        ("boolean", TypeSet::BOOLEAN),
+        ("number", TypeSet::NUMBER),
+        ("integer", TypeSet::INTEGER),
+        ("string", TypeSet::STRING),
+        ("array", TypeSet::ARRAY),
+        ("object", TypeSet::OBJECT),
     ];
 
-    pub fn named<'a>(names: impl Iterator<Item = &'a str>) -> Types {
+    pub fn named<'a>(names: impl Iterator<Item = &'a str>) -> TypeSet {
         let known = names.filter_map(|name| Self::NAMES.iter().find(|entry| entry.0 == name));
-        Types(known.fold(0, |bits, (_, types)| bits | types.0))
+        TypeSet(known.fold(0, |bits, (_, types)| bits | types.0))
     }
 
-    pub fn of(value: &Value) -> Types {
+    pub fn of(value: &Value) -> TypeSet {
         match value {
-            Value::Null => Types::NULL,
-            Value::Bool(_) => Types::BOOLEAN,
-            Value::Number(value) if number::is_integer(value) => Types::INTEGER,
-            Value::Number(_) => Types::FRACTION,
-            Value::String(_) => Types::STRING,
-            Value::Array(_) => Types::ARRAY,
-            Value::Object(_) => Types::OBJECT,
+            Value::Null => TypeSet::NULL,
+            Value::Bool(_) => TypeSet::BOOLEAN,
+            Value::Number(value) if number::is_integer(value) => TypeSet::INTEGER,
+            Value::Number(_) => TypeSet::FRACTION,
+            Value::String(_) => TypeSet::STRING,
+            Value::Array(_) => TypeSet::ARRAY,
+            Value::Object(_) => TypeSet::OBJECT,
         }
     }
 
-    pub fn intersection(self, other: Types) -> Types {
-        Types(self.0 & other.0)
+    pub fn intersection(self, other: TypeSet) -> TypeSet {
+        TypeSet(self.0 & other.0)
     }
 
-    pub fn without(self, other: Types) -> Types {
-        Types(self.0 & !other.0)
+    pub fn without(self, other: TypeSet) -> TypeSet {
+        TypeSet(self.0 & !other.0)
     }
 
-    pub fn overlaps(self, other: Types) -> bool {
+    pub fn overlaps(self, other: TypeSet) -> bool {
         self.0 & other.0 != 0
     }
 
-    pub fn each(self) -> impl Iterator<Item = Types> {
-        let all = (0..7).map(|bit| Types(1 << bit));
+    pub fn each(self) -> impl Iterator<Item = TypeSet> {
+        let all = (0..7).map(|bit| TypeSet(1 << bit));
         all.filter(move |one| self.overlaps(*one))
     }
 }
 
-impl Default for Types {
+impl Default for TypeSet {
     fn default() -> Self {
-        Types::ALL
+        TypeSet::ALL
     }
 }
 
-impl std::fmt::Display for Types {
+impl std::fmt::Display for TypeSet {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let listed = |types: Types| match types {
-            Types::NUMBER => self.overlaps(Types::FRACTION),
-            Types::INTEGER => self.intersection(Types::NUMBER) == Types::INTEGER,
+        let listed = |types: TypeSet| match types {
+            TypeSet::NUMBER => self.overlaps(TypeSet::FRACTION),
+            TypeSet::INTEGER => self.intersection(TypeSet::NUMBER) == TypeSet::INTEGER,
             _ => self.overlaps(types),
         };
         let names = Self::NAMES.iter().filter(|entry| listed(entry.1));
@@ -218,7 +227,7 @@ impl Graph {
         node: &Node,
         name: &str,
         budget: &mut Budget,
-    ) -> Result<Vec<NodeId>, Exhausted> {
+    ) -> Result<Vec<NodeId>, BudgetExhausted> {
         budget.spend_bytes(name.len())?;
         let mut schemas = Vec::from_iter(node.properties.get(name).copied());
         for (pattern, id) in &node.pattern_properties {
@@ -234,6 +243,6 @@ impl Graph {
 
     /// Whether the node is the schema `false`.
     pub fn is_false(&self, id: NodeId) -> bool {
-        self.nodes[id].assertions.types == Types::NONE
+        self.nodes[id].assertions.types == TypeSet::NONE
     }
 }

@@ -1,6 +1,10 @@
-//! Patterns and formats, with a bound on their memory and on the time to match them.
+//! Compiles and matches a schema's regular expressions and string formats, within bounds.
+//!
+//! The `jsonschema` crate does the matching, through a validator with a single keyword. Each
+//! pattern gets the cheapest engine and the smallest size limit with which it compiles, and a match
+//! is charged to the [`Budget`] accordingly.
 
-use super::budget::{Budget, Exhausted};
+use super::budget::{Budget, BudgetExhausted};
 use crate::Error;
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Draft, PatternOptions, Validator};
@@ -9,7 +13,7 @@ use std::collections::HashMap;
 
 const SMALL_PATTERN_BYTES: usize = 64 * 1024;
 const LARGE_PATTERN_BYTES: usize = 4 * 1024 * 1024;
-/// The sum of the size limits under which a schema's patterns were compiled.
+/// The bound on the sum of the size limits under which a schema's patterns are compiled.
 const MAX_COMPILED_BYTES: usize = 64 * 1024 * 1024;
 const MAX_PATTERN_LENGTH: usize = 4096;
 const MAX_BACKTRACKS: usize = 100_000;
@@ -30,6 +34,7 @@ const FORMATS: [&str; 12] = [
     "uuid",
 ];
 
+/// The compiled patterns and formats of one schema, by their text.
 #[derive(Default)]
 pub struct Matchers {
     patterns: HashMap<String, Pattern>,
@@ -86,9 +91,9 @@ impl Matchers {
         pattern: &str,
         text: &str,
         budget: &mut Budget,
-    ) -> Result<bool, Exhausted> {
+    ) -> Result<bool, BudgetExhausted> {
         budget.spend_bytes(pattern.len())?;
-        let pattern = self.patterns.get(pattern).ok_or(Exhausted)?;
+        let pattern = self.patterns.get(pattern).ok_or(BudgetExhausted)?;
         budget.spend(text.len() * if pattern.large { 16 } else { 1 })?;
         if pattern.backtracks {
             // Lookaround may scan the rest of the text from every position.
@@ -98,7 +103,7 @@ impl Matchers {
             Ok(()) => Ok(true),
             Err(error) if matches!(error.kind(), ValidationErrorKind::Pattern { .. }) => Ok(false),
             // An abandoned match is not a mismatch, which `not` would turn into a success.
-            Err(_) => Err(Exhausted),
+            Err(_) => Err(BudgetExhausted),
         }
     }
 }

@@ -1,4 +1,7 @@
 //! Validates a schema against the meta-schema of its draft.
+//!
+//! A meta-schema is the JSON Schema that describes valid schemas. It catches mistakes such as a
+//! `minimum` that is not a number, which `compile.rs` would ignore.
 
 use super::resolve::draft_of;
 use crate::Error;

@@ -4,6 +4,10 @@
 //! Validation and comparison both walk that graph under a budget of steps and depth, since `$ref`
 //! lets a small schema demand exponential work. The `jsonschema` crate has no such budget, so it
 //! only checks meta-schemas, patterns and formats.
+//!
+//! - `meta` checks a document, and `compile` turns it into a `graph`, using `resolve` for `$ref`.
+//! - `validate` checks a record against a graph, and `compatibility` compares two graphs.
+//! - `budget`, `matcher`, `number` and `text` support both.
 
 mod budget;
 mod compatibility;
@@ -27,6 +31,8 @@ use serde_json::Value;
 const VALIDATION_BASE_STEPS: usize = 1_000_000;
 const VALIDATION_STEPS_PER_BYTE: usize = 32;
 
+/// A parsed JSON Schema: its document, and the graph that is compiled from it and its references.
+/// [`crate::Schema`] documents the methods that all formats have.
 pub struct JsonSchema {
     document: Value,
     canonical: String,
@@ -70,7 +76,8 @@ impl JsonSchema {
         compatibility::check(&self.graph, &writer.graph)
     }
 
-    /// Does not validate: serializers do so only on request, and such records must stay readable.
+    /// Returns the payload as compact JSON. It is not validated against the schema, because
+    /// serializers validate only on request, and the other records must stay readable.
     pub fn decode(&self, payload: &[u8]) -> Result<String, Error> {
         let json = std::str::from_utf8(payload).map_err(not_json)?;
         serde_json::from_str::<IgnoredAny>(json).map_err(not_json)?;
@@ -84,7 +91,7 @@ impl JsonSchema {
         match validate::violation(&self.graph, ROOT, &record, &mut Budget::new(steps)) {
             Ok(None) => Ok(text::compact(json).into_bytes()),
             Ok(Some(violation)) => Err(Error(violation.to_string())),
-            Err(budget::Exhausted) => Err(Error(
+            Err(budget::BudgetExhausted) => Err(Error(
                 "validating the record takes too many steps or levels of nesting".to_owned(),
             )),
         }

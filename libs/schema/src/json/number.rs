@@ -1,4 +1,7 @@
 //! Exact arithmetic on JSON numbers, which may be 64-bit integers or floats.
+//!
+//! The keywords `minimum`, `maximum` and `multipleOf` use it. Whole numbers are compared as 128-bit
+//! integers, because a conversion to `f64` would round those beyond 2^53.
 
 use serde_json::Number;
 use std::cmp::Ordering;
@@ -19,7 +22,8 @@ pub fn compare(a: &Number, b: &Number) -> Ordering {
     }
 }
 
-/// Works on decimal digits, because in binary floating point 0.3 is not a multiple of 0.1.
+/// Returns whether `value` is a multiple of `divisor`. It works on decimal digits, because in
+/// binary floating point 0.3 is not a multiple of 0.1.
 pub fn is_multiple(value: &Number, divisor: &Number) -> bool {
     let (Some((digits, exponent)), Some((modulus, divisor_exponent))) =
         (decimal(value), decimal(divisor))
@@ -46,7 +50,7 @@ fn decimal(number: &Number) -> Option<(u128, i32)> {
     Some((digits.parse().ok()?, exponent))
 }
 
-/// A minimum or a maximum.
+/// A minimum or a maximum for numbers, which may exclude the limit itself.
 #[derive(Clone, PartialEq)]
 pub struct Bound {
     pub limit: Number,

@@ -1,4 +1,8 @@
 //! Resolves `$ref` among a schema and its registered references. Nothing is ever fetched.
+//!
+//! A first pass indexes all documents by name, `$id` and anchor, and records the base URI and the
+//! draft of each subschema. A reference is then resolved against its subschema's base URI, or else
+//! taken as the literal name of a dependency. Its fragment is a JSON pointer or an anchor.
 
 use crate::Error;
 use jsonschema::{Draft, uri};
@@ -53,35 +57,36 @@ pub fn draft_of(schema: &Value, default: Draft) -> Draft {
     known.map_or(default, |(_, draft)| *draft)
 }
 
-/// A subschema with the context that it is interpreted in.
+/// A subschema's JSON, with the draft and the base URI that apply to it.
 #[derive(Clone)]
-pub struct Located<'a> {
+pub struct Subschema<'a> {
     pub schema: &'a Value,
     pub draft: Draft,
     base: Rc<str>,
 }
 
-impl<'a> Located<'a> {
-    /// Up to draft 7, `$ref` hides the keywords beside it.
+impl<'a> Subschema<'a> {
+    /// Returns whether the draft is 7 or older. In those, `$ref` hides the keywords beside it.
     pub fn is_classic(&self) -> bool {
         matches!(self.draft, Draft::Draft4 | Draft::Draft6 | Draft::Draft7)
     }
 
     fn inner(&self, schema: &'a Value) -> Self {
-        Located {
+        Subschema {
             schema,
             ..self.clone()
         }
     }
 }
 
+/// An index of the subschemas that references can point to, in a schema and its dependencies.
 #[derive(Default)]
 pub struct Resolver<'a> {
-    subschemas: HashMap<*const Value, Located<'a>>,
-    /// By URI, or by URI and anchor. References are also listed under their literal names.
-    targets: HashMap<String, Located<'a>>,
+    subschemas: HashMap<*const Value, Subschema<'a>>,
+    /// The targets by URI, or by URI and anchor. Dependencies are also under their literal names.
+    targets: HashMap<String, Subschema<'a>>,
     /// The subschemas that declare each dynamic anchor. `$recursiveAnchor` has the empty name.
-    dynamic_anchors: HashMap<&'a str, Vec<Located<'a>>>,
+    dynamic_anchors: HashMap<&'a str, Vec<Subschema<'a>>>,
 }
 
 impl<'a> Resolver<'a> {
@@ -89,7 +94,7 @@ impl<'a> Resolver<'a> {
     pub fn new(
         root: &'a Value,
         references: &'a [(&str, Value)],
-    ) -> Result<(Self, Located<'a>), Error> {
+    ) -> Result<(Self, Subschema<'a>), Error> {
         let mut resolver = Resolver::default();
         let root = resolver.add_document(root, DEFAULT_BASE.into(), Draft::Draft7)?;
         for (name, document) in references {
@@ -106,10 +111,10 @@ impl<'a> Resolver<'a> {
         schema: &'a Value,
         base: Rc<str>,
         draft: Draft,
-    ) -> Result<Located<'a>, Error> {
+    ) -> Result<Subschema<'a>, Error> {
         let name = base.to_string();
         let draft = draft_of(schema, draft);
-        let located = self.add(Located {
+        let located = self.add(Subschema {
             schema,
             draft,
             base,
@@ -120,7 +125,7 @@ impl<'a> Resolver<'a> {
         Ok(located)
     }
 
-    fn add(&mut self, mut located: Located<'a>) -> Result<Located<'a>, Error> {
+    fn add(&mut self, mut located: Subschema<'a>) -> Result<Subschema<'a>, Error> {
         if self.subschemas.len() >= MAX_SUBSCHEMAS {
             return Err(too_many_subschemas());
         }
@@ -161,13 +166,13 @@ impl<'a> Resolver<'a> {
         Ok(located)
     }
 
-    /// Locates a subschema of `parent`.
-    pub fn locate(&self, parent: &Located<'a>, schema: &'a Value) -> Located<'a> {
+    /// Returns a subschema of `parent` with its draft and base URI.
+    pub fn locate(&self, parent: &Subschema<'a>, schema: &'a Value) -> Subschema<'a> {
         let known = self.subschemas.get(&std::ptr::from_ref(schema));
         known.cloned().unwrap_or_else(|| parent.inner(schema))
     }
 
-    pub fn resolve(&self, from: &Located<'a>, reference: &str) -> Result<Located<'a>, Error> {
+    pub fn resolve(&self, from: &Subschema<'a>, reference: &str) -> Result<Subschema<'a>, Error> {
         self.lookup(from, reference).ok_or_else(|| {
             Error(format!(
                 "the $ref \"{reference:.200}\" is neither in the schema nor among its references"
@@ -175,7 +180,7 @@ impl<'a> Resolver<'a> {
         })
     }
 
-    fn lookup(&self, from: &Located<'a>, reference: &str) -> Option<Located<'a>> {
+    fn lookup(&self, from: &Subschema<'a>, reference: &str) -> Option<Subschema<'a>> {
         let (path, fragment) = split_fragment(reference);
         let resource = match path {
             "" => self.targets.get(&*from.base)?,
@@ -194,10 +199,10 @@ impl<'a> Resolver<'a> {
     /// which is known without a record if the root has one or if there is only one.
     pub fn resolve_dynamic(
         &self,
-        root: &Located<'a>,
-        from: &Located<'a>,
+        root: &Subschema<'a>,
+        from: &Subschema<'a>,
         reference: &str,
-    ) -> Result<Located<'a>, Error> {
+    ) -> Result<Subschema<'a>, Error> {
         let target = self.resolve(from, reference)?;
         let anchor = dynamic_anchor(target.schema).filter(|a| *a == split_fragment(reference).1);
         let Some(declarations) = anchor.and_then(|anchor| self.dynamic_anchors.get(anchor)) else {

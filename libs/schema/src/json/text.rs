@@ -1,5 +1,7 @@
-//! JSON as text. `serde_json::Value` sorts keys and rounds numbers, so the canonical form is
-//! derived from the text instead.
+//! Parses JSON with a depth limit, compacts JSON text, and derives keys for comparing values.
+//!
+//! `serde_json::Value` sorts keys and rounds numbers. Canonical schemas and payloads must keep
+//! both, so [`compact`] works on the text instead.
 
 use crate::Error;
 use serde_json::Value;

@@ -1,5 +1,8 @@
-//! Imports that serializers never register, because they expect the registry to know them.
-//! `google/protobuf/*` comes with `prost-reflect`. Only names, types and numbers matter here.
+//! The `.proto` files that serializers import but never register, because they expect the registry
+//! to know them.
+//!
+//! This module has `google/type/*` and `confluent/*`, reduced to their names, types and field
+//! numbers. `google/protobuf/*` comes with `prost-reflect`.
 
 /// Returns the source of a built-in file.
 pub fn source(path: &str) -> Option<String> {

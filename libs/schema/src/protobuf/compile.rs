@@ -1,6 +1,10 @@
 //! Parses a file and its imports, and links them in a descriptor pool of their own.
+//!
+//! `protox` parses the source, and `prost-reflect` *links* it, which resolves type names and
+//! options. An import is looked up among the schema's dependencies, and then among the built-in
+//! files. The linked file is printed as canonical source, which is linked again if it differs.
 
-use super::print::{self, Order};
+use super::print::{self, PrintOrder};
 use super::{builtin, descriptor, limits};
 use crate::{Dependency, Error, MAX_SCHEMA_BYTES};
 use prost_reflect::prost_types::field_descriptor_proto::Type;
@@ -9,7 +13,7 @@ use prost_reflect::{DescriptorPool, FileDescriptor};
 use std::borrow::Cow;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
-/// A schema has no file name of its own. Confluent's clients use this one too.
+/// The file name for a schema, which has none of its own. Confluent's clients use the same name.
 const ROOT_NAME: &str = "default";
 
 /// Linking with source locations is quadratic, so larger files get errors without a line number.
@@ -39,13 +43,17 @@ fn compile_root(
         None => Cow::Borrowed(text),
         // The file may define its own custom options, so it is linked once without them.
         Some(upload) => {
-            let plain = print::source(&upload, &DescriptorPool::global(), Order::Declared)?;
+            let plain = print::source(&upload, &DescriptorPool::global(), PrintOrder::Declared)?;
             let file = linker.link_root(&plain)?;
-            Cow::Owned(print::source(&upload, file.parent_pool(), Order::Declared)?)
+            Cow::Owned(print::source(
+                &upload,
+                file.parent_pool(),
+                PrintOrder::Declared,
+            )?)
         }
     };
     let mut file = linker.link_root(&source)?;
-    let canonical = print::linked(&file, Order::Declared)?;
+    let canonical = print::linked(&file, PrintOrder::Declared)?;
     if canonical.len() > MAX_SCHEMA_BYTES {
         return Err(Error(format!(
             "the formatted schema has {} bytes, but at most {MAX_SCHEMA_BYTES} are allowed",
@@ -114,7 +122,10 @@ impl Linker<'_> {
         let global = DescriptorPool::global();
         if let Some(dependency) = self.dependencies.iter().find(|other| other.name == path) {
             return match descriptor::from_base64(&dependency.text)? {
-                Some(upload) => parse(path, &print::source(&upload, &global, Order::Declared)?),
+                Some(upload) => parse(
+                    path,
+                    &print::source(&upload, &global, PrintOrder::Declared)?,
+                ),
                 None => parse(path, &dependency.text),
             };
         }
@@ -164,7 +175,8 @@ fn shorten_float_defaults(fields: &mut [FieldDescriptorProto]) {
     }
 }
 
-/// `option map_entry = true` can be written by hand, and prost-reflect trusts it.
+/// Checks that each map entry has a valid key and a value. `option map_entry = true` can be written
+/// by hand, and prost-reflect trusts it.
 fn check_map_entries(pool: &DescriptorPool) -> Result<(), Error> {
     for entry in pool.all_messages().filter(|message| message.is_map_entry()) {
         let singular = |number| {

@@ -1,5 +1,8 @@
-//! Read access to a `FileDescriptorProto` that has not been validated. It is held as a dynamic
-//! message because the generated structs drop custom options.
+//! Read access to a `FileDescriptorProto` that has not been validated.
+//!
+//! A descriptor is the compiled form of a `.proto` file, and is itself a Protobuf message. It is
+//! held as a dynamic message because the generated structs drop custom options. The printer reads
+//! its fields by name through [`DescriptorView`].
 
 use crate::Error;
 use base64::prelude::{BASE64_STANDARD, Engine};
@@ -7,7 +10,8 @@ use prost_reflect::prost_types::FileDescriptorProto;
 use prost_reflect::{DynamicMessage, ReflectMessage, Value};
 use std::borrow::Cow;
 
-/// Returns `None` for source text, which always has a character that base64 lacks.
+/// Decodes a descriptor in base64. Returns `None` for source text, which always has a character
+/// that base64 lacks.
 pub fn from_base64(text: &str) -> Result<Option<DynamicMessage>, Error> {
     let bytes = BASE64_STANDARD.decode(text.trim()).ok();
     bytes.map(|bytes| decode(&bytes)).transpose()
@@ -20,9 +24,9 @@ pub fn decode(bytes: &[u8]) -> Result<DynamicMessage, Error> {
 
 /// The descriptor of a file, message, field, enum or other part of a file.
 #[derive(Clone, Copy)]
-pub struct Element<'a>(pub &'a DynamicMessage);
+pub struct DescriptorView<'a>(pub &'a DynamicMessage);
 
-impl<'a> Element<'a> {
+impl<'a> DescriptorView<'a> {
     pub fn get(self, field: &str) -> Option<&'a Value> {
         match self.0.get_field_by_name(field)? {
             Cow::Borrowed(value) if self.0.has_field_by_name(field) => Some(value),
@@ -48,12 +52,12 @@ impl<'a> Element<'a> {
     }
 
     pub fn child(self, field: &str) -> Option<Self> {
-        self.get(field)?.as_message().map(Element)
+        self.get(field)?.as_message().map(DescriptorView)
     }
 
     pub fn children(self, field: &str) -> Vec<Self> {
         let messages = self.values(field).iter().filter_map(Value::as_message);
-        messages.map(Element).collect()
+        messages.map(DescriptorView).collect()
     }
 
     pub fn name(self) -> Result<&'a str, Error> {

@@ -1,5 +1,8 @@
-//! Checks that protect the parser and the linker, which recurse without a limit and are quadratic
-//! in some inputs.
+//! Rejects `.proto` files that would overflow the stack or take too long to compile.
+//!
+//! The parser (`protox`) and the linker (`prost-reflect`) recurse without a limit, and are
+//! quadratic in some inputs. [`check_source`] therefore scans the text before it is parsed, and
+//! [`check_file`] checks the sizes of the definitions before they are linked.
 
 use crate::Error;
 use prost_reflect::prost_types::{DescriptorProto, EnumDescriptorProto, FileDescriptorProto};

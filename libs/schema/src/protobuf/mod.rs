@@ -3,6 +3,10 @@
 //! Both forms are compiled to a descriptor, and the canonical text is printed from that. So a
 //! client that registers the descriptor of generated code gets the id of the file's source.
 //!
+//! - `compile` parses and links a file, guarded by `limits`, with the imports in `builtin`.
+//! - `print` and `options` turn a `descriptor` back into source.
+//! - `compatibility` compares two files, and `record` converts payloads to and from JSON.
+//!
 //! **Invariant:** an uploaded descriptor is never linked. It is printed as source first, so that
 //! one parser and one set of limits guard everything that reaches the descriptor pool.
 
@@ -19,9 +23,11 @@ mod tests;
 
 use crate::{Dependency, Error, Incompatibility};
 use base64::prelude::{BASE64_STANDARD, Engine};
-use print::Order;
+use print::PrintOrder;
 use prost_reflect::{DynamicMessage, FileDescriptor};
 
+/// A compiled `.proto` file, linked with its imports. A record can have any of its message types.
+/// [`crate::Schema`] documents the methods that all formats have.
 pub struct ProtobufSchema {
     file: FileDescriptor,
     canonical: String,
@@ -46,11 +52,11 @@ impl ProtobufSchema {
         &self.canonical
     }
 
-    /// Also sorts imports, fields, enum values and reservations. Messages keep their positions,
-    /// because records refer to them by index.
+    /// Returns the canonical source with sorted imports, fields, enum values and reservations.
+    /// Messages keep their positions, because records refer to them by index.
     pub fn normalized(&self) -> String {
         // Sorting adds no way to fail, and `parse` has already printed this file.
-        print::linked(&self.file, Order::Sorted).unwrap_or_else(|_| self.canonical.clone())
+        print::linked(&self.file, PrintOrder::Sorted).unwrap_or_else(|_| self.canonical.clone())
     }
 
     /// The `FileDescriptorProto` in base64, for `format=serialized`. The file is named `default`.
@@ -66,7 +72,7 @@ impl ProtobufSchema {
         compatibility::check(&self.file, &writer.file)
     }
 
-    /// Decodes what follows the schema id: the message indexes, then the message.
+    /// Decodes a payload, which holds the indexes of its message type and then the message.
     pub fn message(&self, payload: &[u8]) -> Result<DynamicMessage, Error> {
         record::message(&self.file, payload)
     }

@@ -1,13 +1,17 @@
-//! Prints options, in the order of their numbers and with maps sorted by key.
+//! Prints the options of a file, a message or another element, such as `deprecated = true`.
+//!
+//! A custom option is an extension, which a descriptor holds as an unknown field. The options are
+//! therefore decoded again with a pool that has the extensions' definitions. They are printed in
+//! the order of their numbers and with maps sorted by key, so that the text is deterministic.
 
-use super::descriptor::Element;
+use super::descriptor::DescriptorView;
 use crate::Error;
 use prost::Message;
 use prost_reflect::prost_types::field_descriptor_proto::Type;
 use prost_reflect::{DescriptorPool, DynamicMessage, Kind, ReflectMessage, Value};
 
 /// Returns `name = value` for each option of `element` that `pool` defines.
-pub fn of(element: Element, pool: &DescriptorPool) -> Result<Vec<String>, Error> {
+pub fn of(element: DescriptorView, pool: &DescriptorPool) -> Result<Vec<String>, Error> {
     let Some(options) = element.child("options") else {
         return Ok(Vec::new());
     };
@@ -30,7 +34,7 @@ pub fn of(element: Element, pool: &DescriptorPool) -> Result<Vec<String>, Error>
 }
 
 /// Like [`of`], preceded by the two properties of a field that are written like options.
-pub fn of_field(field: Element, pool: &DescriptorPool) -> Result<Vec<String>, Error> {
+pub fn of_field(field: DescriptorView, pool: &DescriptorPool) -> Result<Vec<String>, Error> {
     let mut options = Vec::new();
     if let Some(default) = field.text("default_value") {
         let value = match field.number("type").and_then(|t| Type::try_from(t).ok()) {

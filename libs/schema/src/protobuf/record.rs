@@ -1,5 +1,8 @@
-//! Converts records. A payload starts with the path to its message type in the file: a count and
-//! that many indexes, all as zigzag varints. A count of zero stands for the first message.
+//! Converts Protobuf payloads to and from JSON, with limits on the size and depth of the output.
+//!
+//! A payload starts with the path to its message type in the file: a count and that many indexes,
+//! all as zigzag varints. For example, the indexes 1 and 0 mean the first type nested in the second
+//! message. A count of zero stands for the first message.
 
 use crate::Error;
 use prost::Message;
@@ -12,7 +15,7 @@ use std::io;
 
 /// Default values make the JSON text larger than the record by a factor that the schema chooses.
 const MAX_JSON_BYTES: usize = 64 * 1024 * 1024;
-/// The decoder limits nesting too, but starts counting again inside every `Any`.
+/// `prost` limits nesting too, but starts counting again inside every `Any`.
 const MAX_JSON_DEPTH: usize = 100;
 /// Converting a message visits all of its declared fields, whether they are set or not.
 const MAX_FIELD_VISITS: usize = 1 << 27;

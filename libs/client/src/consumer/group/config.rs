@@ -1,9 +1,13 @@
 //! Kafka's settings for a consumer group member.
+//!
+//! [`GroupConfig::apply`] reads them under the Java consumer's names. It can turn auto-commit off
+//! but not on, so a user's settings cannot enable it in a program that commits offsets itself.
 
 use crate::Error;
 use crate::properties::Properties;
 use std::time::Duration;
 
+/// The group that a consumer joins, its timeouts as a member, and its auto-commit interval.
 #[derive(Clone, Debug)]
 pub struct GroupConfig {
     pub group: String,

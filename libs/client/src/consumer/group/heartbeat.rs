@@ -1,4 +1,8 @@
 //! The task that sends heartbeats to the group coordinator between rebalances.
+//!
+//! One task runs for each generation, so the session stays alive while the program processes
+//! records. The task never rejoins. It records a rebalance, a lost membership or a fatal error in
+//! [`HeartbeatState`], and the next poll acts on that.
 
 use super::{GroupConfig, HeartbeatState, Membership};
 use crate::Error;

@@ -1,5 +1,9 @@
 //! Joining a group: JoinGroup, partition assignment if this member is the group leader, SyncGroup,
 //! and fetching committed offsets.
+//!
+//! The coordinator holds each JoinGroup until all members have joined, and sends their
+//! subscriptions to the member that it picks as leader. The leader sends the assignment in its
+//! SyncGroup, and every member receives its share in the response. A retry starts from JoinGroup.
 
 use super::range::{self, Subscriber};
 use super::{GroupConfig, Membership};
@@ -25,6 +29,7 @@ use tracing::{debug, warn};
 const MIN_JOIN_VERSION: i16 = 4;
 const MIN_STATIC_JOIN_VERSION: i16 = 5;
 
+/// The inputs of the background task that joins the group's next generation.
 #[derive(Debug)]
 pub struct JoinTask {
     pub client: Client,
@@ -36,6 +41,7 @@ pub struct JoinTask {
     pub reason: &'static str,
 }
 
+/// The result of a successful join: the member's identity and its partitions.
 #[derive(Debug)]
 pub struct JoinOutcome {
     pub membership: Membership,

@@ -4,7 +4,7 @@
 //!   It runs as a separate task, so that a poll can return before the join completes.
 //! - `heartbeat`: the task that sends heartbeats between rebalances, and signals a rebalance to the
 //!   next poll through [`HeartbeatState`].
-//! - `transactions`: what a transactional producer needs to commit this member's offsets.
+//! - `transactions`: the member's identity and offsets, for a transactional producer to commit.
 //!
 //! **Invariant:** auto-commit covers only records that were returned before the current poll or
 //! skipped with [`GroupConsumer::seek`]. If auto-commit is enabled, positions are also committed
@@ -98,6 +98,9 @@ impl HeartbeatState {
     }
 }
 
+/// A consumer that shares the subscribed partitions with the other members of its group, and
+/// resumes from the group's committed offsets. It joins and rejoins during [`GroupConsumer::poll`],
+/// which must be called at least once in every `max.poll.interval.ms`.
 #[derive(Debug)]
 pub struct GroupConsumer {
     client: Client,

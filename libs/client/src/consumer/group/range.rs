@@ -9,6 +9,7 @@ use std::sync::Arc;
 
 pub const NAME: &str = "range";
 
+/// A group member and the topics that it subscribes to, as input to the assignor.
 #[derive(Clone, Debug)]
 pub struct Subscriber {
     pub member_id: String,

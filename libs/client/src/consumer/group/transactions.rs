@@ -1,5 +1,9 @@
 //! The consumer's part in exactly-once processing, where a transactional producer commits the
 //! consumed offsets together with its output (KIP-447).
+//!
+//! After a poll, a program passes [`GroupConsumer::offsets_to_commit`] and
+//! [`GroupConsumer::group_metadata`] to the producer's `send_offsets`. After an abort, it rewinds
+//! with [`GroupConsumer::seek_to_committed`].
 
 use super::GroupConsumer;
 use crate::admin::CommittedOffset;

@@ -1,4 +1,8 @@
 //! A queued or in-flight batch, and record size estimation.
+//!
+//! A batch collects records until it is full or is first sent. The sender takes its [`Payload`] for
+//! each attempt, and returns the encoded bytes if the batch must be retried. Sizes are estimated
+//! before compression.
 
 use crate::producer::{BatchOutcome, ProducerRecord};
 use bytes::Bytes;
@@ -21,14 +25,17 @@ pub fn record_bytes(record: &ProducerRecord) -> usize {
     RECORD_OVERHEAD_BYTES + field(&record.key) + field(&record.value) + headers
 }
 
+/// The contents of a batch: its records before the first attempt, and the sent bytes for a retry.
 #[derive(Clone, Debug)]
 pub enum Payload {
     Records(BatchBuilder),
     Encoded(Bytes),
 }
 
+/// A batch in a partition's queue, where it stays until it has succeeded or failed for good.
 #[derive(Debug)]
 pub(super) struct QueuedBatch {
+    /// Identifies the batch in its queue, so that a response can be matched with it.
     pub key: u64,
     /// `None` while the batch is in flight.
     pub payload: Option<Payload>,

@@ -1,4 +1,8 @@
 //! Handles a batch's response or timeout: the batch succeeds, is retried or fails.
+//!
+//! A batch that will be retried keeps its place in the queue. A batch that fails after it got a
+//! sequence number may leave a gap, at which the broker would reject all later batches. The queue
+//! then requests an epoch bump, which restarts the sequences.
 
 use super::{PartitionQueue, Payload};
 use crate::Error;

@@ -29,7 +29,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// A batch to be sent.
+/// A batch that the sender has taken from its queue, to encode and send it.
 #[derive(Debug)]
 pub struct OutgoingBatch {
     pub key: u64,
@@ -39,6 +39,7 @@ pub struct OutgoingBatch {
     pub size_bytes: usize,
 }
 
+/// The place of a newly queued record: its batch's eventual outcome, and its index in that batch.
 pub struct PushResult {
     pub outcome: Arc<BatchOutcome>,
     pub index: u32,
@@ -46,16 +47,18 @@ pub struct PushResult {
     pub wake: bool,
 }
 
+/// Whether a partition has a batch to send.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Readiness {
-    Ready {
-        since: Instant,
-    },
+    /// A batch can be sent now. It was created at `since`.
+    Ready { since: Instant },
+    /// A batch can be sent at this time, when its linger or its retry backoff ends.
     At(Instant),
     /// There is nothing to send, or nothing until a response arrives.
     NotReady,
 }
 
+/// The queued and in-flight batches of one partition, and their sequence numbers.
 #[derive(Debug)]
 pub struct PartitionQueue {
     partition: TopicPartition,

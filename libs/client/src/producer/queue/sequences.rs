@@ -1,5 +1,9 @@
 //! Sequence numbers for one partition: assigning them to batches, and restarting them in a new
 //! epoch.
+//!
+//! An idempotent producer numbers its records, so that the broker can detect duplicates and gaps.
+//! Until the broker has accepted a batch in the current epoch, it has no sequence to compare with,
+//! so only one batch may be in flight.
 
 /// A producer ID and epoch. The broker assigns the initial values. Without transactions, each
 /// partition then bumps its epoch independently (KIP-360).
@@ -9,6 +13,7 @@ pub struct ProducerIdentity {
     pub epoch: i16,
 }
 
+/// The producer ID, the epoch and the next sequence number that one partition uses.
 #[derive(Debug, Default)]
 pub(super) struct Sequences {
     identity: Option<ProducerIdentity>,

@@ -1,8 +1,14 @@
 //! The errors of a transactional producer, classified by what the caller must do next.
+//!
+//! An error is fatal if the producer has been fenced, may not use its transactional ID, or is not
+//! supported by the broker. Most other errors only require an abort. `state.rs` decides when the
+//! outcome of a commit or an abort is unknown.
 
 use crate::Error;
 use millrace_wire::ErrorCode;
 
+/// A failed call to a transactional producer. The variant says whether to abort, to repeat the
+/// call, or to replace the producer.
 #[derive(Clone, Debug, thiserror::Error)]
 pub enum TransactionError {
     /// The transaction cannot be committed. After `abort`, the producer can begin another one.

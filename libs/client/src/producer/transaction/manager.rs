@@ -1,4 +1,8 @@
-//! The requests of a transaction other than Produce. Each function makes a single attempt.
+//! The requests of a transaction other than Produce.
+//!
+//! InitProducerId, AddPartitionsToTxn, AddOffsetsToTxn and EndTxn go to the transaction
+//! coordinator, and TxnOffsetCommit goes to the group's coordinator. Each function makes a single
+//! attempt, and its caller retries.
 
 use super::TransactionProtocol;
 use super::state::TransactionState;
@@ -127,7 +131,7 @@ impl TransactionManager {
         check_partitions(results.map(|result| result.error_code), offsets.len())
     }
 
-    /// Returns the producer ID and epoch for the next transaction.
+    /// Sends EndTxn to commit. Returns the producer ID and epoch for the next transaction.
     pub async fn commit(&self) -> Result<ProducerIdentity, Error> {
         let connection = self.coordinator.connection().await?;
         self.state().commit_sent();
@@ -135,7 +139,7 @@ impl TransactionManager {
         result.inspect_err(|error| self.state().commit_attempt_failed(error))
     }
 
-    /// Returns the producer ID and epoch for the next transaction.
+    /// Sends EndTxn to abort. Returns the producer ID and epoch for the next transaction.
     pub async fn abort(&self) -> Result<ProducerIdentity, Error> {
         let connection = self.coordinator.connection().await?;
         match self.end_txn(&connection, false).await {

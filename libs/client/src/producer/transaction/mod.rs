@@ -25,6 +25,7 @@ use state::AbortRequest;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+/// The version of Kafka's transaction protocol, which the cluster's `transaction.version` selects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum TransactionProtocol {
     /// The producer adds each partition to the transaction, and a commit keeps the epoch.

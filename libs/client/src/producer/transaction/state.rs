@@ -36,6 +36,7 @@ pub enum AbortRequest {
     InitProducerId,
 }
 
+/// The phase and the failure of the current transaction, which decide the calls that are allowed.
 #[derive(Debug)]
 pub struct TransactionState {
     protocol: TransactionProtocol,

@@ -1,4 +1,7 @@
-//! The attributes of one JSON object in a schema.
+//! Reads the attributes of a type or a field from its JSON object, and validates names.
+//!
+//! The rules follow Avro's Java library where it is more lenient than the specification. Errors
+//! have no location, because the parser adds the path of the enclosing fields.
 
 use crate::avro::model::Properties;
 use crate::avro::text::{describe, quote};
@@ -7,7 +10,8 @@ use std::collections::HashSet;
 
 pub const MAX_NAME_BYTES: usize = 1024;
 
-/// Removes each attribute as it is read, so that only the custom properties remain.
+/// The unread attributes of a JSON object. Reading an attribute removes it, so that only the custom
+/// properties remain at the end.
 pub struct Attributes(pub Map<String, Value>);
 
 impl Attributes {
@@ -20,7 +24,7 @@ impl Attributes {
             .ok_or_else(|| format!("the attribute \"{key}\" is missing"))
     }
 
-    /// Ignores a value of another type, as Java does.
+    /// Takes a string attribute. A value of another type is ignored, as in Java.
     pub fn optional_text(&mut self, key: &str) -> Option<String> {
         into_text(self.optional(key)?, key).ok()
     }
@@ -79,12 +83,16 @@ impl Attributes {
         self.0.into_iter().collect()
     }
 
-    /// Java drops a reserved attribute from a type that has no use for it, such as an array's
-    /// `name`. Keeping it would hide the schema from the lookups of Java's serializers.
+    /// Returns a type's custom properties. Java drops a reserved attribute from a type that has no
+    /// use for it, such as an array's `name`. Keeping it would hide the schema from the lookups of
+    /// Java's serializers.
     pub fn into_type_properties(self) -> Properties {
         let reserved = "aliases doc fields items name namespace size symbols values";
         let is_custom = |key: &String| !reserved.split(' ').any(|word| word == key);
-        self.0.into_iter().filter(|it| is_custom(&it.0)).collect()
+        self.0
+            .into_iter()
+            .filter(|(key, _)| is_custom(key))
+            .collect()
     }
 }
 
@@ -111,7 +119,11 @@ pub fn check_length(name: &str) -> Result<(), String> {
 pub fn check_name(name: &str) -> Result<(), String> {
     check_length(name)?;
     let has_valid_start = name.starts_with(|first: char| first.is_alphabetic() || first == '_');
-    if has_valid_start && name.chars().all(|it| it.is_alphanumeric() || it == '_') {
+    if has_valid_start
+        && name
+            .chars()
+            .all(|character| character.is_alphanumeric() || character == '_')
+    {
         return Ok(());
     }
     Err(format!(
@@ -123,7 +135,7 @@ pub fn check_name(name: &str) -> Result<(), String> {
 /// Java did not check namespaces before 1.12, so registries hold many that are derived from topic
 /// names, with hyphens and leading digits.
 pub fn check_namespace(namespace: &str) -> Result<(), String> {
-    let is_valid = |it: char| it.is_alphanumeric() || "_-.".contains(it);
+    let is_valid = |character: char| character.is_alphanumeric() || "_-.".contains(character);
     if namespace.chars().all(is_valid) {
         return Ok(());
     }

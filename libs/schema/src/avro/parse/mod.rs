@@ -1,4 +1,9 @@
-//! Builds [`Types`] from JSON. The JSON parser's depth limit bounds the recursion.
+//! Parses the JSON of an Avro schema and its dependencies into one table of [`Types`].
+//!
+//! The dependencies come first, so that their names are known. A name gets its id when it first
+//! appears, which allows recursive types and uses before the definition. Every name must be defined
+//! by the end of its document, and may be defined again only with the same structure. The depth
+//! limit of `serde_json` bounds the recursion.
 
 mod attributes;
 
@@ -28,7 +33,7 @@ pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<(Types, TypeId),
 }
 
 #[derive(Clone, Copy, PartialEq)]
-enum Definition {
+enum DefinitionState {
     /// The name has been used, and its definition may still follow.
     Missing,
     InProgress,
@@ -38,7 +43,7 @@ enum Definition {
 #[derive(Default)]
 struct Parser {
     types: Types,
-    names: HashMap<Name, (TypeId, Definition)>,
+    names: HashMap<Name, (TypeId, DefinitionState)>,
     /// The names that were used before their definition, with the place of the first use.
     forward_references: Vec<(Name, String)>,
     /// The enclosing fields. An error leaves them in place for its message.
@@ -52,7 +57,7 @@ impl Parser {
         let root = self.schema(parse_json(text)?, "");
         let root = root.map_err(|message| format!("{}{message}", self.location()))?;
         for (name, location) in std::mem::take(&mut self.forward_references) {
-            if self.definition(&name) == Definition::Missing {
+            if self.definition(&name) == DefinitionState::Missing {
                 return Err(format!(
                     "{location}the type {} is unknown; define it or add a reference to it",
                     quote(name.full())
@@ -69,8 +74,10 @@ impl Parser {
         }
     }
 
-    fn definition(&self, name: &Name) -> Definition {
-        self.names.get(name).map_or(Definition::Missing, |it| it.1)
+    fn definition(&self, name: &Name) -> DefinitionState {
+        self.names
+            .get(name)
+            .map_or(DefinitionState::Missing, |(_, state)| *state)
     }
 
     fn add(&mut self, new: Type) -> TypeId {
@@ -109,7 +116,8 @@ impl Parser {
             name: Some(name.clone()),
             ..Type::default()
         });
-        self.names.insert(name.clone(), (id, Definition::Missing));
+        self.names
+            .insert(name.clone(), (id, DefinitionState::Missing));
         id
     }
 
@@ -132,7 +140,7 @@ impl Parser {
         // A type without a namespace has no other spelling inside a namespace.
         let unqualified = Name::new(written, "");
         for candidate in [&name, &unqualified] {
-            if self.definition(candidate) != Definition::Missing {
+            if self.definition(candidate) != DefinitionState::Missing {
                 return Ok(self.id(candidate));
             }
         }
@@ -198,24 +206,24 @@ impl Parser {
             return Err(format!("{} is the name of a primitive type", name.full()));
         }
         let (id, earlier) = (self.id(&name), self.definition(&name));
-        if earlier == Definition::InProgress {
+        if earlier == DefinitionState::InProgress {
             return Err(format!("{} is defined again inside itself", name.full()));
         }
         self.names
-            .insert(name.clone(), (id, Definition::InProgress));
+            .insert(name.clone(), (id, DefinitionState::InProgress));
         let outer_path = self.path.len();
         if outer_path == 0 {
             self.path.push(name.simple().to_owned());
         }
         let new = self.named_body(keyword, attributes, &name)?;
         let old = &self.types[id];
-        if earlier == Definition::Complete && !self.types.is_same_definition(old, &new) {
+        if earlier == DefinitionState::Complete && !self.types.is_same_definition(old, &new) {
             return Err(format!("{} has two different definitions", name.full()));
         }
-        if earlier == Definition::Missing || old.is_from_dependency {
+        if earlier == DefinitionState::Missing || old.is_from_dependency {
             self.types.0[id.0] = new;
         }
-        self.names.insert(name, (id, Definition::Complete));
+        self.names.insert(name, (id, DefinitionState::Complete));
         self.path.truncate(outer_path);
         Ok(id)
     }
@@ -233,7 +241,10 @@ impl Parser {
                 symbols.iter().try_for_each(|symbol| check_name(symbol))?;
                 let positions = positions("symbol", symbols.iter())?;
                 let default = attributes.optional_text("default");
-                if let Some(default) = default.as_ref().filter(|it| !positions.contains_key(*it)) {
+                if let Some(default) = default
+                    .as_ref()
+                    .filter(|symbol| !positions.contains_key(*symbol))
+                {
                     return Err(format!("the default {} is not a symbol", quote(default)));
                 }
                 (Kind::Enum { symbols, default }, positions)

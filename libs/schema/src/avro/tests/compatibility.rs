@@ -1,8 +1,12 @@
+//! Tests of Avro's schema resolution, which check the rule and the path of each incompatibility.
+
 use super::*;
 
 fn verdict(reader: &str, writer: &str) -> String {
     let problems = parse(reader).check_reads(&parse(writer));
-    let problems = problems.iter().map(|it| format!("{} {}", it.rule, it.path));
+    let problems = problems
+        .iter()
+        .map(|problem| format!("{} {}", problem.rule, problem.path));
     Vec::from_iter(problems).join(", ")
 }
 

@@ -1,3 +1,5 @@
+//! Helpers that build the schemas for the Avro tests.
+
 mod compatibility;
 mod records;
 mod schemas;

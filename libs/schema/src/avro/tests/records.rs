@@ -1,3 +1,5 @@
+//! Tests of the conversion between Avro payloads and JSON.
+
 use super::*;
 use proptest::prelude::*;
 

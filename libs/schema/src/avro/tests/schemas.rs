@@ -1,3 +1,5 @@
+//! Tests of parsing Avro schemas, and of their canonical text.
+
 use super::*;
 use crate::Dependency;
 
@@ -164,7 +166,7 @@ fn normalization_ignores_the_order_of_aliases_and_the_spelling_of_numbers() {
 fn referenced_types_are_usable_and_not_inlined() {
     let id = "{'type':'fixed','name':'a.Id','size':1}";
     // Both records contain a copy of the same type.
-    let dependencies = ["a.User", "b.Item"].map(|it| dependency(&record(it, &field("id", id))));
+    let dependencies = ["a.User", "b.Item"].map(|name| dependency(&record(name, &field("id", id))));
     let text = json("['a.User','b.Item','a.Id']");
     let schema = AvroSchema::parse(&text, &dependencies).expect("valid");
     assert_eq!(schema.canonical, text);
@@ -176,7 +178,12 @@ fn referenced_types_are_usable_and_not_inlined() {
 
 #[test]
 fn chain_of_forward_references_is_bounded() {
-    let link = |it: usize| record(&format!("T{it}"), &field("f", &format!("'T{}'", it + 1)));
+    let link = |index: usize| {
+        record(
+            &format!("T{index}"),
+            &field("f", &format!("'T{}'", index + 1)),
+        )
+    };
     for length in [60, 5000] {
         let types = Vec::from_iter((0..length).map(link)).join(",");
         let text = format!("[{types},{}]", record(&format!("T{length}"), ""));

@@ -1,7 +1,11 @@
-//! Compares the keywords for arrays.
+//! Checks that the reader's schema accepts every array that the writer's allows.
+//!
+//! The limits on length and `uniqueItems` are compared first. Item schemas are then compared at
+//! each position that either side describes separately (`prefixItems`), and once for all later
+//! items. The reader's `contains` must follow from a `contains` of the writer.
 
 use super::scalars::CountRules;
-use super::{Comparison, Verdict, Writer, below, finding, summarize};
+use super::{Comparison, Verdict, WriterValues, below, finding, summarize};
 use crate::json::graph::{Node, NodeId};
 
 const ITEM_COUNT: CountRules = CountRules {
@@ -11,7 +15,7 @@ const ITEM_COUNT: CountRules = CountRules {
 };
 
 impl Comparison<'_> {
-    pub(super) fn arrays(&mut self, node: &Node, writer: &Writer) -> Verdict {
+    pub(super) fn arrays(&mut self, node: &Node, writer: &WriterValues) -> Verdict {
         let graph = self.writer;
         let mut count = writer.count(graph, |written| written.item_count);
         for written in writer.nodes(graph) {
@@ -38,7 +42,13 @@ impl Comparison<'_> {
         Ok(findings)
     }
 
-    fn item(&mut self, node: &Node, writer: &Writer, index: usize, in_prefix: bool) -> Verdict {
+    fn item(
+        &mut self,
+        node: &Node,
+        writer: &WriterValues,
+        index: usize,
+        in_prefix: bool,
+    ) -> Verdict {
         let Some(id) = node.item_schema(index) else {
             return Ok(Vec::new());
         };
@@ -76,7 +86,7 @@ impl Comparison<'_> {
         ))
     }
 
-    fn contains(&mut self, id: NodeId, node: &Node, writer: &Writer) -> Verdict {
+    fn contains(&mut self, id: NodeId, node: &Node, writer: &WriterValues) -> Verdict {
         let read = node.assertions.contains_count;
         for other in writer.nodes(self.writer) {
             let written = other.assertions.contains_count;

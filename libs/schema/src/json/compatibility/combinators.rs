@@ -1,11 +1,15 @@
 //! Compares the reader's `anyOf`, `oneOf`, `not`, `if` and `unevaluated*` keywords.
+//!
+//! These keywords combine subschemas, and are too expensive to compare exactly. Each check looks
+//! for a sufficient condition, such as one branch of the reader that accepts all the writer's
+//! strings. A harmless change can therefore be reported as incompatible.
 
-use super::{Comparison, Verdict, Writer, finding, summarize};
-use crate::json::budget::Exhausted;
-use crate::json::graph::{ANY, Node, NodeId, Types};
+use super::{Comparison, Verdict, WriterValues, finding, summarize};
+use crate::json::budget::BudgetExhausted;
+use crate::json::graph::{ANY, Node, NodeId, TypeSet};
 
 impl Comparison<'_> {
-    pub(super) fn combinators(&mut self, node: &Node, writer: &Writer) -> Verdict {
+    pub(super) fn combinators(&mut self, node: &Node, writer: &WriterValues) -> Verdict {
         let mut findings = Vec::new();
         for branches in [&node.any_of, &node.one_of] {
             if !branches.is_empty() {
@@ -26,8 +30,8 @@ impl Comparison<'_> {
             findings.extend(self.conditional(conditional, writer)?);
         }
         for (id, types) in [
-            (node.unevaluated_properties, Types::OBJECT),
-            (node.unevaluated_items, Types::ARRAY),
+            (node.unevaluated_properties, TypeSet::OBJECT),
+            (node.unevaluated_items, TypeSet::ARRAY),
         ] {
             if let Some(id) = id.filter(|_| writer.types.overlaps(types)) {
                 let message = "a schema that combines unevaluatedProperties or unevaluatedItems \
@@ -40,7 +44,7 @@ impl Comparison<'_> {
     }
 
     /// Each type that the writer allows must be accepted by one branch as a whole.
-    fn union(&mut self, branches: &[NodeId], writer: &Writer) -> Verdict {
+    fn union(&mut self, branches: &[NodeId], writer: &WriterValues) -> Verdict {
         let mut findings = Vec::new();
         // Branches that did not change are found without comparing all others in depth.
         for branch in branches {
@@ -74,21 +78,25 @@ impl Comparison<'_> {
     }
 
     /// Returns a superset of the types that a node of the reader accepts.
-    fn types_of(&mut self, id: NodeId) -> Result<Types, Exhausted> {
-        let flattened = Writer::any().and(self.reader, &[id], &mut self.budget)?;
+    fn types_of(&mut self, id: NodeId) -> Result<TypeSet, BudgetExhausted> {
+        let flattened = WriterValues::any().and(self.reader, &[id], &mut self.budget)?;
         Ok(flattened.types)
     }
 
     /// The branches of `oneOf` are taken to exclude each other, unless the writer says with `anyOf`
     /// that they need not. Below `not`, they must have different types.
-    fn is_exclusive(&mut self, branches: &[NodeId], writer: &Writer) -> Result<bool, Exhausted> {
+    fn is_exclusive(
+        &mut self,
+        branches: &[NodeId],
+        writer: &WriterValues,
+    ) -> Result<bool, BudgetExhausted> {
         if !self.negated && writer.nodes(self.writer).all(|node| node.any_of.len() < 2) {
             return Ok(true);
         }
         let mut unclaimed = writer.types;
         for branch in branches {
             let types = self.types_of(*branch)?.intersection(writer.types);
-            if types.without(unclaimed) != Types::NONE {
+            if types.without(unclaimed) != TypeSet::NONE {
                 return self.has_identical_one_of(branches, writer);
             }
             unclaimed = unclaimed.without(types);
@@ -99,8 +107,8 @@ impl Comparison<'_> {
     fn has_identical_one_of(
         &mut self,
         branches: &[NodeId],
-        writer: &Writer,
-    ) -> Result<bool, Exhausted> {
+        writer: &WriterValues,
+    ) -> Result<bool, BudgetExhausted> {
         for node in writer.nodes(self.writer) {
             let mut identical = node.one_of.len() == branches.len();
             for (read, written) in branches.iter().zip(&node.one_of) {
@@ -114,13 +122,14 @@ impl Comparison<'_> {
     }
 
     /// Whether no value of the writer matches the reader's node `id`.
-    fn excludes(&mut self, id: NodeId, writer: &Writer) -> Result<bool, Exhausted> {
+    fn excludes(&mut self, id: NodeId, writer: &WriterValues) -> Result<bool, BudgetExhausted> {
         if !self.types_of(id)?.overlaps(writer.types) {
             return Ok(true);
         }
         for excluded in writer.nodes(self.writer).filter_map(|node| node.not) {
             self.swap_roles();
-            let findings = self.reads_with(excluded, &Writer::any().only(writer.types), &[id]);
+            let findings =
+                self.reads_with(excluded, &WriterValues::any().only(writer.types), &[id]);
             self.swap_roles();
             if findings?.is_empty() {
                 return Ok(true);
@@ -134,7 +143,7 @@ impl Comparison<'_> {
         self.negated = !self.negated;
     }
 
-    fn conditional(&mut self, read: [NodeId; 3], writer: &Writer) -> Verdict {
+    fn conditional(&mut self, read: [NodeId; 3], writer: &WriterValues) -> Verdict {
         let [condition, then, otherwise] = read;
         // Without the same condition in the writer, both outcomes must accept all of its values.
         let mut written = [ANY; 3];

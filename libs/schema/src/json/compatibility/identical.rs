@@ -1,7 +1,10 @@
 //! Recognizes subschemas that did not change, even if they use keywords that cannot be compared.
+//!
+//! The search walks both graphs in step, breadth first, and caches its results. It runs before the
+//! comparison of keywords, so an unchanged part of a schema counts as compatible.
 
 use super::Comparison;
-use crate::json::budget::Exhausted;
+use crate::json::budget::BudgetExhausted;
 use crate::json::graph::NodeId;
 use std::collections::HashSet;
 
@@ -11,7 +14,7 @@ impl Comparison<'_> {
         &mut self,
         read: NodeId,
         written: NodeId,
-    ) -> Result<bool, Exhausted> {
+    ) -> Result<bool, BudgetExhausted> {
         let first = (self.negated, read, written);
         let mut visited = HashSet::from([first]);
         // Each pair has the position of the pair that led to it.
@@ -47,7 +50,7 @@ impl Comparison<'_> {
         &mut self,
         read_id: NodeId,
         written_id: NodeId,
-    ) -> Result<Option<Vec<(NodeId, NodeId)>>, Exhausted> {
+    ) -> Result<Option<Vec<(NodeId, NodeId)>>, BudgetExhausted> {
         let (read, written) = (&self.reader.nodes[read_id], &self.writer.nodes[written_id]);
         if read.alias.or(written.alias).is_some() {
             let targets = (

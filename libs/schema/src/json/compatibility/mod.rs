@@ -14,20 +14,21 @@ mod objects;
 mod scalars;
 mod writer;
 
-use super::budget::{Budget, Exhausted};
-use super::graph::{Graph, Node, NodeId, ROOT, Types};
+use super::budget::{Budget, BudgetExhausted};
+use super::graph::{Graph, Node, NodeId, ROOT, TypeSet};
 use crate::Incompatibility;
 use std::collections::{HashMap, HashSet};
-use writer::Writer;
+use writer::WriterValues;
 
 const MAX_STEPS: usize = 4_000_000;
 const MAX_INCOMPATIBILITIES: usize = 20;
 /// A level of comparison uses about this many times the stack of a level of validation.
 const STACK_WEIGHT: usize = 3;
 
-/// Paths are relative to the compared value.
+/// The incompatibilities found in a subschema, with paths relative to the compared value.
 type Findings = Vec<Incompatibility>;
-type Verdict = Result<Findings, Exhausted>;
+/// The result of a comparison. No findings means that the reader is compatible.
+type Verdict = Result<Findings, BudgetExhausted>;
 
 pub fn check(reader: &Graph, writer: &Graph) -> Vec<Incompatibility> {
     let mut comparison = Comparison {
@@ -55,6 +56,7 @@ fn finding(rule: &'static str, message: impl Into<String>) -> Incompatibility {
     }
 }
 
+/// Prefixes each finding's path with the property or the index in which it was found.
 fn below(step: &str, mut findings: Findings) -> Findings {
     for finding in &mut findings {
         finding.path.insert_str(0, step);
@@ -67,9 +69,10 @@ fn summarize(findings: Findings, rule: &'static str, message: &str) -> Findings 
     Vec::from_iter(findings.first().map(|_| finding(rule, message)))
 }
 
-/// The value of `Comparison::negated`, the reader's node, and the writer.
-type Pair = (bool, NodeId, Writer);
+/// The cache key of a comparison: `Comparison::negated`, the reader's node and the writer's values.
+type Pair = (bool, NodeId, WriterValues);
 
+/// The state of one compatibility check. The submodules add the methods for each group of keywords.
 struct Comparison<'a> {
     reader: &'a Graph,
     writer: &'a Graph,
@@ -87,18 +90,18 @@ struct Comparison<'a> {
 impl Comparison<'_> {
     /// Compares a reader's node with the values that satisfy all of the writer's nodes `written`.
     fn reads_all(&mut self, id: NodeId, written: &[NodeId]) -> Verdict {
-        self.reads_with(id, &Writer::any(), written)
+        self.reads_with(id, &WriterValues::any(), written)
     }
 
-    fn reads_with(&mut self, id: NodeId, writer: &Writer, more: &[NodeId]) -> Verdict {
+    fn reads_with(&mut self, id: NodeId, writer: &WriterValues, more: &[NodeId]) -> Verdict {
         let writer = writer.and(self.writer, more, &mut self.budget)?;
         self.reads(id, &writer)
     }
 
-    fn reads(&mut self, id: NodeId, writer: &Writer) -> Verdict {
+    fn reads(&mut self, id: NodeId, writer: &WriterValues) -> Verdict {
         self.budget.spend(8 + writer.size())?;
         let pair = (self.negated, id, writer.clone());
-        if writer.types == Types::NONE || self.compatible.contains(&pair) {
+        if writer.types == TypeSet::NONE || self.compatible.contains(&pair) {
             return Ok(Vec::new());
         }
         let findings = match self.incompatible.get(&pair) {
@@ -111,7 +114,7 @@ impl Comparison<'_> {
         Ok(findings)
     }
 
-    fn prove(&mut self, pair: Pair, writer: &Writer) -> Verdict {
+    fn prove(&mut self, pair: Pair, writer: &WriterValues) -> Verdict {
         let mark = self.trail.len();
         self.compatible.insert(pair.clone());
         self.trail.push(pair.clone());
@@ -133,7 +136,7 @@ impl Comparison<'_> {
         Ok(findings)
     }
 
-    fn compare(&mut self, id: NodeId, writer: &Writer) -> Verdict {
+    fn compare(&mut self, id: NodeId, writer: &WriterValues) -> Verdict {
         for written in &writer.ids {
             if self.is_identical(id, *written)? {
                 return Ok(Vec::new());
@@ -156,7 +159,7 @@ impl Comparison<'_> {
         Ok(findings)
     }
 
-    fn own_keywords(&mut self, id: NodeId, node: &Node, writer: &Writer) -> Verdict {
+    fn own_keywords(&mut self, id: NodeId, node: &Node, writer: &WriterValues) -> Verdict {
         if let Some((narrowed, branches)) = writer.split(self.writer) {
             let mut findings = Vec::new();
             for branch in branches {
@@ -166,10 +169,10 @@ impl Comparison<'_> {
         }
         let mut findings = scalars::check(node, writer, self.writer);
         let shared = writer.types.intersection(node.assertions.types);
-        if shared.overlaps(Types::ARRAY) {
+        if shared.overlaps(TypeSet::ARRAY) {
             findings.extend(self.arrays(node, writer)?);
         }
-        if shared.overlaps(Types::OBJECT) {
+        if shared.overlaps(TypeSet::OBJECT) {
             findings.extend(self.objects(node, writer)?);
         }
         findings.extend(self.combinators(node, writer)?);

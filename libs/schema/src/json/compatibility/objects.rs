@@ -1,12 +1,14 @@
-//! Compares the keywords for objects.
+//! Checks that the reader's schema accepts every object that the writer's allows.
 //!
-//! A content model is *open* if undeclared properties may have any value, *closed* if they are
-//! forbidden, and *partially open* if `additionalProperties` or `patternProperties` restrict them.
+//! Each property that either side declares is compared by name. Undeclared properties, required
+//! properties and dependencies follow. In the names of the rules, a content model is *open* if
+//! undeclared properties may have any value, *closed* if they are forbidden, and *partially open*
+//! if `additionalProperties` or `patternProperties` restrict them.
 
 use super::scalars::CountRules;
-use super::{Comparison, Findings, Verdict, Writer, below, finding, summarize};
-use crate::json::budget::Exhausted;
-use crate::json::graph::{ANY, Assertions, Node, NodeId, Types};
+use super::{Comparison, Findings, Verdict, WriterValues, below, finding, summarize};
+use crate::json::budget::BudgetExhausted;
+use crate::json::graph::{ANY, Assertions, Node, NodeId, TypeSet};
 use std::collections::BTreeSet;
 
 const PROPERTY_COUNT: CountRules = CountRules {
@@ -20,7 +22,7 @@ fn in_property(name: &str, findings: Findings) -> Findings {
 }
 
 impl Comparison<'_> {
-    pub(super) fn objects(&mut self, node: &Node, writer: &Writer) -> Verdict {
+    pub(super) fn objects(&mut self, node: &Node, writer: &WriterValues) -> Verdict {
         let graph = self.writer;
         let written = writer.nodes(graph).flat_map(|node| node.properties.keys());
         let names: BTreeSet<_> = written.chain(node.properties.keys()).collect();
@@ -34,7 +36,11 @@ impl Comparison<'_> {
         Ok(findings)
     }
 
-    fn written_schemas(&mut self, writer: &Writer, name: &str) -> Result<Vec<NodeId>, Exhausted> {
+    fn written_schemas(
+        &mut self,
+        writer: &WriterValues,
+        name: &str,
+    ) -> Result<Vec<NodeId>, BudgetExhausted> {
         let mut schemas = Vec::new();
         for node in writer.nodes(self.writer) {
             schemas.extend(self.writer.property_schemas(node, name, &mut self.budget)?);
@@ -42,7 +48,7 @@ impl Comparison<'_> {
         Ok(schemas)
     }
 
-    fn property(&mut self, node: &Node, writer: &Writer, name: &str) -> Verdict {
+    fn property(&mut self, node: &Node, writer: &WriterValues, name: &str) -> Verdict {
         let read = self.reader.property_schemas(node, name, &mut self.budget)?;
         let written = self.written_schemas(writer, name)?;
         let mut findings = Vec::new();
@@ -77,7 +83,7 @@ impl Comparison<'_> {
         Ok(summarize(findings, rule, message))
     }
 
-    fn undeclared_properties(&mut self, node: &Node, writer: &Writer) -> Verdict {
+    fn undeclared_properties(&mut self, node: &Node, writer: &WriterValues) -> Verdict {
         let mut findings = Vec::new();
         // Different patterns are assumed to overlap.
         for (pattern, id) in &node.pattern_properties {
@@ -109,7 +115,8 @@ impl Comparison<'_> {
         if let Some(id) = node.property_names {
             let nodes = writer.nodes(self.writer);
             let written: Vec<_> = nodes.filter_map(|node| node.property_names).collect();
-            let names = self.reads_with(id, &Writer::any().only(Types::STRING), &written)?;
+            let names =
+                self.reads_with(id, &WriterValues::any().only(TypeSet::STRING), &written)?;
             let message = "the writer allows property names that the reader rejects";
             findings.extend(summarize(names, "PROPERTY_NAMES_NARROWED", message));
         }
@@ -120,9 +127,9 @@ impl Comparison<'_> {
     fn covers(
         &mut self,
         id: NodeId,
-        writer: &Writer,
+        writer: &WriterValues,
         sources: impl Fn(&Node) -> Vec<NodeId>,
-    ) -> Result<bool, Exhausted> {
+    ) -> Result<bool, BudgetExhausted> {
         'nodes: for written in writer.nodes(self.writer) {
             self.budget.spend(written.pattern_properties.len())?;
             for source in sources(written) {
@@ -135,7 +142,7 @@ impl Comparison<'_> {
         Ok(false)
     }
 
-    fn required(&mut self, node: &Node, writer: &Writer) -> Verdict {
+    fn required(&mut self, node: &Node, writer: &WriterValues) -> Verdict {
         let mut count = writer.count(self.writer, |written| written.property_count);
         for written in writer.nodes(self.writer) {
             count.min = count.min.max(written.assertions.required.len());
@@ -154,7 +161,7 @@ impl Comparison<'_> {
         Ok(findings)
     }
 
-    fn has_default(&mut self, node: &Node, name: &str) -> Result<bool, Exhausted> {
+    fn has_default(&mut self, node: &Node, name: &str) -> Result<bool, BudgetExhausted> {
         let mut next = node.properties.get(name).copied();
         while let Some(id) = next {
             self.budget.spend(1)?;
@@ -166,12 +173,12 @@ impl Comparison<'_> {
         Ok(false)
     }
 
-    fn may_write(&mut self, writer: &Writer, name: &str) -> Result<bool, Exhausted> {
+    fn may_write(&mut self, writer: &WriterValues, name: &str) -> Result<bool, BudgetExhausted> {
         let schemas = self.written_schemas(writer, name)?;
         Ok(!schemas.into_iter().any(|id| self.writer.is_false(id)))
     }
 
-    fn dependencies(&mut self, node: &Node, writer: &Writer) -> Verdict {
+    fn dependencies(&mut self, node: &Node, writer: &WriterValues) -> Verdict {
         let mut findings = Vec::new();
         for (name, others) in &node.assertions.dependent_required {
             let guaranteed = |other: &String| {
@@ -193,7 +200,7 @@ impl Comparison<'_> {
                 let nodes = writer.nodes(self.writer);
                 let written = nodes.filter_map(|node| node.dependent_schemas.get(name).copied());
                 let written: Vec<_> = written.collect();
-                let narrowed = self.reads_with(*id, &writer.only(Types::OBJECT), &written)?;
+                let narrowed = self.reads_with(*id, &writer.only(TypeSet::OBJECT), &written)?;
                 let message = "the reader further restricts objects that have this property";
                 let narrowed = summarize(narrowed, "DEPENDENCY_SCHEMA_NARROWED", message);
                 findings.extend(in_property(name, narrowed));

@@ -1,8 +1,12 @@
-//! Compares types, enumerations, numbers and strings.
+//! Checks that the reader's schema accepts the writer's types, listed values, numbers and strings.
+//!
+//! Each limit of the reader must follow from a limit of the writer that is at least as tight.
+//! Patterns and formats are compared as text, so any change to one counts as incompatible, unless
+//! the writer lists its values and they can be validated one by one.
 
-use super::{Comparison, Findings, Writer, finding};
-use crate::json::budget::Exhausted;
-use crate::json::graph::{Assertions, Count, Graph, Node, NodeId, Types};
+use super::{Comparison, Findings, WriterValues, finding};
+use crate::json::budget::BudgetExhausted;
+use crate::json::graph::{Assertions, CountRange, Graph, Node, NodeId, TypeSet};
 use crate::json::number::{Bound, is_multiple};
 use crate::json::validate::violation;
 use serde_json::{Number, Value};
@@ -12,12 +16,16 @@ impl Comparison<'_> {
     pub(super) fn enumerated(
         &mut self,
         id: NodeId,
-        writer: &Writer,
-    ) -> Result<Option<Findings>, Exhausted> {
+        writer: &WriterValues,
+    ) -> Result<Option<Findings>, BudgetExhausted> {
         const CONSTANTS: &[Value] = &[Value::Null, Value::Bool(false), Value::Bool(true)];
         let mut nodes = writer.nodes(self.writer);
         let listed = nodes.find_map(|node| node.assertions.values.as_ref());
-        let finite = writer.types.without(Types::NULL).without(Types::BOOLEAN) == Types::NONE;
+        let finite = writer
+            .types
+            .without(TypeSet::NULL)
+            .without(TypeSet::BOOLEAN)
+            == TypeSet::NONE;
         let values: Vec<&Value> = match listed {
             Some(values) => values.values().collect(),
             None if finite => CONSTANTS.iter().collect(),
@@ -25,7 +33,7 @@ impl Comparison<'_> {
         };
         let mut findings = Vec::new();
         'values: for value in values {
-            if !writer.types.overlaps(Types::of(value)) {
+            if !writer.types.overlaps(TypeSet::of(value)) {
                 continue;
             }
             let Some(problem) = violation(self.reader, id, value, &mut self.budget)? else {
@@ -48,7 +56,7 @@ impl Comparison<'_> {
     }
 }
 
-fn type_rule(written: Types, read: Types) -> &'static str {
+fn type_rule(written: TypeSet, read: TypeSet) -> &'static str {
     if written.overlaps(read) {
         "TYPE_NARROWED"
     } else {
@@ -56,11 +64,11 @@ fn type_rule(written: Types, read: Types) -> &'static str {
     }
 }
 
-pub fn check(node: &Node, writer: &Writer, graph: &Graph) -> Findings {
+pub fn check(node: &Node, writer: &WriterValues, graph: &Graph) -> Findings {
     let read = &node.assertions;
     let mut findings = Vec::new();
     let rejected = writer.types.without(read.types);
-    if rejected != Types::NONE {
+    if rejected != TypeSet::NONE {
         let message = format!("the writer allows {rejected}, but the reader does not");
         findings.push(finding(type_rule(writer.types, read.types), message));
     }
@@ -69,18 +77,18 @@ pub fn check(node: &Node, writer: &Writer, graph: &Graph) -> Findings {
         findings.push(finding("ENUM_ADDED", message));
     }
     let shared = writer.types.intersection(read.types);
-    if shared.overlaps(Types::NUMBER) {
+    if shared.overlaps(TypeSet::NUMBER) {
         findings.extend(numbers(read, writer, graph));
     }
-    if shared.overlaps(Types::STRING) {
+    if shared.overlaps(TypeSet::STRING) {
         findings.extend(strings(read, writer, graph));
     }
     findings
 }
 
-fn numbers(read: &Assertions, writer: &Writer, graph: &Graph) -> Findings {
+fn numbers(read: &Assertions, writer: &WriterValues, graph: &Graph) -> Findings {
     let mut findings = Vec::new();
-    let only_integers = !writer.types.overlaps(Types::FRACTION);
+    let only_integers = !writer.types.overlaps(TypeSet::FRACTION);
     for bound in &read.bounds {
         let implies = |other: &Bound| other.implies(bound, only_integers);
         if writer.asserts(graph, |written| written.bounds.iter().any(implies)) {
@@ -111,7 +119,7 @@ fn numbers(read: &Assertions, writer: &Writer, graph: &Graph) -> Findings {
     findings
 }
 
-fn strings(read: &Assertions, writer: &Writer, graph: &Graph) -> Findings {
+fn strings(read: &Assertions, writer: &WriterValues, graph: &Graph) -> Findings {
     let written = writer.count(graph, |written| written.length);
     let mut findings = LENGTH.check(read.length, written);
     let keywords: [(_, fn(&Assertions) -> Option<&str>, _); 2] = [
@@ -138,7 +146,7 @@ fn strings(read: &Assertions, writer: &Writer, graph: &Graph) -> Findings {
     findings
 }
 
-/// The rules for a pair of keywords such as `minLength` and `maxLength`.
+/// The names of the rules to report for a pair of keywords such as `minLength` and `maxLength`.
 pub struct CountRules {
     pub unit: &'static str,
     /// The rule for an added limit, and the rule for a tightened one.
@@ -153,7 +161,7 @@ const LENGTH: CountRules = CountRules {
 };
 
 impl CountRules {
-    pub fn check(&self, read: Count, written: Count) -> Findings {
+    pub fn check(&self, read: CountRange, written: CountRange) -> Findings {
         let mut findings = Vec::new();
         let unit = self.unit;
         if read.min > written.min {

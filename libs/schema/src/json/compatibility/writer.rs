@@ -1,25 +1,29 @@
-//! What is known about a written value at one point of a comparison.
+//! Describes the values that the writer's schema allows at one place in a record.
+//!
+//! Several subschemas can apply to the same value, through `allOf`, `$ref` or a branch of a union.
+//! [`WriterValues`] collects them, so that a keyword of the reader can follow from any of them. The
+//! comparison splits the writer's unions, and checks each branch separately.
 
-use crate::json::budget::{Budget, Exhausted};
-use crate::json::graph::{ANY, Assertions, Count, Graph, Node, NodeId, Types};
+use crate::json::budget::{Budget, BudgetExhausted};
+use crate::json::graph::{ANY, Assertions, CountRange, Graph, Node, NodeId, TypeSet};
 use std::collections::BTreeSet;
 
 /// The values that have one of `types` and satisfy all nodes in `ids`. Ignoring a keyword of these
 /// nodes only enlarges the set, so it cannot make an incompatible reader look compatible.
 #[derive(Clone, PartialEq, Eq, Hash)]
-pub struct Writer {
-    /// Includes the targets of `$ref` and `allOf`, and always `ANY`.
+pub struct WriterValues {
+    /// The nodes that apply, including the targets of `$ref` and `allOf`, and always `ANY`.
     pub ids: BTreeSet<NodeId>,
-    pub types: Types,
+    pub types: TypeSet,
     /// The `anyOf` (false) and `oneOf` (true) keywords of which a branch is already in `ids`.
     chosen: BTreeSet<(NodeId, bool)>,
 }
 
-impl Writer {
+impl WriterValues {
     pub fn any() -> Self {
         Self {
             ids: BTreeSet::from([ANY]),
-            types: Types::ALL,
+            types: TypeSet::ALL,
             chosen: BTreeSet::new(),
         }
     }
@@ -28,12 +32,13 @@ impl Writer {
         self.ids.len() + self.chosen.len()
     }
 
+    /// Narrows the set to the values that also satisfy the nodes in `more`.
     pub fn and(
         &self,
         graph: &Graph,
         more: &[NodeId],
         budget: &mut Budget,
-    ) -> Result<Self, Exhausted> {
+    ) -> Result<Self, BudgetExhausted> {
         let mut writer = self.clone();
         let mut pending = more.to_vec();
         while let Some(id) = pending.pop() {
@@ -49,14 +54,15 @@ impl Writer {
         Ok(writer)
     }
 
-    pub fn only(&self, types: Types) -> Self {
+    pub fn only(&self, types: TypeSet) -> Self {
         Self {
             types: self.types.intersection(types),
             ..self.clone()
         }
     }
 
-    /// Returns the branches of an open `anyOf` or `oneOf`, and the writer to add each of them to.
+    /// Finds an `anyOf` or `oneOf` that has not been split yet. Returns a copy of the set that
+    /// marks it as split, and its branches, which the caller adds to that copy one at a time.
     pub fn split<'g>(&self, graph: &'g Graph) -> Option<(Self, &'g [NodeId])> {
         let mut unions = self.ids.iter().flat_map(|id| {
             let node = &graph.nodes[*id];
@@ -78,9 +84,9 @@ impl Writer {
     }
 
     /// Returns the tightest of the nodes' limits.
-    pub fn count(&self, graph: &Graph, limit: impl Fn(&Assertions) -> Count) -> Count {
+    pub fn count(&self, graph: &Graph, limit: impl Fn(&Assertions) -> CountRange) -> CountRange {
         let counts = self.nodes(graph).map(|node| limit(&node.assertions));
-        counts.fold(Count::default(), |a, b| Count {
+        counts.fold(CountRange::default(), |a, b| CountRange {
             min: a.min.max(b.min),
             max: a.max.min(b.max),
         })

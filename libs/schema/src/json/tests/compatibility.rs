@@ -1,3 +1,5 @@
+//! Tests of the JSON Schema compatibility rules. Most cases are in `compatibility.txt`.
+
 use super::{DRAFT_4, DRAFT_2020, JsonSchema, parse, parse_with, rules};
 
 fn expand(members: &str) -> JsonSchema {

@@ -1,3 +1,5 @@
+//! Tests that hostile JSON Schemas and records cannot use unbounded time or stack.
+
 use super::{DRAFT_4, DRAFT_2019, DRAFT_2020, JsonSchema, assert_rejected, json, parse, rules};
 
 fn on_small_stack(test: impl FnOnce() + Send + 'static) {

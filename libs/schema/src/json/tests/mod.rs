@@ -1,3 +1,5 @@
+//! Helpers that build the schemas for the JSON Schema tests.
+
 #![allow(clippy::unwrap_used)]
 
 mod compatibility;

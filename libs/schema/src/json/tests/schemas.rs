@@ -1,3 +1,5 @@
+//! Tests of parsing JSON Schemas, resolving their references and validating records.
+
 use super::{DRAFT_4, DRAFT_2019, DRAFT_2020, assert_rejected, json, parse, parse_with};
 
 #[test]

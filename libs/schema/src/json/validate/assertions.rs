@@ -1,8 +1,11 @@
-//! Checks the keywords that have no subschema.
+//! Checks a value against the keywords that have no subschema, such as `type` and `required`.
+//!
+//! `type`, `enum` and `const` apply to every value. The other keywords apply only to values of
+//! their own type: `minLength`, for example, accepts any number.
 
 use super::Failure;
 use crate::json::budget::Budget;
-use crate::json::graph::{Assertions, Count, Graph, Node, Types};
+use crate::json::graph::{Assertions, CountRange, Graph, Node, TypeSet};
 use crate::json::number::is_multiple;
 use crate::json::text::identity;
 use serde_json::{Map, Number, Value};
@@ -15,8 +18,8 @@ pub fn check(
     budget: &mut Budget,
 ) -> Result<(), Failure> {
     let own = &node.assertions;
-    let actual = Types::of(value);
-    if own.types == Types::NONE {
+    let actual = TypeSet::of(value);
+    if own.types == TypeSet::NONE {
         return Err(Failure::new("the schema allows no value here"));
     }
     if !own.types.overlaps(actual) {
@@ -69,7 +72,7 @@ fn charged_identity(value: &Value, budget: &mut Budget) -> Result<String, Failur
     Ok(text)
 }
 
-pub fn check_count(allowed: Count, actual: usize, what: &str) -> Result<(), Failure> {
+pub fn check_count(allowed: CountRange, actual: usize, what: &str) -> Result<(), Failure> {
     let (relation, limit) = match actual {
         _ if actual < allowed.min => ("least", allowed.min),
         _ if actual > allowed.max => ("most", allowed.max),

@@ -1,8 +1,13 @@
-//! Validates a value against a node of the graph.
+//! Validates a JSON value against a compiled schema.
+//!
+//! Each node checks its own assertions, then the subschemas that apply to the same value, such as
+//! `allOf`, and then the value's properties or items. That order tells `unevaluatedProperties` and
+//! `unevaluatedItems` which members remain. Running out of budget ends the whole validation, so
+//! that `not` cannot mistake it for a mismatch.
 
 mod assertions;
 
-use super::budget::{Budget, Exhausted};
+use super::budget::{Budget, BudgetExhausted};
 use super::graph::{Graph, Node, NodeId};
 use serde_json::{Map, Value};
 use std::collections::{BTreeSet, HashMap};
@@ -16,7 +21,7 @@ pub fn violation(
     id: NodeId,
     value: &Value,
     budget: &mut Budget,
-) -> Result<Option<Violation>, Exhausted> {
+) -> Result<Option<Violation>, BudgetExhausted> {
     let mut validation = Validation {
         graph,
         budget,
@@ -25,10 +30,11 @@ pub fn violation(
     match validation.check(id, value) {
         Ok(_) => Ok(None),
         Err(Failure::Invalid(violation)) => Ok(Some(*violation)),
-        Err(Failure::Exhausted) => Err(Exhausted),
+        Err(Failure::BudgetExhausted) => Err(BudgetExhausted),
     }
 }
 
+/// The place and the reason of a mismatch, displayed as in `$.id: the property is required`.
 #[derive(Clone)]
 pub struct Violation {
     /// The steps from the invalid value up to the root, such as `.id` and `[2]`.
@@ -46,12 +52,12 @@ impl fmt::Display for Violation {
 #[derive(Clone)]
 enum Failure {
     Invalid(Box<Violation>),
-    Exhausted,
+    BudgetExhausted,
 }
 
-impl From<Exhausted> for Failure {
-    fn from(_: Exhausted) -> Self {
-        Failure::Exhausted
+impl From<BudgetExhausted> for Failure {
+    fn from(_: BudgetExhausted) -> Self {
+        Failure::BudgetExhausted
     }
 }
 
@@ -114,13 +120,13 @@ impl Validation<'_> {
         outcome
     }
 
-    /// Like `check`, where a mismatch need not be an error.
-    fn attempt(&mut self, id: NodeId, value: &Value) -> Result<Outcome, Exhausted> {
+    /// Like `check`, but separates an exhausted budget from a mismatch, which the caller may allow.
+    fn attempt(&mut self, id: NodeId, value: &Value) -> Result<Outcome, BudgetExhausted> {
         let outcome = self.check(id, value);
         match &outcome {
             Ok(evaluated) => self.budget.spend(evaluated.len())?,
             Err(Failure::Invalid(violation)) => self.budget.spend(violation.path.len())?,
-            Err(Failure::Exhausted) => return Err(Exhausted),
+            Err(Failure::BudgetExhausted) => return Err(BudgetExhausted),
         }
         Ok(outcome)
     }

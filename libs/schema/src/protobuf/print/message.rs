@@ -6,7 +6,7 @@
 
 use super::{Printer, bracketed, range};
 use crate::Error;
-use crate::protobuf::descriptor::Element;
+use crate::protobuf::descriptor::DescriptorView;
 use crate::protobuf::options;
 use prost_reflect::prost_types::field_descriptor_proto::{Label, Type};
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -16,12 +16,12 @@ pub struct Scope<'a> {
     /// The full name, with a leading dot.
     name: String,
     /// `None` marks the index of an implicit type.
-    slots: VecDeque<Option<Element<'a>>>,
-    implicit: HashMap<&'a str, Element<'a>>,
+    slots: VecDeque<Option<DescriptorView<'a>>>,
+    implicit: HashMap<&'a str, DescriptorView<'a>>,
 }
 
 impl<'a> Scope<'a> {
-    pub fn new(name: String, parent: Element<'a>, list: &str) -> Result<Self, Error> {
+    pub fn new(name: String, parent: DescriptorView<'a>, list: &str) -> Result<Self, Error> {
         let mut scope = Scope {
             name,
             slots: VecDeque::new(),
@@ -41,7 +41,7 @@ impl<'a> Scope<'a> {
     }
 
     /// Returns the name of a field's type, relative to this scope.
-    fn local_type(&self, field: Element<'a>) -> Option<&'a str> {
+    fn local_type(&self, field: DescriptorView<'a>) -> Option<&'a str> {
         let name = field.text("type_name")?;
         match name.strip_prefix(self.name.as_str()) {
             Some(rest) if name.starts_with('.') => rest.strip_prefix('.'),
@@ -49,7 +49,7 @@ impl<'a> Scope<'a> {
         }
     }
 
-    fn defines_type(&self, field: Element<'a>) -> bool {
+    fn defines_type(&self, field: DescriptorView<'a>) -> bool {
         let name = self.local_type(field);
         name.is_some_and(|name| self.implicit.contains_key(name))
     }
@@ -59,7 +59,7 @@ impl Printer<'_> {
     /// Prints the extensions, remaining messages and enums of a file or a message.
     pub(super) fn definitions<'a>(
         &mut self,
-        parent: Element<'a>,
+        parent: DescriptorView<'a>,
         scope: &mut Scope<'a>,
     ) -> Result<(), Error> {
         let mut extensions = parent.children("extension");
@@ -67,7 +67,7 @@ impl Printer<'_> {
             (e.text("extendee"), e.number("number"))
         });
         // A group may have to be printed between two messages.
-        let same_block = |a: &Element, b: &Element| {
+        let same_block = |a: &DescriptorView, b: &DescriptorView| {
             a.text("extendee") == b.text("extendee") && !is_group(*a) && !is_group(*b)
         };
         for block in extensions.chunk_by(same_block) {
@@ -94,7 +94,7 @@ impl Printer<'_> {
     /// Prints the messages that precede the implicit types of `fields`.
     fn messages_before<'a>(
         &mut self,
-        fields: &[Element<'a>],
+        fields: &[DescriptorView<'a>],
         scope: &mut Scope<'a>,
     ) -> Result<(), Error> {
         for field in fields {
@@ -107,11 +107,11 @@ impl Printer<'_> {
         Ok(())
     }
 
-    fn message(&mut self, message: Element, parent: &str) -> Result<(), Error> {
+    fn message(&mut self, message: DescriptorView, parent: &str) -> Result<(), Error> {
         self.block(&format!("message {}", message.name()?), message, parent)
     }
 
-    fn block(&mut self, header: &str, message: Element, parent: &str) -> Result<(), Error> {
+    fn block(&mut self, header: &str, message: DescriptorView, parent: &str) -> Result<(), Error> {
         let name = format!("{parent}.{}", message.name()?);
         crate::protobuf::limits::check_name(0, &name[1..])?;
         let mut scope = Scope::new(name, message, "nested_type")?;
@@ -130,11 +130,15 @@ impl Printer<'_> {
         Ok(())
     }
 
-    fn fields<'a>(&mut self, message: Element<'a>, scope: &mut Scope<'a>) -> Result<(), Error> {
+    fn fields<'a>(
+        &mut self,
+        message: DescriptorView<'a>,
+        scope: &mut Scope<'a>,
+    ) -> Result<(), Error> {
         let mut fields = message.children("field");
         self.sort(&mut fields, |field| field.number("number"));
         let oneofs = message.children("oneof_decl");
-        let mut members: HashMap<i32, Vec<Element>> = HashMap::new();
+        let mut members: HashMap<i32, Vec<DescriptorView>> = HashMap::new();
         for field in &fields {
             if let Some(index) = oneof_index(*field) {
                 members.entry(index).or_default().push(*field);
@@ -167,7 +171,7 @@ impl Printer<'_> {
 
     fn field<'a>(
         &mut self,
-        field: Element<'a>,
+        field: DescriptorView<'a>,
         scope: &mut Scope<'a>,
         in_oneof: bool,
     ) -> Result<(), Error> {
@@ -182,7 +186,7 @@ impl Printer<'_> {
             _ => "",
         };
         let local_type = scope.local_type(field).unwrap_or_default();
-        let is_implicit = |message: &Element| message.is_map_entry() || is_group(field);
+        let is_implicit = |message: &DescriptorView| message.is_map_entry() || is_group(field);
         let implicit = scope.implicit.get(local_type).copied().filter(is_implicit);
         let Some(implicit) = implicit else {
             self.line(&format!("{label}{} {name} {tail};", type_name(field)?));
@@ -207,17 +211,17 @@ impl Printer<'_> {
     }
 }
 
-fn is_group(field: Element) -> bool {
+fn is_group(field: DescriptorView) -> bool {
     field.number("type") == Some(Type::Group as i32)
 }
 
 /// Ignores the oneof that the compiler generates for an optional proto3 field.
-fn oneof_index(field: Element) -> Option<i32> {
+fn oneof_index(field: DescriptorView) -> Option<i32> {
     let index = field.number("oneof_index");
     index.filter(|_| !field.flag("proto3_optional"))
 }
 
-fn type_name(field: Element) -> Result<String, Error> {
+fn type_name(field: DescriptorView) -> Result<String, Error> {
     match field.number("type").and_then(|t| Type::try_from(t).ok()) {
         None | Some(Type::Message | Type::Enum) => Ok(field.identifier("type_name")?.to_owned()),
         Some(Type::Group) => Err(Error(format!(

@@ -1,27 +1,37 @@
 //! Prints a file descriptor as `.proto` source.
+//!
+//! The output is a schema's canonical or normalized text, so it has a fixed layout and no comments.
+//! The input may be a client's unvalidated descriptor, so names are checked before they are
+//! printed. `message.rs` prints messages and fields, and this file the rest.
 
 mod message;
 
-use super::descriptor::{self, Element};
+use super::descriptor::{self, DescriptorView};
 use super::options::{self, quote};
 use crate::{Error, MAX_DEPENDENCY_BYTES};
 use message::Scope;
 use prost_reflect::{DescriptorPool, DynamicMessage, FileDescriptor, Value};
 
+/// The order in which imports, fields, enums and reservations are printed: as declared for the
+/// canonical text, or sorted for the normalized text.
 #[derive(Clone, Copy, PartialEq)]
-pub enum Order {
+pub enum PrintOrder {
     Declared,
     Sorted,
 }
 
-pub fn linked(file: &FileDescriptor, order: Order) -> Result<String, Error> {
+pub fn linked(file: &FileDescriptor, order: PrintOrder) -> Result<String, Error> {
     let message = descriptor::decode(&file.encode_to_vec())?;
     source(&message, file.parent_pool(), order)
 }
 
 /// Prints a `FileDescriptorProto`, with the options that `pool` defines.
-pub fn source(file: &DynamicMessage, pool: &DescriptorPool, order: Order) -> Result<String, Error> {
-    let file = Element(file);
+pub fn source(
+    file: &DynamicMessage,
+    pool: &DescriptorPool,
+    order: PrintOrder,
+) -> Result<String, Error> {
+    let file = DescriptorView(file);
     let syntax = match file.text("syntax") {
         None | Some("" | "proto2") => "proto2",
         Some("proto3") => "proto3",
@@ -44,7 +54,7 @@ pub fn source(file: &DynamicMessage, pool: &DescriptorPool, order: Order) -> Res
 
 struct Printer<'a> {
     pool: &'a DescriptorPool,
-    order: Order,
+    order: PrintOrder,
     syntax: &'static str,
     depth: usize,
     text: String,
@@ -82,24 +92,24 @@ impl Printer<'_> {
     }
 
     fn sort<T, K: Ord>(&self, items: &mut [T], key: impl FnMut(&T) -> K) {
-        if self.order == Order::Sorted {
+        if self.order == PrintOrder::Sorted {
             items.sort_by_cached_key(key);
         }
     }
 
-    fn option_statements(&self, element: Element) -> Result<Vec<String>, Error> {
+    fn option_statements(&self, element: DescriptorView) -> Result<Vec<String>, Error> {
         let options = options::of(element, self.pool)?.into_iter();
         Ok(options.map(|option| format!("option {option};")).collect())
     }
 
-    fn options(&mut self, element: Element) -> Result<(), Error> {
+    fn options(&mut self, element: DescriptorView) -> Result<(), Error> {
         for statement in self.option_statements(element)? {
             self.line(&statement);
         }
         Ok(())
     }
 
-    fn file(&mut self, file: Element) -> Result<(), Error> {
+    fn file(&mut self, file: DescriptorView) -> Result<(), Error> {
         self.line(&format!("syntax = \"{}\";", self.syntax));
         let mut scope_name = String::new();
         if file.text("package").is_some_and(|name| !name.is_empty()) {
@@ -117,7 +127,7 @@ impl Printer<'_> {
         Ok(())
     }
 
-    fn imports(&mut self, file: Element) {
+    fn imports(&mut self, file: DescriptorView) {
         let paths = file.values("dependency").iter().filter_map(Value::as_str);
         let mut imports: Vec<_> = paths.map(|path| (path, "")).collect();
         for (list, modifier) in [
@@ -135,7 +145,7 @@ impl Printer<'_> {
         self.paragraph(&imports.into_iter().map(line).collect::<Vec<_>>());
     }
 
-    fn enumeration(&mut self, enumeration: Element) -> Result<(), Error> {
+    fn enumeration(&mut self, enumeration: DescriptorView) -> Result<(), Error> {
         self.open(&format!("enum {}", enumeration.name()?))?;
         self.options(enumeration)?;
         self.reserved(enumeration, 0);
@@ -153,8 +163,9 @@ impl Printer<'_> {
         Ok(())
     }
 
-    /// `end_offset` is 1 for messages, whose ranges exclude their end, and 0 for enums.
-    fn reserved(&mut self, element: Element, end_offset: i32) {
+    /// Prints the reserved numbers and names. `end_offset` is 1 for messages, whose ranges exclude
+    /// their end, and 0 for enums.
+    fn reserved(&mut self, element: DescriptorView, end_offset: i32) {
         let mut ranges = element.children("reserved_range");
         self.sort(&mut ranges, |range| range.number("start"));
         let ranges = ranges.iter().map(|item| range(*item, end_offset)).collect();
@@ -168,7 +179,7 @@ impl Printer<'_> {
         }
     }
 
-    fn service(&mut self, service: Element) -> Result<(), Error> {
+    fn service(&mut self, service: DescriptorView) -> Result<(), Error> {
         self.open(&format!("service {}", service.name()?))?;
         self.options(service)?;
         for method in service.children("method") {
@@ -201,7 +212,7 @@ fn bracketed(options: &[String]) -> String {
     }
 }
 
-fn range(range: Element, end_offset: i32) -> String {
+fn range(range: DescriptorView, end_offset: i32) -> String {
     const MAX_FIELD_NUMBER: i32 = (1 << 29) - 1;
     let first = range.number("start").unwrap_or(0);
     let last = range.number("end").unwrap_or(0).saturating_sub(end_offset);

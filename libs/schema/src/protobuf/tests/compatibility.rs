@@ -1,3 +1,5 @@
+//! Tests of the Protobuf compatibility rules, as tables of writers and readers.
+
 use super::{ProtobufSchema, dependency, parse, proto3};
 
 /// Each line is `writer | reader | violated rules`.

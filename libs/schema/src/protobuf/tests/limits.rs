@@ -1,3 +1,5 @@
+//! Tests that hostile Protobuf schemas and records are rejected within bounds.
+
 use super::{ProtobufSchema, assert_rejected, dependency, parse, proto3};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use proptest::prelude::*;

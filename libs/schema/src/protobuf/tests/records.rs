@@ -1,3 +1,5 @@
+//! Tests of message indexes, and of the conversion between Protobuf payloads and JSON.
+
 use super::{parse, proto3};
 
 const ORDER: &str = "

@@ -1,3 +1,5 @@
+//! Tests of compiling `.proto` source and descriptors, and of the text that is printed from them.
+
 use super::{ProtobufSchema, assert_rejected, dependency, parse, proto3};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use expect_test::expect_file;
