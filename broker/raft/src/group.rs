@@ -1,47 +1,24 @@
-//! One replica of a raft group: its state, ticks, elections and leadership changes. Processing of
-//! raft's `Ready` is in [`super::ready`].
+//! One replica of a raft group. [`RaftGroup`] handles each event by calling its parts in the right
+//! order. The parts own the state, and the crate's documentation lists them.
 
-use std::collections::VecDeque;
 use std::sync::Arc;
 
-use raft::eraftpb::{Entry, HardState, Message, MessageType};
-use raft::{GetEntriesContext, ProgressState, RawNode, SnapshotStatus, StateRole};
+use raft::eraftpb::{ConfChangeV2, ConfState, EntryType, Message, Snapshot, SnapshotMetadata};
+use raft::{GetEntriesContext, StateRole};
 
-use super::guard::{GuardedLog, OpenError};
-use super::heartbeat_responses::SlowWriteState;
-use super::logger;
-use super::membership::PendingChange;
-use super::proposal::Proposal;
-use super::quiescence::Quiescence;
+use super::batch::LogBatch;
+use super::election::{ElectionTimer, awaits_votes, may_campaign};
+use super::membership::{Membership, MembershipChangeError};
+use super::message::{Inbox, is_acceptable};
+use super::node::{Node, ReplicaFault};
+use super::proposal::Proposals;
+use super::quiescence;
 use super::read_index::ReadIndexWaiters;
-use super::ready::UnsyncedReady;
-use super::reply::RaftError;
-use super::settings::RaftSettings;
-use super::status::{PeerProgress, RaftRole, RaftStatus};
-use super::waiters::Waiters;
+use super::ready::WritePipeline;
+use super::reply::{RaftError, Reply};
+use super::status::RaftStatus;
 use super::worker::GroupConfig;
-use millrace_common::ports::{GroupId, GroupLog, PeerId, StateMachine, Transport};
-
-/// While a replica is waiting for votes, only one tick in this many counts. The election is still
-/// retried eventually if the votes were lost.
-const VOTE_WAIT_TICK_DIVISOR: u32 = 4;
-
-/// An error after which this replica can no longer be trusted and must go offline.
-pub(super) struct ReplicaFault(pub(super) Arc<str>);
-
-impl ReplicaFault {
-    pub(super) fn new(reason: impl Into<Arc<str>>) -> Self {
-        ReplicaFault(reason.into())
-    }
-}
-
-/// The role, term and leader of a replica, as last observed.
-#[derive(Clone, Copy, PartialEq, Eq)]
-struct LeadershipState {
-    state: StateRole,
-    term: u64,
-    leader: PeerId,
-}
+use millrace_common::ports::{Ack, GroupLog, PeerId, StateMachine, Transport};
 
 /// How often a group is ticked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -54,220 +31,101 @@ pub(super) enum TickMode {
 
 /// The local replica of one raft group.
 pub(super) struct RaftGroup<L: GroupLog, S: StateMachine> {
-    pub(super) id: GroupId,
-    /// Distinguishes the groups that this worker has held under the same ID, so that a late write
-    /// completion does not reach a newer one.
-    pub(super) incarnation: u64,
-    pub(super) node: RawNode<GuardedLog<L>>,
+    pub(super) node: Node<L>,
     pub(super) machine: S,
-    pub(super) waiters: Waiters<S::Output, S::Rejection>,
-    pub(super) read_index_waiters: ReadIndexWaiters<S::Rejection>,
-    /// The prepared entry that further commands may still be merged into.
-    pub(super) proposal: Option<Proposal<S::Output, S::Rejection>>,
-    pub(super) pending_change: Option<PendingChange>,
-    /// Index of the last membership change that raft's membership already includes. Only later
-    /// changes are applied.
-    pub(super) membership_index: u64,
-    /// No entry after this index changes the membership.
-    pub(super) last_change_index: u64,
-    /// Leader only: a replica that has persisted this entry has also persisted the fact that the
-    /// current membership is committed.
-    pub(super) membership_confirm_index: u64,
-    /// Readies whose writes are not yet durable, oldest first, at most one per batch.
-    pub(super) unsynced: VecDeque<UnsyncedReady>,
-    /// A second snapshot is held here until the first is durable and restored, because raft would
-    /// otherwise confuse the two.
-    pub(super) held_snapshot: Option<Message>,
-    /// The leader's request to take over is held here until a committed membership change is
-    /// applied, such as the removal of that leader. Raft would drop the request, and the group
-    /// would have no leader for an election timeout.
-    pub(super) held_timeout_now: Option<Message>,
-    /// The newest hard state that raft has emitted. The next two fields are the newest hard state
-    /// included in a write and the term of the newest durable one.
-    pub(super) hard_state: HardState,
-    pub(super) written_hard_state: HardState,
-    pub(super) durable_term: u64,
-    pub(super) fault: Option<Arc<str>>,
-    /// Whether the group is queued for `Worker::run_ready`.
-    pub(super) is_dirty: bool,
-    /// The tick mode under which the worker currently schedules this group.
-    pub(super) tick_mode: TickMode,
-    pub(super) quiescence: Quiescence,
-    leadership: Option<LeadershipState>,
-    seed: u64,
-    leadership_changes: u64,
-    pub(super) max_waiters: usize,
-    pub(super) quiesce_after_ticks: u32,
-    pub(super) slow_write: SlowWriteState,
-    /// Number of ticks spent waiting for votes.
-    vote_wait_ticks: u32,
-    /// The batch token and index of this group's latest write.
-    pub(super) batch_position: Option<(u64, usize)>,
+    election: ElectionTimer,
+    proposals: Proposals<S>,
+    reads: ReadIndexWaiters<S::Rejection>,
+    membership: Membership,
+    inbox: Inbox,
+    writes: WritePipeline,
+    fault: Option<Arc<str>>,
 }
 
 impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
-    pub(super) fn open(
-        config: &GroupConfig,
-        incarnation: u64,
-        settings: &RaftSettings,
-        log: L,
-        machine: S,
-    ) -> Result<Self, OpenError> {
-        if config.peer == 0 {
-            return Err(OpenError::InvalidPeerId);
-        }
-        let log = GuardedLog::open(log, config.applied, config.membership_index)?;
-        let node = RawNode::new(
-            &settings.raft_config(config.peer, config.applied),
-            log,
-            &logger::for_group(config.group),
-        )?;
-        let hard_state = node.raft.hard_state();
-        let last_change_index = node.raft.raft_log.last_index();
-        Ok(RaftGroup {
-            id: config.group,
-            incarnation,
+    pub(super) fn new(node: Node<L>, machine: S, config: &GroupConfig, max_waiters: usize) -> Self {
+        RaftGroup {
             machine,
-            waiters: Waiters::new(),
-            read_index_waiters: ReadIndexWaiters::new(),
-            proposal: None,
-            pending_change: None,
-            membership_index: config.membership_index,
-            last_change_index,
-            membership_confirm_index: 0,
-            unsynced: VecDeque::new(),
-            held_snapshot: None,
-            held_timeout_now: None,
-            // The log does not report how much of the commit index is durable, so assume none.
-            written_hard_state: HardState {
-                commit: 0,
-                ..hard_state.clone()
-            },
-            durable_term: hard_state.term,
-            hard_state,
+            election: ElectionTimer::new(config.seed),
+            proposals: Proposals::new(max_waiters),
+            reads: ReadIndexWaiters::new(max_waiters),
+            membership: Membership::new(config.membership_index),
+            inbox: Inbox::default(),
+            writes: WritePipeline::new(&node),
             fault: None,
-            is_dirty: false,
-            tick_mode: TickMode::Disabled,
-            quiescence: Quiescence::default(),
-            leadership: None,
-            seed: config.seed,
-            leadership_changes: 0,
-            max_waiters: settings.max_waiters,
-            quiesce_after_ticks: settings.quiesce_after_ticks,
-            slow_write: SlowWriteState::default(),
-            vote_wait_ticks: 0,
-            batch_position: None,
             node,
-        })
+        }
     }
 
-    pub(super) fn is_leader(&self) -> bool {
-        self.node.raft.state == StateRole::Leader
+    /// Returns the reason if the replica is offline.
+    pub(super) fn fault(&self) -> Option<&Arc<str>> {
+        self.fault.as_ref()
     }
 
-    pub(super) fn peer(&self) -> PeerId {
-        self.node.raft.id
+    pub(super) fn status(&self) -> RaftStatus {
+        RaftStatus::new(&self.node, &self.membership, self.fault())
     }
 
-    pub(super) fn is_voter(&self) -> bool {
-        self.node.raft.prs().conf().voters().contains(self.peer())
+    /// Returns whether [`RaftGroup::advance`] has work to do.
+    pub(super) fn can_advance(&self) -> bool {
+        self.proposals.has_prepared() || self.node.has_ready()
     }
 
-    /// Returns whether this replica's own vote wins an election. This includes a joint membership
-    /// with the same sole voter on both sides.
-    pub(super) fn is_sole_voter(&self) -> bool {
-        let voters = self.node.raft.prs().conf().voters().ids();
-        self.is_voter() && voters.iter().all(|voter| voter == self.peer())
-    }
-
-    /// Returns whether a snapshot has been received but not yet restored.
-    pub(super) fn awaits_snapshot(&self) -> bool {
-        self.node.snap().is_some() || self.unsynced.iter().any(|ready| ready.snapshot.is_some())
+    fn has_nothing_pending(&self) -> bool {
+        self.fault.is_none()
+            && !self.proposals.has_prepared()
+            && !self.membership.is_changing()
+            && !self.inbox.holds_snapshot()
+            && self.writes.is_empty()
     }
 
     /// Returns whether all requested work is complete and durable, with no write in flight.
     pub(super) fn is_idle(&self) -> bool {
         let log = &self.node.raft.raft_log;
-        let nothing_pending = self.fault.is_none()
-            && self.proposal.is_none()
-            && self.pending_change.is_none()
-            && self.held_snapshot.is_none()
-            && self.unsynced.is_empty();
-        nothing_pending
+        self.has_nothing_pending()
             && !self.node.has_ready()
             && log.persisted == log.last_index()
             && log.applied == log.committed
     }
 
-    /// Returns whether it is safe to campaign. The `raft` crate panics in two cases: when a
-    /// snapshot is staged but not restored (its scan for membership changes starts before the first
-    /// log index), and when a sole voter wins immediately while it has entries that are not
-    /// durable.
-    pub(super) fn may_campaign(&self) -> bool {
-        let log = &self.node.raft.raft_log;
-        let is_durable = self.unsynced.is_empty() && log.persisted == log.last_index();
-        !self.awaits_snapshot() && (is_durable || !self.is_sole_voter())
-    }
-
-    /// Returns whether this replica leads a group with no other replicas, so that no peer is
-    /// waiting for its messages.
-    pub(super) fn is_sole_replica_leader(&self) -> bool {
-        self.is_leader() && self.node.raft.prs().iter().len() == 1
-    }
-
     /// Returns whether the only pending work is an entry that more commands could be merged into,
     /// while a write completion is already due that will wake the group again.
     pub(super) fn can_batch_more(&self) -> bool {
-        self.proposal.is_some() && !self.unsynced.is_empty() && !self.node.has_ready()
+        self.proposals.has_prepared() && !self.writes.is_empty() && !self.node.has_ready()
     }
 
     /// Returns how often this group must be ticked. A leader with no other replicas needs no ticks:
     /// it sends no heartbeats, cannot lose its quorum, and faces no elections.
     pub(super) fn required_tick_mode(&self) -> TickMode {
-        if self.fault.is_some() || self.is_sole_replica_leader() {
+        if self.fault.is_some() || self.node.is_sole_replica_leader() {
             TickMode::Disabled
-        } else if self.quiescence.is_quiesced {
+        } else if self.node.quiescence.is_quiesced() {
             TickMode::Quiesced
         } else {
             TickMode::Active
         }
     }
 
-    /// Fails if the log has recorded a fault. Must be called after every call into raft, before the
-    /// result is used.
-    pub(super) fn check_log(&self) -> Result<(), ReplicaFault> {
-        match self.node.store().is_healthy() {
-            true => Ok(()),
-            false => Err(ReplicaFault::new(
-                self.node.store().fault().unwrap_or_else(|| "log".into()),
-            )),
-        }
-    }
-
     pub(super) fn tick(&mut self, transport: &mut impl Transport) -> Result<(), ReplicaFault> {
-        self.tick_slow_write(transport);
-        if !self.is_leader() && !self.may_campaign() {
+        self.writes.tick(&self.node, transport);
+        if !self.election.admit_tick(&self.node, &self.writes) {
             return Ok(());
-        }
-        if self.awaits_votes() {
-            self.vote_wait_ticks += 1;
-            if !self.vote_wait_ticks.is_multiple_of(VOTE_WAIT_TICK_DIVISOR) {
-                return Ok(());
-            }
         }
         self.node.tick();
         self.check_state_change()?;
-        self.propose_confirmation()?;
-        self.tick_quiescence(transport);
+        self.membership.propose_confirmation(&mut self.node)?;
+        let has_waiters = self.proposals.waiters.len() + self.reads.len() > 0;
+        let is_busy = has_waiters || !self.has_nothing_pending();
+        quiescence::tick(&mut self.node, is_busy, transport);
         Ok(())
     }
 
     /// Makes a sole voter the leader as soon as it has applied all committed entries, without
     /// waiting for an election timeout.
     pub(super) fn campaign_if_sole_voter(&mut self) -> Result<(), ReplicaFault> {
-        if !self.is_leader()
-            && self.is_sole_voter()
-            && self.may_campaign()
+        if !self.node.is_leader()
+            && self.node.is_sole_voter()
+            && may_campaign(&self.node, &self.writes)
             && !self.node.has_ready()
         {
             self.campaign()?;
@@ -285,161 +143,243 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         self.check_state_change()
     }
 
-    /// Returns whether this replica's vote, or the other voters' votes, may still be waiting for a
-    /// sync. An election takes two consecutive syncs. Starting a new one would discard those votes,
-    /// and with slow disks no leader would ever be elected.
-    fn awaits_votes(&self) -> bool {
-        let raft = &self.node.raft;
-        let has_no_rejection = || raft.prs().tally_votes().1 == 0;
-        match raft.state {
-            StateRole::Leader => false,
-            _ if self.durable_term < raft.term => true,
-            state => state == StateRole::Candidate && has_no_rejection(),
-        }
-    }
-
     pub(super) fn campaign(&mut self) -> Result<(), ReplicaFault> {
-        if self.may_campaign() && self.is_voter() && !self.awaits_votes() {
+        if may_campaign(&self.node, &self.writes)
+            && self.node.is_voter()
+            && !awaits_votes(&self.node, &self.writes)
+        {
             // `campaign` can only fail with proposal errors, which do not apply here.
             let _ = self.node.campaign();
         }
         self.check_state_change()
     }
 
-    pub(super) fn may_propose<R>(&self) -> Result<(), RaftError<R>> {
-        if !self.is_leader() {
-            let leader = self.node.raft.leader_id;
-            return Err(RaftError::NotLeader { leader });
+    pub(super) fn command(
+        &mut self,
+        command: S::Command,
+        ack: Ack,
+        reply: Reply<S::Output, S::Rejection>,
+    ) -> Result<(), ReplicaFault> {
+        self.proposals
+            .command(&mut self.node, &mut self.machine, command, ack, reply)
+    }
+
+    /// Must be called before any event other than a command. See [`Proposals::propose_prepared`].
+    pub(super) fn propose_prepared(&mut self) -> Result<(), ReplicaFault> {
+        self.proposals
+            .propose_prepared(&mut self.node, &mut self.machine)
+    }
+
+    pub(super) fn lower_required_voters(&mut self, voters: usize) {
+        self.proposals.waiters.lower_required_voters(voters);
+        self.proposals.waiters.complete(&self.node);
+    }
+
+    pub(super) fn change_membership(
+        &mut self,
+        change: &ConfChangeV2,
+        reply: Reply<ConfState, MembershipChangeError>,
+    ) -> Result<(), ReplicaFault> {
+        self.membership
+            .propose_change(&mut self.node, change, reply)
+    }
+
+    pub(super) fn confirm_leadership(
+        &mut self,
+        reply: Reply<(), S::Rejection>,
+    ) -> Result<(), ReplicaFault> {
+        self.node.quiescence.wake();
+        self.reads.wait(&self.node, reply);
+        self.start_read_index()
+    }
+
+    fn start_read_index(&mut self) -> Result<(), ReplicaFault> {
+        if self.reads.start_round(&mut self.node)? {
+            self.check_state_change()?;
         }
-        match self.node.raft.lead_transferee {
-            Some(to) => Err(RaftError::Transferring { to }),
+        Ok(())
+    }
+
+    /// Handles a message from a peer. Returns whether it was accepted.
+    pub(super) fn message(
+        &mut self,
+        mut message: Message,
+        transport: &impl Transport,
+    ) -> Result<bool, ReplicaFault> {
+        if !is_acceptable(&self.node, &self.writes, &message) {
+            return Ok(false);
+        }
+        let is_quiesce_request = quiescence::take_marker(&mut message);
+        if !is_quiesce_request && !quiescence::is_idle_response(&self.node, &message) {
+            self.node.quiescence.wake();
+        }
+        let leader = message.from;
+        let Some(message) = self.inbox.admit(&self.node, &self.writes, message)? else {
+            return Ok(true);
+        };
+        // `step` only fails for proposals and for responses from non-members.
+        let _ = self.node.step(message);
+        self.check_state_change()?;
+        self.proposals.waiters.complete(&self.node);
+        if is_quiesce_request && !self.writes.awaits_snapshot(&self.node) {
+            quiescence::quiesce_follower(&mut self.node, leader, transport);
+        }
+        Ok(true)
+    }
+
+    /// Handles one ready, if there is one.
+    pub(super) fn advance(
+        &mut self,
+        transport: &mut impl Transport,
+        batch: &mut LogBatch,
+    ) -> Result<(), ReplicaFault> {
+        self.propose_prepared()?;
+        self.writes
+            .hold_heartbeat_responses(&mut self.node, transport);
+        if !self.node.has_ready() {
+            return self.campaign_if_sole_voter();
+        }
+        let mut ready = self.node.ready();
+        self.node.check_log()?;
+        let committed = ready.take_committed_entries();
+        self.reads.on_read_states(ready.read_states());
+        self.writes
+            .send_and_stage(&mut self.node, ready, transport, batch);
+        self.node.check_log()?;
+
+        for entry in &committed {
+            match entry.get_entry_type() {
+                EntryType::EntryNormal => self.machine.apply(entry).map_err(|fault| {
+                    ReplicaFault::new(format!("cannot apply entry {}: {fault}", entry.index))
+                })?,
+                EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
+                    self.membership.apply_change(&mut self.node, entry)?;
+                }
+            }
+        }
+        if let Some(last) = committed.last() {
+            // Do not use `advance_apply`: it would mark a snapshot as applied before it is
+            // restored.
+            self.node.advance_apply_to(last.index);
+            self.proposals.waiters.complete(&self.node);
+            self.node.step_down_if_removed();
+        }
+        self.check_state_change()?;
+        self.start_read_index()?;
+        self.offer_snapshot()?;
+        if let Some(message) = self.inbox.take_timeout_now() {
+            self.message(message, transport)?;
+        }
+        self.campaign_if_sole_voter()
+    }
+
+    /// Handles the completion of batch `token` and all earlier batches.
+    pub(super) fn persisted(
+        &mut self,
+        token: u64,
+        transport: &mut impl Transport,
+    ) -> Result<(), ReplicaFault> {
+        let before = self.node.raft.raft_log.persisted;
+        while let Some((snapshot, messages)) = self.writes.pop_durable(&mut self.node, token)? {
+            if let Some(snapshot) = &snapshot {
+                self.restore(snapshot)?;
+            }
+            if !messages.is_empty() {
+                transport.send(self.node.group(), messages);
+            }
+        }
+        let persisted = self.node.raft.raft_log.persisted;
+        if persisted != before {
+            self.machine.persisted(persisted);
+        }
+        self.check_state_change()?;
+        self.proposals.waiters.complete(&self.node);
+        self.campaign_if_sole_voter()?;
+        match self.inbox.take_snapshot() {
+            Some(message) => self.message(message, transport).map(|_| ()),
             None => Ok(()),
         }
     }
 
-    /// Proposes an entry and returns its index, or `None` if raft dropped it. Must only be called
-    /// on the leader, because raft would otherwise forward the proposal.
-    pub(super) fn propose(&mut self, entry: Entry) -> Result<Option<u64>, ReplicaFault> {
-        self.wake();
-        // Step a message directly, because `RawNode::propose` takes vectors and would need a copy.
-        let mut message = Message::default();
-        message.set_msg_type(MessageType::MsgPropose);
-        message.from = self.peer();
-        message.set_entries(vec![entry].into());
-        match self.node.step(message) {
-            Ok(()) => {
-                self.check_log()?;
-                Ok(Some(self.node.raft.raft_log.last_index()))
-            }
-            Err(raft::Error::ProposalDropped) => Ok(None),
-            Err(error) => Err(ReplicaFault::new(format!(
-                "cannot propose an entry: {error}"
-            ))),
+    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), ReplicaFault> {
+        let metadata = snapshot.get_metadata();
+        self.machine.restore(snapshot).map_err(|fault| {
+            ReplicaFault::new(format!(
+                "cannot restore snapshot {}: {fault}",
+                metadata.index
+            ))
+        })?;
+        self.membership
+            .store(&mut self.node, metadata.index, metadata.get_conf_state());
+        self.node.advance_apply_to(metadata.index);
+        Ok(())
+    }
+
+    /// Creates a snapshot if raft requested one that the log did not have. Raft retries on the next
+    /// heartbeat response.
+    fn offer_snapshot(&mut self) -> Result<(), ReplicaFault> {
+        let Some(min_index) = self.node.mut_store().take_snapshot_request() else {
+            return Ok(());
+        };
+        let raft = &self.node.raft;
+        let index = raft.raft_log.applied;
+        // While a restarted replica replays its log, its membership is ahead of the applied index.
+        if index < min_index.max(1)
+            || index < self.membership.index()
+            || self.writes.awaits_snapshot(&self.node)
+        {
+            return Ok(());
         }
-    }
-
-    pub(super) fn transfer_leader(&mut self, to: PeerId) -> Result<(), ReplicaFault> {
-        self.node.transfer_leader(to);
-        self.check_state_change()
-    }
-
-    pub(super) fn report_unreachable(&mut self, peer: PeerId) -> Result<(), ReplicaFault> {
-        self.node.report_unreachable(peer);
-        self.check_state_change()
-    }
-
-    pub(super) fn report_snapshot(
-        &mut self,
-        peer: PeerId,
-        status: SnapshotStatus,
-    ) -> Result<(), ReplicaFault> {
-        self.node.report_snapshot(peer, status);
-        self.check_state_change()
+        let term = raft.raft_log.term(index).map_err(|error| {
+            ReplicaFault::new(format!("cannot read the term of entry {index}: {error}"))
+        })?;
+        let mut metadata = SnapshotMetadata {
+            index,
+            term,
+            ..SnapshotMetadata::default()
+        };
+        metadata.set_conf_state(raft.prs().conf().to_conf_state());
+        let mut snapshot = Snapshot::default();
+        snapshot.set_metadata(metadata);
+        snapshot.data = self.machine.snapshot().map_err(|fault| {
+            ReplicaFault::new(format!(
+                "cannot create a snapshot at index {index}: {fault}"
+            ))
+        })?;
+        self.node.check_log()?;
+        self.node.mut_store().log.offer_snapshot(snapshot);
+        Ok(())
     }
 
     /// Checks for log faults and handles leadership changes. Must be called after every call into
     /// raft, before anything else is done with the group.
     pub(super) fn check_state_change(&mut self) -> Result<(), ReplicaFault> {
-        self.check_log()?;
-        let raft = &mut self.node.raft;
-        let leadership = LeadershipState {
-            state: raft.state,
-            term: raft.term,
-            leader: raft.leader_id,
-        };
-        if self.leadership == Some(leadership) {
+        self.node.check_log()?;
+        if !self.election.observe(&mut self.node) {
             return Ok(());
         }
-        let before = self.leadership.replace(leadership);
-        self.leadership_changes += 1;
-        self.quiescence = Quiescence::default();
-        // Raft draws its election timeout from the thread's random generator. Override it with a
-        // seeded value so that simulations are repeatable.
-        let span = raft.election_timeout() as u64;
-        let draw =
-            mix(self.seed ^ mix(self.id.0 ^ mix(raft.id ^ mix(self.leadership_changes)))) % span;
-        raft.set_randomized_election_timeout(raft.election_timeout() + draw as usize);
-
-        let LeadershipState {
-            state,
-            term,
-            leader,
-        } = leadership;
-        let is_leader = state == StateRole::Leader;
-        let is_unchanged = |before: LeadershipState| {
-            (
-                before.state == StateRole::Leader,
-                before.term,
-                before.leader,
-            ) == (is_leader, term, leader)
-        };
-        if before.is_some_and(is_unchanged) {
-            // The role only changed between follower and candidate.
-            return Ok(());
-        }
+        let (term, leader) = (self.node.raft.term, self.node.raft.leader_id);
         // Waiters also fail if this replica is the leader again in a later term, because entries
         // proposed in the earlier term may have been overwritten.
-        self.waiters.fail(|| RaftError::NotLeader { leader });
-        self.read_index_waiters
+        self.proposals
+            .waiters
             .fail(|| RaftError::NotLeader { leader });
-        if let Some(change) = self.pending_change.take() {
-            change.reply.send(Err(RaftError::NotLeader { leader }));
-        }
-        if !is_leader {
+        self.reads.fail(|| RaftError::NotLeader { leader });
+        self.membership.fail(RaftError::NotLeader { leader });
+        if !self.node.is_leader() {
             self.machine.become_follower(term, leader);
             return Ok(());
         }
         let log = &self.node.raft.raft_log;
-        // This is the empty entry that the new leader has just appended.
-        self.membership_confirm_index = log.last_index();
+        self.membership.become_leader(log.last_index());
         let unapplied = log
             .entries(log.applied + 1, None, GetEntriesContext::empty(false))
             .map_err(|error| {
                 ReplicaFault::new(format!("cannot read unapplied entries: {error}"))
             })?;
-        self.check_log()?;
+        self.node.check_log()?;
         self.machine.become_leader(term, &unapplied);
         Ok(())
-    }
-
-    pub(super) fn complete_waiters(&mut self) {
-        let raft = &self.node.raft;
-        self.waiters.on_persisted(raft.raft_log.persisted);
-        if !self.waiters.any_up_to(raft.raft_log.applied) {
-            return;
-        }
-        let matched = || {
-            let voters = raft.prs().conf().voters();
-            let mut matched: Vec<u64> = raft
-                .prs()
-                .iter()
-                .filter(|(peer, _)| voters.contains(**peer))
-                .map(|(_, progress)| progress.matched)
-                .collect();
-            matched.sort_unstable_by(|a, b| b.cmp(a));
-            matched
-        };
-        self.waiters.on_committed(raft.raft_log.applied, matched);
     }
 
     /// Takes the replica offline: all waiters fail, and it sends no more messages.
@@ -447,72 +387,23 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if self.fault.is_some() {
             return;
         }
-        tracing::error!(group = %self.id, fault = %fault.0, "taking replica offline");
-        self.waiters.fail(|| RaftError::Faulty(fault.0.clone()));
-        self.read_index_waiters
+        tracing::error!(group = %self.node.group(), fault = %fault.0, "taking replica offline");
+        self.proposals
+            .waiters
             .fail(|| RaftError::Faulty(fault.0.clone()));
-        if let Some(proposal) = self.proposal.take() {
-            proposal.fail(|| RaftError::Faulty(fault.0.clone()));
-        }
-        if let Some(change) = self.pending_change.take() {
-            change.reply.send(Err(RaftError::Faulty(fault.0.clone())));
-        }
-        self.unsynced.clear();
-        self.held_snapshot = None;
+        self.reads.fail(|| RaftError::Faulty(fault.0.clone()));
+        self.proposals
+            .fail_prepared(|| RaftError::Faulty(fault.0.clone()));
+        self.membership.fail(RaftError::Faulty(fault.0.clone()));
+        self.writes.clear();
+        self.inbox = Inbox::default();
         self.fault = Some(fault.0);
         self.machine.become_follower(self.node.raft.term, 0);
     }
 
-    pub(super) fn status(&self) -> RaftStatus {
-        let raft = &self.node.raft;
-        let role = match (&self.fault, raft.state) {
-            (Some(fault), _) => RaftRole::Offline(fault.clone()),
-            (None, StateRole::Leader) => RaftRole::Leader,
-            (None, StateRole::Follower) => RaftRole::Follower,
-            (None, StateRole::Candidate | StateRole::PreCandidate) => RaftRole::Candidate,
-        };
-        let mut progress: Vec<PeerProgress> = Vec::new();
-        let is_leader = role == RaftRole::Leader;
-        if is_leader {
-            let voters = raft.prs().conf().voters();
-            progress.extend(raft.prs().iter().map(|(peer, progress)| PeerProgress {
-                peer: *peer,
-                is_voter: voters.contains(*peer),
-                matched: progress.matched,
-                is_active: progress.recent_active || *peer == raft.id,
-                awaits_snapshot: progress.state == ProgressState::Snapshot,
-            }));
-            progress.sort_unstable_by_key(|progress| progress.peer);
-        }
-        RaftStatus {
-            peer: raft.id,
-            leader: match role {
-                RaftRole::Offline(_) => 0,
-                _ => raft.leader_id,
-            },
-            role,
-            term: raft.term,
-            commit: raft.raft_log.committed,
-            applied: raft.raft_log.applied,
-            persisted: raft.raft_log.persisted,
-            last_index: raft.raft_log.last_index(),
-            membership: raft.prs().conf().to_conf_state(),
-            is_membership_durable: is_leader
-                && !raft.has_pending_conf()
-                && raft.raft_log.applied >= self.membership_confirm_index,
-            progress,
-        }
+    /// Closes the replica, and withdraws its write from the open batch.
+    pub(super) fn close(self, batch: &mut LogBatch) -> (L, S) {
+        self.writes.withdraw(batch);
+        (self.node.into_log(), self.machine)
     }
-
-    pub(super) fn into_parts(self) -> (L, S) {
-        (self.node.raft.r.raft_log.store.log, self.machine)
-    }
-}
-
-/// The splitmix64 finalizer, which spreads small input differences over all bits.
-fn mix(value: u64) -> u64 {
-    let value = value.wrapping_add(0x9e37_79b9_7f4a_7c15);
-    let value = (value ^ (value >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-    let value = (value ^ (value >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-    value ^ (value >> 31)
 }

@@ -106,10 +106,6 @@ impl<L: GroupLog> GuardedLog<L> {
         self.fault.borrow().clone()
     }
 
-    pub(super) fn is_healthy(&self) -> bool {
-        self.fault.borrow().is_none()
-    }
-
     fn record_fault(&self, operation: std::fmt::Arguments<'_>, error: &dyn std::fmt::Display) {
         let mut fault = self.fault.borrow_mut();
         if fault.is_none() {

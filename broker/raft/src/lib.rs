@@ -4,10 +4,12 @@
 //! deterministic core, which owns the groups and never blocks. [`runtime`] runs a worker on a
 //! thread. The logic of a single replica is split across these modules:
 //!
-//! - `group`: ticks, elections and leadership changes.
+//! - `group`: the handling of each event, in terms of the modules below.
+//! - `node`: the `raft` crate's state machine, which the other parts share.
+//! - `election`: election timing, and detecting leadership changes.
 //! - `proposal`: turning commands into log entries.
-//! - `message`: validating and stepping messages from peers.
-//! - `ready`: processing raft's `Ready` (send, persist, apply).
+//! - `message`: validating and holding back messages from peers.
+//! - `ready`: writing raft's `Ready`, and holding messages until the write is durable.
 //! - `heartbeat_responses`: responding to heartbeats while a write is pending.
 //! - `read_index`: confirming leadership before a read.
 //! - `quiescence`: slowing down the ticks of idle groups.
@@ -18,12 +20,14 @@
 //! write it depends on is durable.
 
 mod batch;
+mod election;
 mod group;
 mod guard;
 mod heartbeat_responses;
 mod logger;
 mod membership;
 mod message;
+mod node;
 mod proposal;
 mod queue;
 mod quiescence;

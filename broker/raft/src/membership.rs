@@ -5,9 +5,9 @@ use protobuf::Message as _;
 use raft::eraftpb::{ConfChange, ConfChangeTransition, ConfChangeV2, ConfState, Entry, EntryType};
 use raft::{Changer, Storage};
 
-use super::group::{RaftGroup, ReplicaFault};
+use super::node::{Node, ReplicaFault};
 use super::reply::{RaftError, Reply};
-use millrace_common::ports::{GroupLog, StateMachine};
+use millrace_common::ports::GroupLog;
 
 /// Placeholder index for a confirmation entry that has not been proposed yet.
 const NOT_YET_PROPOSED: u64 = u64::MAX;
@@ -24,24 +24,74 @@ pub enum MembershipChangeError {
 
 /// A proposed membership change. The reply carries the new membership once the change is applied
 /// and any joint configuration has been left.
-pub(super) struct PendingChange {
-    pub(super) index: u64,
-    pub(super) reply: Reply<ConfState, MembershipChangeError>,
+struct PendingChange {
+    index: u64,
+    reply: Reply<ConfState, MembershipChangeError>,
 }
 
 fn is_joint(conf_state: &ConfState) -> bool {
     !conf_state.voters_outgoing.is_empty()
 }
 
-impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
-    pub(super) fn change_membership(
+/// The progress of one replica's membership changes. Raft holds the membership itself.
+#[derive(Default)]
+pub(super) struct Membership {
+    pending: Option<PendingChange>,
+    /// Index of the last membership change that raft's membership already includes. Only later
+    /// changes are applied.
+    index: u64,
+    /// Leader only: a replica that has persisted this entry has also persisted the fact that the
+    /// current membership is committed.
+    confirm_index: u64,
+}
+
+impl Membership {
+    pub(super) fn new(index: u64) -> Self {
+        Membership {
+            index,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn index(&self) -> u64 {
+        self.index
+    }
+
+    pub(super) fn is_changing(&self) -> bool {
+        self.pending.is_some()
+    }
+
+    /// Leader only: returns whether a majority has persisted that the membership is committed.
+    pub(super) fn is_confirmed(&self, node: &Node<impl GroupLog>) -> bool {
+        !node.raft.has_pending_conf() && node.raft.raft_log.applied >= self.confirm_index
+    }
+
+    /// Uses the empty entry that a new leader has just appended as the confirmation entry.
+    pub(super) fn become_leader(&mut self, last_index: u64) {
+        self.confirm_index = last_index;
+    }
+
+    pub(super) fn fail(&mut self, failure: RaftError<MembershipChangeError>) {
+        if let Some(change) = self.pending.take() {
+            change.reply.send(Err(failure));
+        }
+    }
+
+    /// Passes the membership as of `index`, which raft already uses, on to the log.
+    pub(super) fn store(&mut self, node: &mut Node<impl GroupLog>, index: u64, state: &ConfState) {
+        self.index = index;
+        node.mut_store().log.set_conf_state(index, state);
+    }
+
+    pub(super) fn propose_change(
         &mut self,
+        node: &mut Node<impl GroupLog>,
         change: &ConfChangeV2,
         reply: Reply<ConfState, MembershipChangeError>,
     ) -> Result<(), ReplicaFault> {
-        if let Err(failure) = self
+        if let Err(failure) = node
             .may_propose()
-            .and_then(|()| self.validate_change(change))
+            .and_then(|()| validate_change(node, change))
         {
             reply.send(Err(failure));
             return Ok(());
@@ -56,8 +106,8 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 return Ok(());
             }
         };
-        match self.propose(entry) {
-            Ok(Some(index)) => self.pending_change = Some(PendingChange { index, reply }),
+        match node.propose(entry) {
+            Ok(Some(index)) => self.pending = Some(PendingChange { index, reply }),
             Ok(None) => reply.send(Err(RaftError::Overloaded)),
             Err(fault) => {
                 reply.send(Err(RaftError::Faulty(fault.0.clone())));
@@ -67,75 +117,33 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         Ok(())
     }
 
-    /// Validates a change before it is proposed. Raft silently replaces a change that it cannot
-    /// accept yet with an empty entry, and an invalid change would only fail when it is applied.
-    fn validate_change(
-        &self,
-        change: &ConfChangeV2,
-    ) -> Result<(), RaftError<MembershipChangeError>> {
-        let raft = &self.node.raft;
-        let reject = |rejection| Err(RaftError::Rejected(rejection));
-        let invalid = |reason: &str| reject(MembershipChangeError::Invalid(reason.to_owned()));
-        if raft.has_pending_conf() || is_joint(&raft.prs().conf().to_conf_state()) {
-            return reject(MembershipChangeError::Pending);
-        }
-        if change.changes.is_empty() {
-            return invalid("the change is empty");
-        }
-        if change.get_transition() == ConfChangeTransition::Explicit {
-            return invalid(
-                "explicit transitions are not supported, because the joint configuration would \
-                 never be left",
-            );
-        }
-        if change.changes.iter().any(|single| single.node_id == 0) {
-            return invalid("peer ID must not be 0");
-        }
-        let adds = |id: u64| raft.prs().get(id).is_none();
-        let starts_at_one = raft.store().first_index().is_ok_and(|first| first <= 1);
-        if starts_at_one && change.changes.iter().any(|single| adds(single.node_id)) {
-            return invalid(
-                "the log starts at index 1, so a new replica would never learn the initial voters",
-            );
-        }
-        let mut changer = Changer::new(raft.prs());
-        let result = match change.enter_joint() {
-            Some(auto_leave) => changer.enter_joint(auto_leave, &change.changes),
-            None => changer.simple(&change.changes),
-        };
-        match result {
-            Ok(_) => Ok(()),
-            Err(error) => invalid(&error.to_string()),
-        }
-    }
-
     /// Applies a committed change. An invalid change is skipped. All replicas skip it alike,
     /// because they all apply it to the same membership.
-    pub(super) fn apply_change(&mut self, entry: &Entry) -> Result<(), ReplicaFault> {
-        if entry.index <= self.membership_index {
+    pub(super) fn apply_change(
+        &mut self,
+        node: &mut Node<impl GroupLog>,
+        entry: &Entry,
+    ) -> Result<(), ReplicaFault> {
+        if entry.index <= self.index {
             return Ok(());
         }
         let applied = if entry.get_entry_type() == EntryType::EntryConfChange {
             let change: ConfChange = parse(entry)?;
-            self.node.apply_conf_change(&change)
+            node.apply_conf_change(&change)
         } else {
             let change: ConfChangeV2 = parse(entry)?;
-            self.node.apply_conf_change(&change)
+            node.apply_conf_change(&change)
         };
         match applied {
             Ok(conf_state) => {
-                self.membership_index = entry.index;
-                self.node
-                    .mut_store()
-                    .log
-                    .set_conf_state(entry.index, &conf_state);
+                self.store(node, entry.index, &conf_state);
                 tracing::info!(
-                    group = %self.id,
+                    group = %node.group(),
                     index = entry.index,
                     membership = ?conf_state,
                     "membership changed"
                 );
-                self.schedule_confirmation(&conf_state)?;
+                self.schedule_confirmation(node, &conf_state)?;
                 if !is_joint(&conf_state)
                     && let Some(change) = self.take_change(entry.index)
                 {
@@ -144,7 +152,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             }
             Err(error) => {
                 tracing::warn!(
-                    group = %self.id,
+                    group = %node.group(),
                     index = entry.index,
                     %error,
                     "membership change skipped"
@@ -162,53 +170,80 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     /// restart if it is known to be committed, and the removed replicas may have been deleted by
     /// then. A replica persists the commit index together with the next entry (see
     /// `send_and_stage`), so there must be a next entry.
-    fn schedule_confirmation(&mut self, membership: &ConfState) -> Result<(), ReplicaFault> {
-        if !self.is_leader() || !self.is_voter() || is_joint(membership) {
+    fn schedule_confirmation(
+        &mut self,
+        node: &mut Node<impl GroupLog>,
+        membership: &ConfState,
+    ) -> Result<(), ReplicaFault> {
+        if !node.is_leader() || !node.is_voter() || is_joint(membership) {
             return Ok(());
         }
-        self.membership_confirm_index = NOT_YET_PROPOSED;
-        self.propose_confirmation()
+        self.confirm_index = NOT_YET_PROPOSED;
+        self.propose_confirmation(node)
     }
 
     /// Proposes the scheduled confirmation entry. This waits during a leadership transfer: the
     /// target could not take over without that entry, and it appends an entry of its own once it
     /// leads.
-    pub(super) fn propose_confirmation(&mut self) -> Result<(), ReplicaFault> {
-        let raft = &self.node.raft;
-        if self.membership_confirm_index != NOT_YET_PROPOSED
-            || !self.is_leader()
+    pub(super) fn propose_confirmation(
+        &mut self,
+        node: &mut Node<impl GroupLog>,
+    ) -> Result<(), ReplicaFault> {
+        let raft = &node.raft;
+        if self.confirm_index != NOT_YET_PROPOSED
+            || !node.is_leader()
             || raft.lead_transferee.is_some()
         {
             return Ok(());
         }
-        self.membership_confirm_index = raft.raft_log.last_index() + 1;
-        self.propose(Entry::default()).map(|_| ())
+        self.confirm_index = raft.raft_log.last_index() + 1;
+        node.propose(Entry::default()).map(|_| ())
     }
 
     fn take_change(&mut self, applied: u64) -> Option<PendingChange> {
-        self.pending_change
-            .take_if(|change| change.index <= applied)
+        self.pending.take_if(|change| change.index <= applied)
     }
+}
 
-    /// Steps down if this leader is no longer a voter, and tells the most up-to-date voter to
-    /// campaign immediately. Raft would let it keep leading, and then panic when it persists or
-    /// commits an entry.
-    pub(super) fn step_down_if_removed(&mut self) {
-        if !self.is_leader() || self.is_voter() {
-            return;
-        }
-        let raft = &mut self.node.raft;
-        let voters = raft.prs().conf().to_conf_state().voters;
-        let matched = |peer: &u64| raft.prs().get(*peer).map(|progress| progress.matched);
-        if let Some(successor) = voters
-            .iter()
-            .copied()
-            .max_by_key(|peer| (matched(peer), *peer))
-        {
-            raft.send_timeout_now(successor);
-        }
-        let term = raft.term;
-        raft.become_follower(term, raft::INVALID_ID);
+/// Validates a change before it is proposed. Raft silently replaces a change that it cannot
+/// accept yet with an empty entry, and an invalid change would only fail when it is applied.
+fn validate_change(
+    node: &Node<impl GroupLog>,
+    change: &ConfChangeV2,
+) -> Result<(), RaftError<MembershipChangeError>> {
+    let raft = &node.raft;
+    let reject = |rejection| Err(RaftError::Rejected(rejection));
+    let invalid = |reason: &str| reject(MembershipChangeError::Invalid(reason.to_owned()));
+    if raft.has_pending_conf() || is_joint(&raft.prs().conf().to_conf_state()) {
+        return reject(MembershipChangeError::Pending);
+    }
+    if change.changes.is_empty() {
+        return invalid("the change is empty");
+    }
+    if change.get_transition() == ConfChangeTransition::Explicit {
+        return invalid(
+            "explicit transitions are not supported, because the joint configuration would \
+                 never be left",
+        );
+    }
+    if change.changes.iter().any(|single| single.node_id == 0) {
+        return invalid("peer ID must not be 0");
+    }
+    let adds = |id: u64| raft.prs().get(id).is_none();
+    let starts_at_one = raft.store().first_index().is_ok_and(|first| first <= 1);
+    if starts_at_one && change.changes.iter().any(|single| adds(single.node_id)) {
+        return invalid(
+            "the log starts at index 1, so a new replica would never learn the initial voters",
+        );
+    }
+    let mut changer = Changer::new(raft.prs());
+    let result = match change.enter_joint() {
+        Some(auto_leave) => changer.enter_joint(auto_leave, &change.changes),
+        None => changer.simple(&change.changes),
+    };
+    match result {
+        Ok(_) => Ok(()),
+        Err(error) => invalid(&error.to_string()),
     }
 }
 

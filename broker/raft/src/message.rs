@@ -1,42 +1,60 @@
-//! Validates raft messages from peers and steps them into raft.
+//! Validates raft messages from peers before they are stepped into raft.
 
 use raft::eraftpb::{Message, MessageType};
 
-use super::group::{RaftGroup, ReplicaFault};
-use super::quiescence;
-use millrace_common::ports::{GroupLog, StateMachine, Transport};
+use super::election::may_campaign;
+use super::node::{Node, ReplicaFault};
+use super::ready::WritePipeline;
+use millrace_common::ports::GroupLog;
 
-impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
-    /// Handles a message from a peer. Returns whether it was accepted.
-    pub(super) fn message(
+/// Holds the messages that raft cannot handle yet, until the group delivers them again.
+#[derive(Default)]
+pub(super) struct Inbox {
+    /// A second snapshot is held here until the first is durable and restored, because raft would
+    /// otherwise confuse the two.
+    held_snapshot: Option<Message>,
+    /// The leader's request to take over is held here until a committed membership change is
+    /// applied, such as the removal of that leader. Raft would drop the request, and the group
+    /// would have no leader for an election timeout.
+    held_timeout_now: Option<Message>,
+}
+
+impl Inbox {
+    pub(super) fn holds_snapshot(&self) -> bool {
+        self.held_snapshot.is_some()
+    }
+
+    pub(super) fn take_snapshot(&mut self) -> Option<Message> {
+        self.held_snapshot.take()
+    }
+
+    pub(super) fn take_timeout_now(&mut self) -> Option<Message> {
+        self.held_timeout_now.take()
+    }
+
+    /// Returns the message to step into raft now, or `None` if it is held.
+    pub(super) fn admit(
         &mut self,
+        node: &Node<impl GroupLog>,
+        writes: &WritePipeline,
         mut message: Message,
-        transport: &impl Transport,
-    ) -> Result<bool, ReplicaFault> {
-        if !self.is_acceptable(&message) {
-            return Ok(false);
-        }
-        let is_quiesce_request = quiescence::take_marker(&mut message);
-        if !is_quiesce_request && !self.is_idle_response(&message) {
-            self.wake();
-        }
-        let leader = message.from;
-        let log = &self.node.raft.raft_log;
+    ) -> Result<Option<Message>, ReplicaFault> {
+        let log = &node.raft.raft_log;
         match message.get_msg_type() {
-            MessageType::MsgSnapshot if self.awaits_snapshot() => {
+            MessageType::MsgSnapshot if writes.awaits_snapshot(node) => {
                 self.held_snapshot = Some(message);
-                return Ok(true);
+                return Ok(None);
             }
             MessageType::MsgTimeoutNow
-                if log.applied < log.committed.min(self.last_change_index) =>
+                if log.applied < log.committed.min(writes.last_change_index()) =>
             {
                 self.held_timeout_now = Some(message);
-                return Ok(true);
+                return Ok(None);
             }
             // A heartbeat's commit index never exceeds what this replica has acknowledged as
             // persisted. If it does, writes were lost, and raft would panic.
             MessageType::MsgHeartbeat
-                if message.term >= self.node.raft.term && message.commit > log.last_index() =>
+                if message.term >= node.raft.term && message.commit > log.last_index() =>
             {
                 return Err(ReplicaFault::new(format!(
                     "the log directories are stale (rolled back) or have lost writes: this replica \
@@ -54,58 +72,55 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             MessageType::MsgRequestPreVoteResponse
                 if message.reject && message.commit > log.committed =>
             {
-                message.term = message.term.max(self.node.raft.term);
+                message.term = message.term.max(node.raft.term);
             }
             _ => {}
         }
-        // `step` only fails for proposals and for responses from non-members.
-        let _ = self.node.step(message);
-        self.check_state_change()?;
-        self.complete_waiters();
-        if is_quiesce_request {
-            self.quiesce_follower(leader, transport);
-        }
-        Ok(true)
+        Ok(Some(message))
     }
+}
 
-    /// Filters out messages that raft must not see. Raft trusts its input: it forwards proposals
-    /// and leadership transfers, treats term 0 as a local message, does not check the recipient,
-    /// and panics on a read index request without entries or on entries with gaps.
-    fn is_acceptable(&self, message: &Message) -> bool {
-        let peer = self.peer();
-        if message.to != peer || message.from == peer || message.from == 0 || message.term == 0 {
-            return false;
+/// Filters out messages that raft must not see. Raft trusts its input: it forwards proposals
+/// and leadership transfers, treats term 0 as a local message, does not check the recipient,
+/// and panics on a read index request without entries or on entries with gaps.
+pub(super) fn is_acceptable(
+    node: &Node<impl GroupLog>,
+    writes: &WritePipeline,
+    message: &Message,
+) -> bool {
+    let peer = node.peer();
+    if message.to != peer || message.from == peer || message.from == 0 || message.term == 0 {
+        return false;
+    }
+    match message.get_msg_type() {
+        MessageType::MsgHup
+        | MessageType::MsgBeat
+        | MessageType::MsgUnreachable
+        | MessageType::MsgSnapStatus
+        | MessageType::MsgCheckQuorum
+        | MessageType::MsgPropose
+        | MessageType::MsgReadIndex
+        | MessageType::MsgReadIndexResp
+        | MessageType::MsgTransferLeader => false,
+        MessageType::MsgTimeoutNow => may_campaign(node, writes),
+        MessageType::MsgSnapshot => !message.get_snapshot().is_empty(),
+        MessageType::MsgAppend => {
+            // A replica without a membership needs a snapshot, because the entries do not
+            // include the initial voters.
+            let has_members = node.raft.prs().iter().len() > 0;
+            (has_members || message.index > 0)
+                && message
+                    .entries
+                    .iter()
+                    .zip(message.index + 1..)
+                    .all(|(entry, index)| entry.index == index)
         }
-        match message.get_msg_type() {
-            MessageType::MsgHup
-            | MessageType::MsgBeat
-            | MessageType::MsgUnreachable
-            | MessageType::MsgSnapStatus
-            | MessageType::MsgCheckQuorum
-            | MessageType::MsgPropose
-            | MessageType::MsgReadIndex
-            | MessageType::MsgReadIndexResp
-            | MessageType::MsgTransferLeader => false,
-            MessageType::MsgTimeoutNow => self.may_campaign(),
-            MessageType::MsgSnapshot => !message.get_snapshot().is_empty(),
-            MessageType::MsgAppend => {
-                // A replica without a membership needs a snapshot, because the entries do not
-                // include the initial voters.
-                let has_members = self.node.raft.prs().iter().len() > 0;
-                (has_members || message.index > 0)
-                    && message
-                        .entries
-                        .iter()
-                        .zip(message.index + 1..)
-                        .all(|(entry, index)| entry.index == index)
-            }
-            MessageType::MsgAppendResponse
-            | MessageType::MsgRequestVote
-            | MessageType::MsgRequestVoteResponse
-            | MessageType::MsgHeartbeat
-            | MessageType::MsgHeartbeatResponse
-            | MessageType::MsgRequestPreVote
-            | MessageType::MsgRequestPreVoteResponse => true,
-        }
+        MessageType::MsgAppendResponse
+        | MessageType::MsgRequestVote
+        | MessageType::MsgRequestVoteResponse
+        | MessageType::MsgHeartbeat
+        | MessageType::MsgHeartbeatResponse
+        | MessageType::MsgRequestPreVote
+        | MessageType::MsgRequestPreVoteResponse => true,
     }
 }

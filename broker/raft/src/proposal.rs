@@ -4,12 +4,13 @@
 use bytes::{Bytes, BytesMut};
 use raft::eraftpb::Entry;
 
-use super::group::{RaftGroup, ReplicaFault};
+use super::node::{Node, ReplicaFault};
 use super::reply::{RaftError, Reply};
+use super::waiters::Waiters;
 use millrace_common::ports::{Ack, GroupLog, MergeResult, PreparedCommand, StateMachine};
 
 /// An entry that is prepared but not yet proposed, with the callers waiting for it.
-pub(super) struct Proposal<O, R> {
+struct Proposal<O, R> {
     context: Bytes,
     data: Bytes,
     merged: Vec<Bytes>,
@@ -17,11 +18,11 @@ pub(super) struct Proposal<O, R> {
 }
 
 impl<O, R> Proposal<O, R> {
-    pub(super) fn callers(&self) -> usize {
+    fn callers(&self) -> usize {
         self.callers.len()
     }
 
-    pub(super) fn fail(self, failure: impl Fn() -> RaftError<R>) {
+    fn fail(self, failure: impl Fn() -> RaftError<R>) {
         for (_, _, reply) in self.callers {
             reply.send(Err(failure()));
         }
@@ -42,26 +43,54 @@ fn concatenated(first: Bytes, rest: &[Bytes]) -> Bytes {
     all.freeze()
 }
 
-impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
+/// The commands that a leader has accepted and not yet answered.
+pub(super) struct Proposals<S: StateMachine> {
+    /// The entry that further commands may still be merged into.
+    prepared: Option<Proposal<S::Output, S::Rejection>>,
+    pub(super) waiters: Waiters<S::Output, S::Rejection>,
+    max_waiters: usize,
+}
+
+impl<S: StateMachine> Proposals<S> {
+    pub(super) fn new(max_waiters: usize) -> Self {
+        Proposals {
+            prepared: None,
+            waiters: Waiters::new(),
+            max_waiters,
+        }
+    }
+
+    pub(super) fn has_prepared(&self) -> bool {
+        self.prepared.is_some()
+    }
+
+    pub(super) fn fail_prepared(&mut self, failure: impl Fn() -> RaftError<S::Rejection>) {
+        if let Some(proposal) = self.prepared.take() {
+            proposal.fail(failure);
+        }
+    }
+
     pub(super) fn command(
         &mut self,
+        node: &mut Node<impl GroupLog>,
+        machine: &mut S,
         command: S::Command,
         ack: Ack,
         reply: Reply<S::Output, S::Rejection>,
     ) -> Result<(), ReplicaFault> {
-        if let Err(failure) = self.may_propose() {
+        if let Err(failure) = node.may_propose() {
             reply.send(Err(failure));
             return Ok(());
         }
-        let waiting = self.waiters.len() + self.proposal.as_ref().map_or(0, Proposal::callers);
+        let waiting = self.waiters.len() + self.prepared.as_ref().map_or(0, Proposal::callers);
         if waiting >= self.max_waiters {
             reply.send(Err(RaftError::Overloaded));
             return Ok(());
         }
-        let term = self.node.raft.term;
-        let command = match &mut self.proposal {
+        let term = node.raft.term;
+        let command = match &mut self.prepared {
             None => command,
-            Some(proposal) => match self.machine.merge(term, command) {
+            Some(proposal) => match machine.merge(term, command) {
                 MergeResult::Merged {
                     context,
                     data,
@@ -79,40 +108,40 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 MergeResult::Separate(command) => command,
             },
         };
-        if let Err(fault) = self.propose_prepared() {
+        if let Err(fault) = self.propose_prepared(node, machine) {
             reply.send(Err(RaftError::Faulty(fault.0.clone())));
             return Err(fault);
         }
-        match self.machine.prepare(term, command) {
+        match machine.prepare(term, command) {
             Err(rejection) => {
                 // The rejection may depend on an uncommitted entry, which could still be lost.
-                match self.machine.rejection_depends_on() {
+                match machine.rejection_depends_on() {
                     0 => reply.send(Err(RaftError::Rejected(rejection))),
                     index => {
                         let ack = Ack::Committed { voters: 1 };
                         self.waiters.wait(index, ack, Err(rejection), reply);
-                        self.complete_waiters();
+                        self.waiters.complete(node);
                     }
                 }
             }
             Ok(PreparedCommand::Done(output)) => reply.send(Ok(output)),
             Ok(PreparedCommand::After { index, output }) => {
                 self.waiters.wait(index, ack, Ok(output), reply);
-                self.complete_waiters();
+                self.waiters.complete(node);
             }
             Ok(PreparedCommand::Entry {
                 context,
                 data,
                 output,
             }) => {
-                self.proposal = Some(Proposal {
+                self.prepared = Some(Proposal {
                     context,
                     data,
                     merged: Vec::new(),
                     callers: vec![(ack, output, reply)],
                 });
-                if !self.machine.can_merge() {
-                    return self.propose_prepared();
+                if !machine.can_merge() {
+                    return self.propose_prepared(node, machine);
                 }
             }
         }
@@ -121,19 +150,23 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
 
     /// Proposes the prepared entry, if any. Must be called before any other event is handled,
     /// because the entry was validated against the current state.
-    pub(super) fn propose_prepared(&mut self) -> Result<(), ReplicaFault> {
-        let Some(mut proposal) = self.proposal.take() else {
+    pub(super) fn propose_prepared(
+        &mut self,
+        node: &mut Node<impl GroupLog>,
+        machine: &mut S,
+    ) -> Result<(), ReplicaFault> {
+        let Some(mut proposal) = self.prepared.take() else {
             return Ok(());
         };
-        let term = self.node.raft.term;
+        let term = node.raft.term;
         let entry = Entry {
             context: std::mem::take(&mut proposal.context),
             data: concatenated(std::mem::take(&mut proposal.data), &proposal.merged),
             ..Entry::default()
         };
-        match self.propose(entry) {
+        match node.propose(entry) {
             Ok(Some(index)) => {
-                self.machine.proposed(term, index);
+                machine.proposed(term, index);
                 for (ack, output, reply) in proposal.callers {
                     self.waiters.wait(index, ack, Ok(output), reply);
                 }

@@ -13,8 +13,8 @@
 use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
 
-use super::group::{RaftGroup, TickMode};
-use millrace_common::ports::{GroupLog, StateMachine, Transport};
+use super::node::Node;
+use millrace_common::ports::{GroupLog, Transport};
 
 /// A quiesced group gets one tick in this many.
 pub(super) const QUIESCED_TICK_DIVISOR: usize = 32;
@@ -24,10 +24,46 @@ pub(super) const QUIESCED_TICK_DIVISOR: usize = 32;
 /// marker just echoes it in its response.
 const QUIESCE_MARKER: &[u8] = b"quiesce";
 
+/// Whether one replica is quiesced, and for how long a leader has been idle.
 #[derive(Debug, Default)]
 pub(super) struct Quiescence {
-    pub(super) is_quiesced: bool,
+    is_quiesced: bool,
     idle_ticks: u32,
+    quiesce_after_ticks: u32,
+}
+
+impl Quiescence {
+    pub(super) fn new(quiesce_after_ticks: u32) -> Self {
+        Quiescence {
+            quiesce_after_ticks,
+            ..Self::default()
+        }
+    }
+
+    pub(super) fn is_quiesced(&self) -> bool {
+        self.is_quiesced
+    }
+
+    /// Leaves quiescence and resets the idle counter.
+    pub(super) fn wake(&mut self) {
+        *self = Self::new(self.quiesce_after_ticks);
+    }
+}
+
+/// Called on every tick. Quiesces a leader that has been idle long enough, and tells its followers.
+pub(super) fn tick(node: &mut Node<impl GroupLog>, is_busy: bool, transport: &impl Transport) {
+    if node.quiescence.is_quiesced || !node.is_leader() {
+        return;
+    }
+    if is_busy || !can_quiesce(node, transport) {
+        node.quiescence.idle_ticks = 0;
+        return;
+    }
+    node.quiescence.idle_ticks += 1;
+    if node.quiescence.idle_ticks >= node.quiescence.quiesce_after_ticks {
+        node.quiescence.is_quiesced = true;
+        node.ping();
+    }
 }
 
 /// Returns whether the message is a heartbeat with the quiesce marker, and removes the marker.
@@ -40,110 +76,76 @@ pub(super) fn take_marker(message: &mut Message) -> bool {
     is_marked
 }
 
-impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
-    /// Leaves quiescence and resets the idle counter.
-    pub(super) fn wake(&mut self) {
-        self.quiescence = Quiescence::default();
-    }
+/// Returns whether the message is a heartbeat response from an up-to-date follower, which does
+/// not wake the group.
+pub(super) fn is_idle_response(node: &Node<impl GroupLog>, message: &Message) -> bool {
+    message.get_msg_type() == MessageType::MsgHeartbeatResponse
+        && message.commit >= node.raft.raft_log.committed
+}
 
-    /// Returns whether the message is a heartbeat response from an up-to-date follower, which does
-    /// not wake the group.
-    pub(super) fn is_idle_response(&self, message: &Message) -> bool {
-        message.get_msg_type() == MessageType::MsgHeartbeatResponse
-            && message.commit >= self.node.raft.raft_log.committed
-    }
+/// Returns whether no transfer is pending, every live replica has the whole log and knows that it
+/// is committed, and the live replicas form a majority.
+fn can_quiesce(node: &Node<impl GroupLog>, transport: &impl Transport) -> bool {
+    let (raft, log) = (&node.raft, &node.raft.raft_log);
+    let last = log.last_index();
+    let is_done = [log.persisted, log.committed, log.applied] == [last; 3];
+    let is_alive = |peer| peer == raft.id || transport.is_up(node.group(), peer);
+    let mut alive = raft.prs().iter().filter(|(peer, _)| is_alive(**peer));
+    raft.lead_transferee.is_none()
+        && is_done
+        && alive.all(|(peer, progress)| {
+            let is_caught_up = progress.committed_index >= last && progress.matched == last;
+            *peer == raft.id || is_caught_up
+        })
+        && {
+            let peers = raft.prs().iter().map(|(peer, _)| *peer);
+            let alive = peers.filter(|peer| is_alive(*peer)).collect();
+            raft.prs().has_quorum(&alive)
+        }
+}
 
-    /// Called on every tick. Quiesces a leader that has been idle long enough, and tells its
-    /// followers.
-    pub(super) fn tick_quiescence(&mut self, transport: &impl Transport) {
-        if self.quiescence.is_quiesced || !self.is_leader() {
-            return;
-        }
-        if !self.can_quiesce(transport) {
-            self.quiescence.idle_ticks = 0;
-            return;
-        }
-        self.quiescence.idle_ticks += 1;
-        if self.quiescence.idle_ticks >= self.quiesce_after_ticks {
-            self.quiescence.is_quiesced = true;
-            self.node.ping();
+/// While quiesced, marks the heartbeats to followers that are being sent the full commit index.
+pub(super) fn mark_heartbeats(node: &Node<impl GroupLog>, messages: &mut [Message]) {
+    if !node.quiescence.is_quiesced {
+        return;
+    }
+    let committed = node.raft.raft_log.committed;
+    for message in messages {
+        if message.get_msg_type() == MessageType::MsgHeartbeat && message.commit == committed {
+            message.context = QUIESCE_MARKER.into();
         }
     }
+}
 
-    /// Returns whether no work is pending, every live replica has the whole log and knows that it
-    /// is committed, and the live replicas form a majority.
-    fn can_quiesce(&self, transport: &impl Transport) -> bool {
-        let (raft, log) = (&self.node.raft, &self.node.raft.raft_log);
-        let last = log.last_index();
-        let nothing_pending = self.fault.is_none()
-            && self.proposal.is_none()
-            && self.pending_change.is_none()
-            && self.held_snapshot.is_none()
-            && self.unsynced.is_empty()
-            && self.waiters.len() == 0
-            && self.read_index_waiters.len() == 0
-            && raft.lead_transferee.is_none();
-        let is_done = [log.persisted, log.committed, log.applied] == [last; 3];
-        let is_alive = |peer| peer == raft.id || transport.is_up(self.id, peer);
-        let mut alive = raft.prs().iter().filter(|(peer, _)| is_alive(**peer));
-        nothing_pending
-            && is_done
-            && alive.all(|(peer, progress)| {
-                let is_caught_up = progress.committed_index >= last && progress.matched == last;
-                *peer == raft.id || is_caught_up
-            })
-            && {
-                let peers = raft.prs().iter().map(|(peer, _)| *peer);
-                let alive = peers.filter(|peer| is_alive(*peer)).collect();
-                raft.prs().has_quorum(&alive)
-            }
+/// Quiesces a follower at its leader's request. A follower that is not connected to the
+/// leader's broker stays active, because it would not notice that broker failing.
+pub(super) fn quiesce_follower(
+    node: &mut Node<impl GroupLog>,
+    leader: u64,
+    transport: &impl Transport,
+) {
+    let raft = &node.raft;
+    let follows = raft.state == StateRole::Follower && raft.leader_id == leader;
+    let is_fully_committed = raft.raft_log.committed == raft.raft_log.last_index();
+    if follows && is_fully_committed && transport.is_up(node.group(), leader) {
+        node.quiescence.is_quiesced = true;
     }
+}
 
-    /// While quiesced, marks the heartbeats to followers that are being sent the full commit index.
-    pub(super) fn mark_heartbeats(&self, messages: &mut [Message]) {
-        if !self.quiescence.is_quiesced {
-            return;
-        }
-        let committed = self.node.raft.raft_log.committed;
-        for message in messages {
-            if message.get_msg_type() == MessageType::MsgHeartbeat && message.commit == committed {
-                message.context = QUIESCE_MARKER.into();
-            }
-        }
-    }
+/// Builds the unmarked heartbeats that a quiesced leader sends before it goes offline. They
+/// wake its followers, so that these time out as quickly as active followers would.
+pub(super) fn wakeup_messages(node: &Node<impl GroupLog>) -> Vec<Message> {
+    let raft = &node.raft;
 
-    /// Quiesces a follower at its leader's request. A follower that is not connected to the
-    /// leader's broker stays active, because it would not notice that broker failing.
-    pub(super) fn quiesce_follower(&mut self, leader: u64, transport: &impl Transport) {
-        let raft = &self.node.raft;
-        let follows = raft.state == StateRole::Follower && raft.leader_id == leader;
-        let is_fully_committed = raft.raft_log.committed == raft.raft_log.last_index();
-        if follows
-            && is_fully_committed
-            && !self.awaits_snapshot()
-            && transport.is_up(self.id, leader)
-        {
-            self.quiescence.is_quiesced = true;
-        }
-    }
-
-    /// Builds the unmarked heartbeats that a quiesced leader sends before it goes offline. They
-    /// wake its followers, so that these time out as quickly as active followers would.
-    pub(super) fn wakeup_messages(&self) -> Vec<Message> {
-        let raft = &self.node.raft;
-        if self.tick_mode != TickMode::Quiesced || !self.is_leader() || self.fault.is_some() {
-            return Vec::new();
-        }
-        let others = raft.prs().iter().filter(|(peer, _)| **peer != raft.id);
-        others
-            .map(|(peer, _)| {
-                let mut message = Message::default();
-                message.set_msg_type(MessageType::MsgHeartbeat);
-                message.from = raft.id;
-                message.to = *peer;
-                message.term = raft.term;
-                message
-            })
-            .collect()
-    }
+    let others = raft.prs().iter().filter(|(peer, _)| **peer != raft.id);
+    others
+        .map(|(peer, _)| {
+            let mut message = Message::default();
+            message.set_msg_type(MessageType::MsgHeartbeat);
+            message.from = raft.id;
+            message.to = *peer;
+            message.term = raft.term;
+            message
+        })
+        .collect()
 }

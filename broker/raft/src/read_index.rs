@@ -5,22 +5,24 @@
 //! still recognized this leader after the request was made. The index itself is not used, because
 //! the caller tracks what has been applied.
 
-use super::group::{RaftGroup, ReplicaFault};
+use super::node::{Node, ReplicaFault};
 use super::reply::{RaftError, Reply};
-use millrace_common::ports::{GroupLog, StateMachine};
+use millrace_common::ports::GroupLog;
 use raft::ReadState;
 
 /// Callers waiting for leadership confirmation. One round is in flight at a time, and it only
 /// confirms the callers that arrived before it started.
 pub(super) struct ReadIndexWaiters<R> {
+    max_waiters: usize,
     round: u64,
     in_flight: Vec<Reply<(), R>>,
     next: Vec<Reply<(), R>>,
 }
 
 impl<R> ReadIndexWaiters<R> {
-    pub(super) fn new() -> ReadIndexWaiters<R> {
+    pub(super) fn new(max_waiters: usize) -> ReadIndexWaiters<R> {
         ReadIndexWaiters {
+            max_waiters,
             round: 0,
             in_flight: Vec::new(),
             next: Vec::new(),
@@ -37,49 +39,45 @@ impl<R> ReadIndexWaiters<R> {
             reply.send(Err(failure()));
         }
     }
-}
 
-impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
-    pub(super) fn confirm_leadership(
-        &mut self,
-        reply: Reply<(), S::Rejection>,
-    ) -> Result<(), ReplicaFault> {
-        if !self.is_leader() {
-            let leader = self.node.raft.leader_id;
+    /// Queues a caller for the next round.
+    pub(super) fn wait(&mut self, node: &Node<impl GroupLog>, reply: Reply<(), R>) {
+        if !node.is_leader() {
+            let leader = node.raft.leader_id;
             reply.send(Err(RaftError::NotLeader { leader }));
-        } else if self.read_index_waiters.len() >= self.max_waiters {
+        } else if self.len() >= self.max_waiters {
             reply.send(Err(RaftError::Overloaded));
         } else {
-            self.read_index_waiters.next.push(reply);
+            self.next.push(reply);
         }
-        self.start_read_index()
     }
 
     /// Starts the next round if callers are waiting and none is in flight. Raft repeats a lost
-    /// request with every heartbeat.
-    pub(super) fn start_read_index(&mut self) -> Result<(), ReplicaFault> {
-        if !self.read_index_waiters.in_flight.is_empty() || self.read_index_waiters.next.is_empty()
-        {
-            return Ok(());
+    /// request with every heartbeat. Returns whether a round was started.
+    pub(super) fn start_round(
+        &mut self,
+        node: &mut Node<impl GroupLog>,
+    ) -> Result<bool, ReplicaFault> {
+        if !self.in_flight.is_empty() || self.next.is_empty() {
+            return Ok(false);
         }
-        let log = &self.node.raft.raft_log;
+        let log = &node.raft.raft_log;
         // Raft ignores the request until an entry of the current term is committed. `advance`
         // retries it then.
-        if log.term(log.committed).ok() != Some(self.node.raft.term) {
-            return self.check_log();
+        if log.term(log.committed).ok() != Some(node.raft.term) {
+            return node.check_log().map(|()| false);
         }
-        self.read_index_waiters.in_flight = std::mem::take(&mut self.read_index_waiters.next);
-        self.read_index_waiters.round += 1;
-        self.node
-            .read_index(self.read_index_waiters.round.to_be_bytes().into());
-        self.check_state_change()
+        self.in_flight = std::mem::take(&mut self.next);
+        self.round += 1;
+        node.read_index(self.round.to_be_bytes().into());
+        Ok(true)
     }
 
     /// Completes the in-flight round if it is among the read states that a majority has confirmed.
     pub(super) fn on_read_states(&mut self, read_states: &[ReadState]) {
-        let round = self.read_index_waiters.round.to_be_bytes();
+        let round = self.round.to_be_bytes();
         if read_states.iter().any(|state| state.request_ctx == round) {
-            for reply in std::mem::take(&mut self.read_index_waiters.in_flight) {
+            for reply in std::mem::take(&mut self.in_flight) {
                 reply.send(Ok(()));
             }
         }

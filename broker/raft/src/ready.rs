@@ -1,69 +1,80 @@
 //! Processes raft's `Ready` in a safe order: send the messages that need no write, stage and submit
 //! the write, and once it is durable send the messages and replies that depend on it.
 
+use std::collections::VecDeque;
+
 use raft::Ready;
-use raft::eraftpb::{EntryType, Message, Snapshot, SnapshotMetadata};
+use raft::eraftpb::{EntryType, HardState, Message, Snapshot};
 
 use super::batch::LogBatch;
-use super::group::{RaftGroup, ReplicaFault};
-use super::heartbeat_responses::{SlowWriteState, hold_messages};
-use millrace_common::ports::{GroupLog, GroupWrite, StateMachine, Transport};
+use super::heartbeat_responses::{SlowWriteState, hold_messages, is_heartbeat_response};
+use super::node::{Node, ReplicaFault};
+use super::quiescence::mark_heartbeats;
+use millrace_common::ports::{GroupLog, GroupWrite, Transport};
 
 /// One or more readies whose writes are all in one batch or in earlier batches.
-pub(super) struct UnsyncedReady {
+struct UnsyncedReady {
     batch: u64,
     /// The number of the last of these readies. Raft treats it as covering all earlier ones.
     number: u64,
     /// To be sent when the batch is durable.
-    pub(super) messages: Vec<Message>,
+    messages: Vec<Message>,
     /// To be restored when the batch is durable.
-    pub(super) snapshot: Option<Snapshot>,
+    snapshot: Option<Snapshot>,
     hard_state_term: u64,
 }
 
-impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
-    /// Handles one ready, if there is one.
-    pub(super) fn advance(
-        &mut self,
-        transport: &mut impl Transport,
-        batch: &mut LogBatch,
-    ) -> Result<(), ReplicaFault> {
-        self.propose_prepared()?;
-        self.hold_heartbeat_responses(transport);
-        if !self.node.has_ready() {
-            return self.campaign_if_sole_voter();
-        }
-        let mut ready = self.node.ready();
-        self.check_log()?;
-        let committed = ready.take_committed_entries();
-        self.on_read_states(ready.read_states());
-        self.send_and_stage(ready, transport, batch);
-        self.check_log()?;
+/// One replica's writes, from raft's `Ready` until they are durable, and the messages that must
+/// wait for them.
+#[derive(Default)]
+pub(super) struct WritePipeline {
+    /// Readies whose writes are not yet durable, oldest first, at most one per batch.
+    unsynced: VecDeque<UnsyncedReady>,
+    /// The newest hard state that raft has emitted.
+    hard_state: HardState,
+    /// The newest hard state included in a write.
+    written_hard_state: HardState,
+    durable_term: u64,
+    last_change_index: u64,
+    slow_write: SlowWriteState,
+    /// The batch token and index of this group's latest write.
+    batch_position: Option<(u64, usize)>,
+}
 
-        for entry in &committed {
-            match entry.get_entry_type() {
-                EntryType::EntryNormal => self.machine.apply(entry).map_err(|fault| {
-                    ReplicaFault::new(format!("cannot apply entry {}: {fault}", entry.index))
-                })?,
-                EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
-                    self.apply_change(entry)?;
-                }
-            }
+impl WritePipeline {
+    pub(super) fn new(node: &Node<impl GroupLog>) -> Self {
+        let hard_state = node.raft.hard_state();
+        WritePipeline {
+            // The log does not report how much of the commit index is durable, so assume none.
+            written_hard_state: HardState {
+                commit: 0,
+                ..hard_state.clone()
+            },
+            durable_term: hard_state.term,
+            hard_state,
+            last_change_index: node.raft.raft_log.last_index(),
+            ..Self::default()
         }
-        if let Some(last) = committed.last() {
-            // Do not use `advance_apply`: it would mark a snapshot as applied before it is
-            // restored.
-            self.node.advance_apply_to(last.index);
-            self.complete_waiters();
-            self.step_down_if_removed();
-        }
-        self.check_state_change()?;
-        self.start_read_index()?;
-        self.offer_snapshot()?;
-        if let Some(message) = self.held_timeout_now.take() {
-            self.message(message, transport)?;
-        }
-        self.campaign_if_sole_voter()
+    }
+
+    /// Returns whether no write is in flight.
+    pub(super) fn is_empty(&self) -> bool {
+        self.unsynced.is_empty()
+    }
+
+    /// Returns the term of the newest durable hard state.
+    pub(super) fn durable_term(&self) -> u64 {
+        self.durable_term
+    }
+
+    /// Returns an index after which no entry changes the membership.
+    pub(super) fn last_change_index(&self) -> u64 {
+        self.last_change_index
+    }
+
+    /// Returns whether a snapshot has been received but not yet restored.
+    pub(super) fn awaits_snapshot(&self, node: &Node<impl GroupLog>) -> bool {
+        node.snap().is_some() || self.unsynced.iter().any(|ready| ready.snapshot.is_some())
     }
 
     /// Returns whether the next write must include the hard state. A change of only the commit
@@ -75,8 +86,10 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         (now.term, now.vote) != (written.term, written.vote) || commits_membership
     }
 
-    fn send_and_stage(
+    /// Sends the messages of `ready` that need no write, and adds its write to `batch`.
+    pub(super) fn send_and_stage(
         &mut self,
+        node: &mut Node<impl GroupLog>,
         mut ready: Ready,
         transport: &mut impl Transport,
         batch: &mut LogBatch,
@@ -93,8 +106,8 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             when_durable.append(&mut immediate);
         }
         if !immediate.is_empty() {
-            self.mark_heartbeats(&mut immediate);
-            transport.send(self.id, immediate);
+            mark_heartbeats(node, &mut immediate);
+            transport.send(node.group(), immediate);
         }
 
         let number = ready.number();
@@ -117,15 +130,17 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             if is_newer {
                 self.written_hard_state = self.hard_state.clone();
             }
-            self.node.mut_store().log.stage(&write);
-            self.node.mut_store().log.note_commit(&self.hard_state);
-            batch.add(self.id, &mut self.batch_position, write);
+            node.mut_store().log.stage(&write);
+            node.mut_store().log.note_commit(&self.hard_state);
+            batch.add(node.group(), &mut self.batch_position, write);
         } else if let Some(hard_state) = ready.hs() {
-            self.node.mut_store().log.note_commit(hard_state);
+            node.mut_store().log.note_commit(hard_state);
         }
-        self.node.advance_append_async(ready);
+        node.advance_append_async(ready);
 
-        self.send_read_index_responses(&mut when_durable, transport);
+        let (group, term) = (node.group(), self.durable_term);
+        self.slow_write
+            .send_read_index_responses(group, term, &mut when_durable, transport);
         match self.unsynced.back_mut() {
             // Readies are persisted in order, so a ready without a write waits for the earlier
             // ones.
@@ -145,93 +160,85 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 hard_state_term: self.hard_state.term,
             }),
             _ => {
-                self.node.on_persist_ready(number);
+                node.on_persist_ready(number);
                 if !when_durable.is_empty() {
-                    transport.send(self.id, when_durable);
+                    transport.send(node.group(), when_durable);
                 }
             }
         }
     }
 
-    /// Handles the completion of batch `token` and all earlier batches.
-    pub(super) fn persisted(
+    /// Tells raft that the oldest ready is durable, if batch `token` or an earlier one holds its
+    /// write. Returns the snapshot to restore, and the messages to send after that.
+    pub(super) fn pop_durable(
         &mut self,
+        node: &mut Node<impl GroupLog>,
         token: u64,
+    ) -> Result<Option<(Option<Snapshot>, Vec<Message>)>, ReplicaFault> {
+        let Some(done) = self.unsynced.pop_front_if(|ready| ready.batch <= token) else {
+            return Ok(None);
+        };
+        self.slow_write = SlowWriteState::default();
+        node.on_persist_ready(done.number);
+        node.check_log()?;
+        self.durable_term = self.durable_term.max(done.hard_state_term);
+        Ok(Some((done.snapshot, done.messages)))
+    }
+
+    /// Moves raft's outgoing messages to the last unsynced ready if they are all heartbeat
+    /// responses. Heartbeats keep arriving while a disk hangs, possibly for hours, and raft keeps a
+    /// record of every unsynced ready, so these responses must not create readies of their own.
+    pub(super) fn hold_heartbeat_responses(
+        &mut self,
+        node: &mut Node<impl GroupLog>,
         transport: &mut impl Transport,
-    ) -> Result<(), ReplicaFault> {
-        let before = self.node.raft.raft_log.persisted;
-        while let Some(done) = self.unsynced.pop_front_if(|ready| ready.batch <= token) {
+    ) {
+        let waiting = &node.raft.msgs;
+        if self.unsynced.is_empty()
+            || node.is_leader()
+            || !waiting.iter().all(is_heartbeat_response)
+        {
+            return;
+        }
+        let mut responses = std::mem::take(&mut node.raft.msgs);
+        let (group, term) = (node.group(), self.durable_term);
+        self.slow_write
+            .send_read_index_responses(group, term, &mut responses, transport);
+        if let Some(last) = self.unsynced.back_mut() {
+            hold_messages(&mut last.messages, responses);
+        }
+    }
+
+    /// Called on every tick. Periodically sends a held heartbeat response, so that the leader knows
+    /// this follower is alive although its disk is slow.
+    pub(super) fn tick(&mut self, node: &Node<impl GroupLog>, transport: &mut impl Transport) {
+        if self.unsynced.is_empty() || node.is_leader() {
             self.slow_write = SlowWriteState::default();
-            self.node.on_persist_ready(done.number);
-            self.check_log()?;
-            self.durable_term = self.durable_term.max(done.hard_state_term);
-            if let Some(snapshot) = &done.snapshot {
-                self.restore(snapshot)?;
-            }
-            if !done.messages.is_empty() {
-                transport.send(self.id, done.messages);
-            }
+            return;
         }
-        let persisted = self.node.raft.raft_log.persisted;
-        if persisted != before {
-            self.machine.persisted(persisted);
+        if !self.slow_write.tick() {
+            return;
         }
-        self.check_state_change()?;
-        self.complete_waiters();
-        self.campaign_if_sole_voter()?;
-        match self.held_snapshot.take() {
-            Some(message) => self.message(message, transport).map(|_| ()),
-            None => Ok(()),
+        let (term, durable) = (node.raft.term, self.durable_term);
+        let is_due = |message: &mut Message| {
+            is_heartbeat_response(message) && message.term == term && term <= durable
+        };
+        for ready in self.unsynced.iter_mut().rev() {
+            let responses: Vec<Message> = ready.messages.extract_if(.., is_due).collect();
+            if !responses.is_empty() {
+                transport.send(node.group(), responses);
+                return;
+            }
         }
     }
 
-    fn restore(&mut self, snapshot: &Snapshot) -> Result<(), ReplicaFault> {
-        let metadata = snapshot.get_metadata();
-        self.machine.restore(snapshot).map_err(|fault| {
-            ReplicaFault::new(format!(
-                "cannot restore snapshot {}: {fault}",
-                metadata.index
-            ))
-        })?;
-        self.membership_index = metadata.index;
-        self.node
-            .mut_store()
-            .log
-            .set_conf_state(metadata.index, metadata.get_conf_state());
-        self.node.advance_apply_to(metadata.index);
-        Ok(())
+    /// Drops the messages and snapshots that wait for a write.
+    pub(super) fn clear(&mut self) {
+        self.unsynced.clear();
     }
 
-    /// Creates a snapshot if raft requested one that the log did not have. Raft retries on the next
-    /// heartbeat response.
-    fn offer_snapshot(&mut self) -> Result<(), ReplicaFault> {
-        let Some(min_index) = self.node.mut_store().take_snapshot_request() else {
-            return Ok(());
-        };
-        let raft = &self.node.raft;
-        let index = raft.raft_log.applied;
-        // While a restarted replica replays its log, its membership is ahead of the applied index.
-        if index < min_index.max(1) || index < self.membership_index || self.awaits_snapshot() {
-            return Ok(());
-        }
-        let term = raft.raft_log.term(index).map_err(|error| {
-            ReplicaFault::new(format!("cannot read the term of entry {index}: {error}"))
-        })?;
-        let mut metadata = SnapshotMetadata {
-            index,
-            term,
-            ..SnapshotMetadata::default()
-        };
-        metadata.set_conf_state(raft.prs().conf().to_conf_state());
-        let mut snapshot = Snapshot::default();
-        snapshot.set_metadata(metadata);
-        snapshot.data = self.machine.snapshot().map_err(|fault| {
-            ReplicaFault::new(format!(
-                "cannot create a snapshot at index {index}: {fault}"
-            ))
-        })?;
-        self.check_log()?;
-        self.node.mut_store().log.offer_snapshot(snapshot);
-        Ok(())
+    /// Removes this group's write from a batch that has not been submitted.
+    pub(super) fn withdraw(self, batch: &mut LogBatch) {
+        batch.discard(self.batch_position);
     }
 }

@@ -3,8 +3,11 @@
 use std::sync::Arc;
 
 use raft::eraftpb::ConfState;
+use raft::{ProgressState, StateRole};
 
-use millrace_common::ports::PeerId;
+use super::membership::Membership;
+use super::node::Node;
+use millrace_common::ports::{GroupLog, PeerId};
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RaftRole {
@@ -46,4 +49,49 @@ pub struct RaftStatus {
     pub is_membership_durable: bool,
     /// Sorted by peer ID. Empty unless this replica is the leader.
     pub progress: Vec<PeerProgress>,
+}
+
+impl RaftStatus {
+    pub(super) fn new(
+        node: &Node<impl GroupLog>,
+        membership: &Membership,
+        fault: Option<&Arc<str>>,
+    ) -> RaftStatus {
+        let raft = &node.raft;
+        let role = match (fault, raft.state) {
+            (Some(fault), _) => RaftRole::Offline(fault.clone()),
+            (None, StateRole::Leader) => RaftRole::Leader,
+            (None, StateRole::Follower) => RaftRole::Follower,
+            (None, StateRole::Candidate | StateRole::PreCandidate) => RaftRole::Candidate,
+        };
+        let mut progress: Vec<PeerProgress> = Vec::new();
+        let is_leader = role == RaftRole::Leader;
+        if is_leader {
+            let voters = raft.prs().conf().voters();
+            progress.extend(raft.prs().iter().map(|(peer, progress)| PeerProgress {
+                peer: *peer,
+                is_voter: voters.contains(*peer),
+                matched: progress.matched,
+                is_active: progress.recent_active || *peer == raft.id,
+                awaits_snapshot: progress.state == ProgressState::Snapshot,
+            }));
+            progress.sort_unstable_by_key(|progress| progress.peer);
+        }
+        RaftStatus {
+            peer: raft.id,
+            leader: match role {
+                RaftRole::Offline(_) => 0,
+                _ => raft.leader_id,
+            },
+            role,
+            term: raft.term,
+            commit: raft.raft_log.committed,
+            applied: raft.raft_log.applied,
+            persisted: raft.raft_log.persisted,
+            last_index: raft.raft_log.last_index(),
+            membership: raft.prs().conf().to_conf_state(),
+            is_membership_durable: is_leader && membership.is_confirmed(node),
+            progress,
+        }
+    }
 }

@@ -4,8 +4,9 @@
 
 use std::collections::VecDeque;
 
+use super::node::Node;
 use super::reply::{RaftError, Reply};
-use millrace_common::ports::Ack;
+use millrace_common::ports::{Ack, GroupLog};
 
 struct Waiter<O, R> {
     index: u64,
@@ -61,8 +62,29 @@ impl<O, R> Waiters<O, R> {
         }
     }
 
+    /// Completes the waiters whose entries are now replicated as far as they require.
+    pub(super) fn complete(&mut self, node: &Node<impl GroupLog>) {
+        let raft = &node.raft;
+        self.on_persisted(raft.raft_log.persisted);
+        if !self.any_up_to(raft.raft_log.applied) {
+            return;
+        }
+        let matched = || {
+            let voters = raft.prs().conf().voters();
+            let mut matched: Vec<u64> = raft
+                .prs()
+                .iter()
+                .filter(|(peer, _)| voters.contains(**peer))
+                .map(|(_, progress)| progress.matched)
+                .collect();
+            matched.sort_unstable_by(|a, b| b.cmp(a));
+            matched
+        };
+        self.on_committed(raft.raft_log.applied, matched);
+    }
+
     /// Completes the waiters for entries that this replica has persisted, up to `index`.
-    pub(super) fn on_persisted(&mut self, index: u64) {
+    fn on_persisted(&mut self, index: u64) {
         while let Some(waiter) = self.persisted.pop_front_if(|first| first.index <= index) {
             waiter.complete();
         }
@@ -76,7 +98,7 @@ impl<O, R> Waiters<O, R> {
     }
 
     /// Returns whether `on_committed` could complete any waiter.
-    pub(super) fn any_up_to(&self, applied: u64) -> bool {
+    fn any_up_to(&self, applied: u64) -> bool {
         self.committed
             .front()
             .is_some_and(|first| first.index <= applied)
@@ -85,7 +107,7 @@ impl<O, R> Waiters<O, R> {
     /// Completes the waiters for entries up to `applied`, which are committed and applied.
     /// `matched` returns each voter's persisted index, highest first. It is only called if a waiter
     /// requires more than one voter, since every commit implies at least one.
-    pub(super) fn on_committed(&mut self, applied: u64, matched: impl FnOnce() -> Vec<u64>) {
+    fn on_committed(&mut self, applied: u64, matched: impl FnOnce() -> Vec<u64>) {
         let mut matched = Some(matched);
         let mut gathered = Vec::new();
         let mut unsatisfied = Vec::new();

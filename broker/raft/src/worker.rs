@@ -11,15 +11,16 @@ use raft::SnapshotStatus;
 use raft::eraftpb::{ConfChangeV2, ConfState, Message};
 
 use super::batch::LogBatch;
-use super::group::{RaftGroup, ReplicaFault, TickMode};
+use super::group::{RaftGroup, TickMode};
 use super::guard::OpenError;
 use super::membership::MembershipChangeError;
-use super::quiescence::QUIESCED_TICK_DIVISOR;
+use super::node::{Node, ReplicaFault};
+use super::quiescence::{QUIESCED_TICK_DIVISOR, wakeup_messages};
 use super::reply::{RaftError, Reply};
 use super::settings::RaftSettings;
 use super::slots::GroupSlots;
 use super::status::RaftStatus;
-use millrace_common::ports::{Ack, GroupId, LogStore, PeerId, StateMachine, Transport};
+use millrace_common::ports::{Ack, GroupId, GroupLog, LogStore, PeerId, StateMachine, Transport};
 
 /// Maximum number of passes that `run_ready` makes over the groups before it returns to accept new
 /// events. `RaftSettings::max_apply_bytes` bounds what a group applies in one pass.
@@ -74,12 +75,35 @@ struct InFlightBatch {
     members: Vec<(usize, u64)>,
 }
 
+/// A replica with the worker's scheduling state for it.
+struct ScheduledGroup<L: GroupLog, S: StateMachine> {
+    replica: RaftGroup<L, S>,
+    /// Distinguishes the groups that this worker has held under the same ID, so that a late write
+    /// completion does not reach a newer one.
+    incarnation: u64,
+    /// Whether the group is queued for `Worker::run_ready`.
+    is_dirty: bool,
+    /// The tick mode under which the group is currently scheduled.
+    tick_mode: TickMode,
+}
+
+impl<L: GroupLog, S: StateMachine> ScheduledGroup<L, S> {
+    /// Takes an online replica offline. A quiesced leader first wakes its followers.
+    fn go_offline(&mut self, transport: &mut impl Transport, fault: ReplicaFault) {
+        let node = &self.replica.node;
+        if self.tick_mode == TickMode::Quiesced && node.is_leader() {
+            transport.send(node.group(), wakeup_messages(node));
+        }
+        self.replica.go_offline(fault);
+    }
+}
+
 /// Owns a set of raft groups that share one log store and one transport.
 pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
     settings: RaftSettings,
     store: L,
     transport: T,
-    groups: GroupSlots<RaftGroup<L::Log, S>>,
+    groups: GroupSlots<ScheduledGroup<L::Log, S>>,
     incarnations: u64,
     /// Slots of the groups that get every tick.
     active: BTreeSet<usize>,
@@ -135,7 +159,13 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             return Err(OpenError::Exists(config.group));
         }
         self.incarnations += 1;
-        let group = RaftGroup::open(config, self.incarnations, &self.settings, log, machine)?;
+        let node = Node::open(config, &self.settings, log)?;
+        let group = ScheduledGroup {
+            replica: RaftGroup::new(node, machine, config, self.settings.max_waiters),
+            incarnation: self.incarnations,
+            is_dirty: false,
+            tick_mode: TickMode::Disabled,
+        };
         let slot = self.groups.insert(config.group, group);
         self.with_slot(slot, |group, _| {
             group.check_state_change()?;
@@ -150,15 +180,14 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         let (slot, group) = self.groups.remove(group)?;
         self.active.remove(&slot);
         self.quiesced[slot % QUIESCED_TICK_DIVISOR].remove(&slot);
-        self.open_batch.discard(group.batch_position);
-        Some(group.into_parts())
+        Some(group.replica.close(&mut self.open_batch))
     }
 
     /// Like `remove`, but only if the replica is idle: its whole log is durable, all committed
     /// entries are applied, and no work is pending. Returns `None` for a busy or offline replica.
     pub fn remove_idle(&mut self, group: GroupId) -> Option<(L::Log, S, RaftStatus)> {
-        let found = self.groups.get(group).filter(|group| group.is_idle())?;
-        let status = found.status();
+        let found = &self.groups.get(group)?.replica;
+        let status = found.is_idle().then(|| found.status())?;
         let (log, machine) = self.remove(group)?;
         Some((log, machine, status))
     }
@@ -168,20 +197,20 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     }
 
     pub fn groups(&self) -> impl Iterator<Item = GroupId> + '_ {
-        self.groups.iter().map(|group| group.id)
+        self.groups.iter().map(|group| group.replica.node.group())
     }
 
     pub fn machine(&self, group: GroupId) -> Option<&S> {
-        self.groups.get(group).map(|group| &group.machine)
+        Some(&self.groups.get(group)?.replica.machine)
     }
 
     /// Returns the state machine for local maintenance that is not replicated through the log.
     pub fn machine_mut(&mut self, group: GroupId) -> Option<&mut S> {
-        self.groups.get_mut(group).map(|group| &mut group.machine)
+        Some(&mut self.groups.get_mut(group)?.replica.machine)
     }
 
     pub fn status(&self, group: GroupId) -> Option<RaftStatus> {
-        self.groups.get(group).map(RaftGroup::status)
+        Some(self.groups.get(group)?.replica.status())
     }
 
     pub fn transport(&mut self) -> &mut T {
@@ -215,7 +244,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             if is_full {
                 return reply.send(Err(RaftError::Overloaded));
             }
-            let result = group.command(command, ack, reply);
+            let result = group.replica.command(command, ack, reply);
             self.after_event(slot, result);
         }
     }
@@ -264,8 +293,8 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// Returns the status of a group that this worker leads. A quiesced group returns `None` unless
     /// `include_quiesced` is set, since apart from broker liveness nothing has changed in it.
     pub fn leader_status(&self, group: GroupId, include_quiesced: bool) -> Option<RaftStatus> {
-        let group = self.groups.get(group)?;
-        (group.is_leader() && (include_quiesced || !group.quiescence.is_quiesced))
+        let group = &self.groups.get(group)?.replica;
+        (group.node.is_leader() && (include_quiesced || !group.node.quiescence.is_quiesced()))
             .then(|| group.status())
     }
 
@@ -288,10 +317,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     pub fn confirm_leadership(&mut self, group: GroupId, reply: Reply<(), S::Rejection>) {
         match self.online_slot(group) {
             Err(failure) => reply.send(Err(failure)),
-            Ok(slot) => self.with_slot(slot, |group, _| {
-                group.wake();
-                group.confirm_leadership(reply)
-            }),
+            Ok(slot) => self.with_slot(slot, |group, _| group.confirm_leadership(reply)),
         }
     }
 
@@ -299,8 +325,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// still wait for their commit, and later commands are not affected.
     pub fn lower_required_voters(&mut self, group: GroupId, voters: usize) {
         self.with_id(group, |group, _| {
-            group.waiters.lower_required_voters(voters);
-            group.complete_waiters();
+            group.lower_required_voters(voters);
             Ok(())
         });
     }
@@ -309,10 +334,13 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// election timeout passes; `status` shows the outcome. Ignored unless this replica is the
     /// leader and `to` is another voter.
     pub fn transfer_leader(&mut self, group: GroupId, to: PeerId) {
-        self.with_id(group, |group, _| match group.is_leader() {
+        self.with_id(group, |group, _| {
             // A follower would forward the request to its leader.
-            true => group.transfer_leader(to),
-            false => Ok(()),
+            if !group.node.is_leader() {
+                return Ok(());
+            }
+            group.node.transfer_leader(to);
+            group.check_state_change()
         });
     }
 
@@ -333,13 +361,19 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     }
 
     pub fn report_unreachable(&mut self, group: GroupId, peer: PeerId) {
-        self.with_id(group, |group, _| group.report_unreachable(peer));
+        self.with_id(group, |group, _| {
+            group.node.report_unreachable(peer);
+            group.check_state_change()
+        });
     }
 
     /// Reports whether a snapshot was delivered to `peer`. Raft sends nothing else to `peer` until
     /// then.
     pub fn report_snapshot(&mut self, group: GroupId, peer: PeerId, status: SnapshotStatus) {
-        self.with_id(group, |group, _| group.report_snapshot(peer, status));
+        self.with_id(group, |group, _| {
+            group.node.report_snapshot(peer, status);
+            group.check_state_change()
+        });
     }
 
     /// Reports that batch `token` is durable or has failed. Completions must arrive in submission
@@ -359,11 +393,12 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             Some(batch) if batch.token == token => {
                 self.unsynced_bytes -= batch.bytes;
                 for (slot, incarnation) in batch.members {
+                    let current = self.groups.at(slot).map(|group| group.incarnation);
                     self.with_slot(slot, |group, transport| {
-                        match group.incarnation == incarnation {
-                            true => group.persisted(token, transport),
-                            false => Ok(()),
+                        if current == Some(incarnation) {
+                            group.persisted(token, transport)?;
                         }
+                        Ok(())
                     });
                 }
             }
@@ -417,16 +452,18 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         };
         // A sole replica's write would have to wait for the log anyway. Deferring it lets later
         // entries join the same write.
-        let should_defer = is_log_busy || (is_worker_busy && group.can_batch_more());
-        if should_defer && group.is_sole_replica_leader() {
+        let should_defer = is_log_busy || (is_worker_busy && group.replica.can_batch_more());
+        if should_defer && group.replica.node.is_sole_replica_leader() {
             self.deferred.push(slot);
             return;
         }
         group.is_dirty = false;
-        if group.fault.is_some() {
+        if group.replica.fault().is_some() {
             return;
         }
-        let result = group.advance(&mut self.transport, &mut self.open_batch);
+        let result = group
+            .replica
+            .advance(&mut self.transport, &mut self.open_batch);
         self.after_event(slot, result);
     }
 
@@ -461,7 +498,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         let slot = self.groups.slot(group);
         match slot.and_then(|slot| Some((slot, self.groups.at(slot)?))) {
             None => Err(RaftError::UnknownGroup),
-            Some((slot, group)) => match &group.fault {
+            Some((slot, group)) => match group.replica.fault() {
                 Some(fault) => Err(RaftError::Faulty(fault.clone())),
                 None => Ok(slot),
             },
@@ -475,7 +512,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     ) {
         if let Some(slot) = self.groups.slot(id) {
             self.with_slot(slot, |group, transport| {
-                group.wake();
+                group.node.quiescence.wake();
                 event(group, transport)
             });
         }
@@ -490,12 +527,13 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         let Some(group) = self.groups.at_mut(slot) else {
             return;
         };
-        if group.fault.is_some() {
+        if group.replica.fault().is_some() {
             return;
         }
         let result = group
+            .replica
             .propose_prepared()
-            .and_then(|()| event(group, &mut self.transport));
+            .and_then(|()| event(&mut group.replica, &mut self.transport));
         self.after_event(slot, result);
     }
 
@@ -506,14 +544,13 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             return;
         };
         if let Err(fault) = result {
-            (self.on_fault)(group.id, &fault.0);
-            self.transport.send(group.id, group.wakeup_messages());
-            group.go_offline(fault);
-        } else if !group.is_dirty && (group.proposal.is_some() || group.node.has_ready()) {
+            (self.on_fault)(group.replica.node.group(), &fault.0);
+            group.go_offline(&mut self.transport, fault);
+        } else if !group.is_dirty && group.replica.can_advance() {
             group.is_dirty = true;
             self.dirty.push(slot);
         }
-        let tick_mode = group.required_tick_mode();
+        let tick_mode = group.replica.required_tick_mode();
         let before = std::mem::replace(&mut group.tick_mode, tick_mode);
         if before == tick_mode {
             return;
@@ -544,11 +581,10 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         self.dirty.clear();
         self.deferred.clear();
         self.in_flight.clear();
-        let is_online = |group: &&mut RaftGroup<L::Log, S>| group.fault.is_none();
+        let is_online = |group: &&mut ScheduledGroup<L::Log, S>| group.replica.fault().is_none();
         for group in self.groups.iter_mut().filter(is_online) {
-            (self.on_fault)(group.id, reason);
-            self.transport.send(group.id, group.wakeup_messages());
-            group.go_offline(ReplicaFault(fault.clone()));
+            (self.on_fault)(group.replica.node.group(), reason);
+            group.go_offline(&mut self.transport, ReplicaFault(fault.clone()));
         }
         self.transport.flush();
     }

@@ -1,0 +1,158 @@
+//! The `raft` crate's state machine for one replica, with the queries and the proposal path that
+//! all parts of a [`super::group::RaftGroup`] share.
+
+use std::ops::{Deref, DerefMut};
+use std::sync::Arc;
+
+use raft::eraftpb::{Entry, Message, MessageType};
+use raft::{RawNode, StateRole};
+
+use super::guard::{GuardedLog, OpenError};
+use super::logger;
+use super::quiescence::Quiescence;
+use super::reply::RaftError;
+use super::settings::RaftSettings;
+use super::worker::GroupConfig;
+use millrace_common::ports::{GroupId, GroupLog, PeerId};
+
+/// An error after which this replica can no longer be trusted and must go offline.
+pub(super) struct ReplicaFault(pub(super) Arc<str>);
+
+impl ReplicaFault {
+    pub(super) fn new(reason: impl Into<Arc<str>>) -> Self {
+        ReplicaFault(reason.into())
+    }
+}
+
+/// A [`RawNode`] that knows its group, and that every proposal wakes from quiescence.
+pub(super) struct Node<L: GroupLog> {
+    group: GroupId,
+    raw: RawNode<GuardedLog<L>>,
+    pub(super) quiescence: Quiescence,
+}
+
+impl<L: GroupLog> Node<L> {
+    pub(super) fn open(
+        config: &GroupConfig,
+        settings: &RaftSettings,
+        log: L,
+    ) -> Result<Self, OpenError> {
+        if config.peer == 0 {
+            return Err(OpenError::InvalidPeerId);
+        }
+        let log = GuardedLog::open(log, config.applied, config.membership_index)?;
+        let raft_config = settings.raft_config(config.peer, config.applied);
+        Ok(Node {
+            group: config.group,
+            raw: RawNode::new(&raft_config, log, &logger::for_group(config.group))?,
+            quiescence: Quiescence::new(settings.quiesce_after_ticks),
+        })
+    }
+
+    pub(super) fn group(&self) -> GroupId {
+        self.group
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        self.raft.state == StateRole::Leader
+    }
+
+    pub(super) fn peer(&self) -> PeerId {
+        self.raft.id
+    }
+
+    pub(super) fn is_voter(&self) -> bool {
+        self.raft.prs().conf().voters().contains(self.peer())
+    }
+
+    /// Returns whether this replica's own vote wins an election. This includes a joint membership
+    /// with the same sole voter on both sides.
+    pub(super) fn is_sole_voter(&self) -> bool {
+        let voters = self.raft.prs().conf().voters().ids();
+        self.is_voter() && voters.iter().all(|voter| voter == self.peer())
+    }
+
+    /// Returns whether this replica leads a group with no other replicas, so that no peer is
+    /// waiting for its messages.
+    pub(super) fn is_sole_replica_leader(&self) -> bool {
+        self.is_leader() && self.raft.prs().iter().len() == 1
+    }
+
+    /// Fails if the log has recorded a fault. Must be called after every call into raft, before the
+    /// result is used.
+    pub(super) fn check_log(&self) -> Result<(), ReplicaFault> {
+        let fault = self.store().fault();
+        fault.map_or(Ok(()), |fault| Err(ReplicaFault::new(fault)))
+    }
+
+    pub(super) fn may_propose<R>(&self) -> Result<(), RaftError<R>> {
+        if !self.is_leader() {
+            let leader = self.raft.leader_id;
+            return Err(RaftError::NotLeader { leader });
+        }
+        match self.raft.lead_transferee {
+            Some(to) => Err(RaftError::Transferring { to }),
+            None => Ok(()),
+        }
+    }
+
+    /// Proposes an entry and returns its index, or `None` if raft dropped it. Must only be called
+    /// on the leader, because raft would otherwise forward the proposal.
+    pub(super) fn propose(&mut self, entry: Entry) -> Result<Option<u64>, ReplicaFault> {
+        self.quiescence.wake();
+        // Step a message directly, because `RawNode::propose` takes vectors and would need a copy.
+        let mut message = Message::default();
+        message.set_msg_type(MessageType::MsgPropose);
+        message.from = self.peer();
+        message.set_entries(vec![entry].into());
+        match self.step(message) {
+            Ok(()) => {
+                self.check_log()?;
+                Ok(Some(self.raft.raft_log.last_index()))
+            }
+            Err(raft::Error::ProposalDropped) => Ok(None),
+            Err(error) => Err(ReplicaFault::new(format!(
+                "cannot propose an entry: {error}"
+            ))),
+        }
+    }
+
+    /// Steps down if this leader is no longer a voter, and tells the most up-to-date voter to
+    /// campaign immediately. Raft would let it keep leading, and then panic when it persists or
+    /// commits an entry.
+    pub(super) fn step_down_if_removed(&mut self) {
+        if !self.is_leader() || self.is_voter() {
+            return;
+        }
+        let raft = &mut self.raft;
+        let voters = raft.prs().conf().to_conf_state().voters;
+        let matched = |peer: &u64| raft.prs().get(*peer).map(|progress| progress.matched);
+        if let Some(successor) = voters
+            .iter()
+            .copied()
+            .max_by_key(|peer| (matched(peer), *peer))
+        {
+            raft.send_timeout_now(successor);
+        }
+        let term = raft.term;
+        raft.become_follower(term, raft::INVALID_ID);
+    }
+
+    pub(super) fn into_log(self) -> L {
+        self.raw.raft.r.raft_log.store.log
+    }
+}
+
+impl<L: GroupLog> Deref for Node<L> {
+    type Target = RawNode<GuardedLog<L>>;
+
+    fn deref(&self) -> &Self::Target {
+        &self.raw
+    }
+}
+
+impl<L: GroupLog> DerefMut for Node<L> {
+    fn deref_mut(&mut self) -> &mut Self::Target {
+        &mut self.raw
+    }
+}
