@@ -14,8 +14,9 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_process::clock;
 use millrace_storage as storage;
-use millrace_storage::import::ImportBatch;
-use millrace_storage::purge::{ImportSource, PurgeMark};
+use millrace_storage::export;
+use millrace_storage::import::{self, ImportBatch};
+use millrace_storage::purge::{self, ImportSource, PurgeMark};
 use parking_lot::{Mutex, MutexGuard};
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::OnceLock;
@@ -138,7 +139,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let exported = self
             .shared
-            .read_storage(|log_dir| log_dir.export(group, from, upto, max_bytes))
+            .read_storage(|log_dir| export::entries(log_dir, group, from, upto, max_bytes))
             .inspect_err(|error| self.shared.check_corruption(error))?;
         let Some(mut batch) = exported else {
             return Ok(None);
@@ -162,7 +163,7 @@ impl PartitionHandle {
     ) -> Result<Option<Offset>, storage::Error> {
         let group = self.shared.group;
         self.shared
-            .with_log_dir(|log_dir| log_dir.import_start_offset(group, header))
+            .with_log_dir(|log_dir| import::start_offset(log_dir, group, header))
     }
 
     /// Returns the offset from which `source` must send records, including those that this replica
@@ -174,14 +175,14 @@ impl PartitionHandle {
     ) -> Result<Option<Offset>, storage::Error> {
         let group = self.shared.group;
         self.shared
-            .with_log_dir(|log_dir| log_dir.transfer_start_offset(group, header, source))
+            .with_log_dir(|log_dir| purge::transfer_start_offset(log_dir, group, header, source))
     }
 
     /// Returns how far tombstones and transaction markers may have been removed. May block.
     pub fn purge_mark(&self) -> Result<PurgeMark, storage::Error> {
         let group = self.shared.group;
         self.shared
-            .read_storage(|log_dir| log_dir.purge_mark(group))
+            .read_storage(|log_dir| purge::mark(log_dir, group))
     }
 
     /// Postpones the purges that would restart the transfer to `follower`, which has reached offset
@@ -197,7 +198,7 @@ impl PartitionHandle {
         }
         let (group, until_ms) = (self.shared.group, clock::now_ms() + duration_ms);
         self.shared
-            .with_log_dir(|log_dir| log_dir.hold_purges(group, follower, from, until_ms))
+            .with_log_dir(|log_dir| purge::hold(log_dir, group, follower, from, until_ms))
     }
 
     /// Imports records covered by the snapshot with `header` as a sealed run. The run is durable
@@ -209,7 +210,7 @@ impl PartitionHandle {
         import: ImportBatch,
     ) -> oneshot::Receiver<Result<(), ImportError>> {
         let (reply, receiver) = oneshot::channel();
-        let has_free_space = self.shared.location().log_dir.has_free_space();
+        let has_free_space = self.shared.location().log_dir.space.has_free_space();
         match (self.shared.host(), has_free_space) {
             (Ok(host), true) => host.imports.add(QueuedImport {
                 group: self.shared.group,
@@ -280,7 +281,7 @@ fn import_one(
     import: ImportBatch,
 ) -> Result<(), ImportError> {
     let base = import.base_offset;
-    match host.log_dir.transfer_start_offset(group, header, source)? {
+    match purge::transfer_start_offset(&host.log_dir, group, header, source)? {
         None => Ok(()),
         Some(from) if base > from => Err(ImportError::Gap { from, base }),
         Some(from) if import.next_offset <= from => Ok(()),

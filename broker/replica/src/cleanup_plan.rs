@@ -13,7 +13,7 @@ use millrace_storage::Error;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::retention::Retention;
 use millrace_storage::rows::SealedRun;
-use millrace_storage::spans::Span;
+use millrace_storage::spans::{self, Span};
 
 /// The longest time that expired records wait for the rest of their run. The runs of a busy broker
 /// cover less time than this, so they expire whole and are not read through.
@@ -43,7 +43,8 @@ pub(crate) fn seal_tail_if_due(
     params: &CompactionParams,
     seal_run: &mut dyn FnMut() -> bool,
 ) -> Result<bool, Error> {
-    let spans = log_dir.spans(
+    let spans = spans::between(
+        log_dir,
         group,
         params.log_start,
         params.last_stable,
@@ -61,11 +62,11 @@ pub(crate) fn seal_tail_if_due(
         .max(times.newest_ms)
         .saturating_sub(times.oldest_ms);
     let would_roll = width_ms >= config.segment_ms || tail_bytes >= config.segment_bytes;
-    let (runs, cleaned_to) = log_dir.sealed_runs(group)?;
+    let (runs, cleaned_to) = log_dir.groups.sealed_runs(group)?;
     let is_dirty = dirty_ratio(&runs, cleaned_to, tail_bytes) >= config.min_cleanable_dirty_ratio;
     let is_overdue = exceeds_max_lag(times.oldest_ms, config, params);
     if is_overdue || (would_roll && is_dirty) {
-        while seal_run() && log_dir.sealed_end_offset(group)? < last.next_offset {}
+        while seal_run() && log_dir.groups.sealed_end_offset(group)? < last.next_offset {}
     }
     Ok(is_overdue)
 }
@@ -80,12 +81,12 @@ pub(crate) fn round_end(
     config: &TopicConfig,
     params: &CompactionParams,
 ) -> Result<Option<Offset>, Error> {
-    let (runs, cleaned_to) = log_dir.sealed_runs(group)?;
+    let (runs, cleaned_to) = log_dir.groups.sealed_runs(group)?;
     let from = cleaned_to.max(params.log_start);
     let sealed_to = runs.last().map_or(Offset(0), |run| run.next_offset);
     let upto = sealed_to.min(params.last_stable);
     if from < upto {
-        let dirty = log_dir.spans(group, from, upto, &params.append_times)?;
+        let dirty = spans::between(log_dir, group, from, upto, &params.append_times)?;
         // Without a minimum lag, even records from the future are compacted.
         let cutoff_ms = (config.min_compaction_lag_ms > 0)
             .then_some(params.now_ms.saturating_sub(config.min_compaction_lag_ms));

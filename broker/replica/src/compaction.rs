@@ -18,6 +18,7 @@ use millrace_partition::config::TopicConfig;
 use millrace_storage as storage;
 use millrace_storage::log_dir::LogDir;
 use millrace_storage::rows::SealedRun;
+use millrace_storage::{compact, purge};
 use millrace_wire::Batch;
 use millrace_wire::batch::{BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, split};
 use std::collections::HashMap;
@@ -85,7 +86,7 @@ pub fn compact(
     let Some(end) = cleanup_plan::round_end(log_dir, group, config, params)? else {
         return Ok(None);
     };
-    let (mut round, cleaned_to) = log_dir.sealed_runs(group)?;
+    let (mut round, cleaned_to) = log_dir.groups.sealed_runs(group)?;
     round.retain(|run| run.base_offset < end);
     let first = round.first().map_or(cleaned_to, |run| run.base_offset);
     let aborted: AbortedRanges = aborted(first, end)?
@@ -139,11 +140,11 @@ pub fn compact(
         let is_last = steps.peek().is_none();
         // A snapshot transfer may have pruned these runs since the previous step. Skipping them
         // would keep values whose tombstones a later step removes.
-        let (current, _) = log_dir.sealed_runs(group)?;
+        let (current, _) = log_dir.groups.sealed_runs(group)?;
         if !step.iter().all(|run| current.contains(run)) {
             break;
         }
-        let purge_limit = log_dir.purge_limit(group, params.now_ms)?;
+        let purge_limit = purge::limit(log_dir, group, params.now_ms)?;
         cleaner.set_purge_limit(purge_limit.map(|limit| limit.0));
         let (entries, is_changed) =
             clean_runs(log_dir, group, step, report.cleaned_to, &mut cleaner)?;
@@ -158,7 +159,7 @@ pub fn compact(
                 cleaned_to
             };
             let purged_to = cleaner.take_purged_to().map(Offset);
-            if !log_dir.replace_runs(group, step, entries, cleaned_to, purged_to)? {
+            if !compact::replace_runs(log_dir, group, step, entries, cleaned_to, purged_to)? {
                 break;
             }
         }
@@ -226,7 +227,7 @@ pub(super) fn read_batches(
 ) -> Result<Vec<(Offset, Batch)>, Error> {
     let mut found = Vec::new();
     let mut failure = None;
-    log_dir.scan_run(group, run, &mut |base, data| {
+    log_dir.runs.scan(group, run, &mut |base, data| {
         for batch in split(Bytes::copy_from_slice(data)) {
             match batch {
                 Ok(batch) => found.push((base, batch)),

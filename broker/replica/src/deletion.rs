@@ -36,7 +36,7 @@ impl Engine {
                 // The replica may have been found corrupt at startup and never started.
                 let mut log_dirs = self.log_dirs.iter().map(|dir| &dir.host);
                 let found =
-                    log_dirs.find(|host| host.log_dir.corrupt_groups().contains_key(&group));
+                    log_dirs.find(|host| host.log_dir.groups.corrupt().contains_key(&group));
                 let found = found.ok_or_else(|| Error::Group {
                     group,
                     reason: "the replica does not exist on this broker".to_owned(),
@@ -94,7 +94,7 @@ impl Engine {
         let origins = BTreeMap::from_iter(
             groups
                 .iter()
-                .map(|group| (group, host.log_dir.origin(*group))),
+                .map(|group| (group, host.log_dir.groups.origin(*group))),
         );
         let mut deleted = groups.clone();
         if let Err(error) = host.delete(groups) {
@@ -121,9 +121,9 @@ impl Engine {
     /// `origin` than the deleted replica is kept, and is judged by itself at the next start.
     fn discard_move_leftovers(&self, group: GroupId, origin: (u64, u64)) -> Result<(), Error> {
         for OnlineLogDir { host, .. } in &self.log_dirs {
-            let is_duplicate =
-                host.log_dir.group(group).is_ok() && host.log_dir.origin(group) == origin;
-            if host.log_dir.copy_progress(group).is_some() || is_duplicate {
+            let is_duplicate = host.log_dir.groups.get(group).is_ok()
+                && host.log_dir.groups.origin(group) == origin;
+            if host.log_dir.groups.copy_progress(group).is_some() || is_duplicate {
                 let discarded = host.log_dir.discard(group);
                 discarded.map_err(|error| host.storage_error(error))?;
             }

@@ -8,7 +8,7 @@ use millrace_common::ports::GroupId;
 use millrace_process::clock::now_ms;
 use millrace_storage as storage;
 use millrace_storage::erase::{Eraser, ErasureHost};
-use millrace_storage::seal::{Checkpoint, SealScope};
+use millrace_storage::seal::{self, Checkpoint, SealScope};
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
@@ -57,7 +57,7 @@ impl LogDirHost {
         let has_failed = self.log_thread.has_failed();
         let stored = self.stored_partitions(&Default::default()).into_iter();
         let stopped = stored.filter(|group| has_failed || self.is_stopped(*group));
-        stopped.count() + self.log_dir.corrupt_groups().len()
+        stopped.count() + self.log_dir.groups.corrupt().len()
     }
 }
 
@@ -81,7 +81,7 @@ impl ErasureHost for MaintenanceContext<'_> {
 
     fn vacate_oldest_segment(&self) -> bool {
         let host = self.host;
-        let ids = host.log_dir.groups_pinning_oldest_segment();
+        let ids = seal::groups_pinning_oldest_segment(&host.log_dir);
         // `seal` logs its errors.
         let Ok(round) = seal(host, ids, SealScope::OlderHalf, self.urgent) else {
             return false;

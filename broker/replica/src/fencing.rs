@@ -23,7 +23,7 @@ impl Engine {
         let dormant = self.dormant.read();
         let Some(log) = dormant
             .get(&group)
-            .and_then(|host| host.log_dir.start_state(group).ok())
+            .and_then(|host| host.log_dir.groups.start_state(group).ok())
             .map(|start| start.log)
         else {
             // The membership is unreadable. A corrupt replica must be the old replica, because the

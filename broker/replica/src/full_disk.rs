@@ -4,7 +4,7 @@
 use super::log_dir_host::LogDirHost;
 use super::maintenance::{release_segments, run_retention, seal};
 use millrace_storage::log_dir::LogDirOptions;
-use millrace_storage::seal::SealScope;
+use millrace_storage::seal::{self, SealScope};
 use std::sync::atomic::{AtomicBool, Ordering};
 
 /// The free space that RocksDB gets for opening: new manifests, option files and logs.
@@ -33,14 +33,17 @@ pub(super) fn reclaim_space(host: &LogDirHost, urgent: &AtomicBool) {
     // Deleted records share their segments with live ones, which must be sealed first. Each step
     // seals only one segment, so that it frees at least as much as it takes.
     for _ in 0..MAX_SEAL_STEPS {
-        log_dir.restore_reserve();
-        let is_done = log_dir.has_free_space() || !log_dir.has_closed_segments();
+        log_dir.space.restore_reserve();
+        let is_done = log_dir.space.has_free_space() || !log_dir.log.has_closed_segments();
         if is_done || urgent.load(Ordering::Relaxed) {
             return;
         }
-        let (before, ids) = (log_dir.log_bytes(), log_dir.groups_pinning_oldest_segment());
+        let (before, ids) = (
+            log_dir.log.bytes(),
+            seal::groups_pinning_oldest_segment(log_dir),
+        );
         let sealed = seal(host, ids, SealScope::OldestSegment, urgent);
-        if !sealed.is_ok_and(|counts| counts.shortened > 0 || log_dir.log_bytes() < before) {
+        if !sealed.is_ok_and(|counts| counts.shortened > 0 || log_dir.log.bytes() < before) {
             return;
         }
     }

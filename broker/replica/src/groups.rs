@@ -196,7 +196,7 @@ impl Engine {
     /// Returns true if all directories have enough free space to accept records.
     pub fn has_free_space(&self) -> bool {
         let mut log_dirs = self.log_dirs.iter();
-        log_dirs.all(|dir| dir.host.log_dir.has_free_space())
+        log_dirs.all(|dir| dir.host.log_dir.space.has_free_space())
     }
 
     /// Returns the age of the oldest in-progress write across all directories.

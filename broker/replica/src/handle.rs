@@ -18,7 +18,8 @@ use millrace_partition::{
 };
 use millrace_raft::RaftError;
 use millrace_storage as storage;
-use millrace_storage::read::ReadRange;
+use millrace_storage::read::{self, ReadRange};
+use millrace_storage::{aborted, planned_read, retention};
 use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, RecordsError};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -107,7 +108,8 @@ impl PartitionHandle {
 
     /// Returns true if the replica's directory has enough free space to accept records.
     pub fn has_free_space(&self) -> bool {
-        self.shared.with_log_dir(|log_dir| log_dir.has_free_space())
+        self.shared
+            .with_log_dir(|log_dir| log_dir.space.has_free_space())
     }
 
     /// Returns the age of the in-progress write in the replica's directory.
@@ -184,8 +186,8 @@ impl PartitionHandle {
         }
         let log_dir = &self.shared.location().log_dir;
         let has_space = match origin {
-            AppendOrigin::Client => log_dir.has_free_space(),
-            _ => log_dir.has_space_for_essential_records(),
+            AppendOrigin::Client => log_dir.space.has_free_space(),
+            _ => log_dir.space.has_space_for_essential_records(),
         };
         if !has_space {
             self.view().record_retriable_rejection();
@@ -238,7 +240,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let read = self
             .shared
-            .read_storage(|log_dir| log_dir.read_cached(group, range));
+            .read_storage(|log_dir| read::cached(log_dir, group, range));
         read.ok()?
     }
 
@@ -258,7 +260,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let planned = self
             .shared
-            .read_storage(|log_dir| log_dir.plan_read(group, range));
+            .read_storage(|log_dir| planned_read::plan(log_dir, group, range));
         Some(DeferredRead {
             planned: planned.ok()??,
             handle: self.clone(),
@@ -270,7 +272,7 @@ impl PartitionHandle {
     pub fn is_sealed(&self, offset: Offset) -> bool {
         let group = self.shared.group;
         self.shared
-            .with_log_dir(|log_dir| log_dir.is_sealed(group, offset))
+            .with_log_dir(|log_dir| read::is_sealed(log_dir, group, offset))
     }
 
     /// Reads whole batches, from the batch that contains `from` up to the offset selected by
@@ -287,7 +289,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         match self
             .shared
-            .read_storage(|log_dir| log_dir.read(group, range))
+            .read_storage(|log_dir| read::records(log_dir, group, range))
         {
             Ok(read) => Ok(read),
             // Retention may have advanced the log start between the range check and the read.
@@ -315,7 +317,7 @@ impl PartitionHandle {
         let (group, recent) = (self.shared.group, self.view().aborted_in(from, to));
         let found = self
             .shared
-            .read_storage(|log_dir| log_dir.aborted_in(group, from, to, recent.clone()))
+            .read_storage(|log_dir| aborted::in_range(log_dir, group, from, to, recent.clone()))
             .inspect_err(|error| self.shared.check_corruption(error))?;
         // Retention may have dropped entries since the records were read.
         match self.positions().log_start {
@@ -368,7 +370,7 @@ impl PartitionHandle {
             let group = self.shared.group;
             let read = self
                 .shared
-                .read_storage(|log_dir| log_dir.read_by_timestamp(group, timestamp_ms, range));
+                .read_storage(|log_dir| read::by_timestamp(log_dir, group, timestamp_ms, range));
             let read = match read {
                 Ok(read) => read,
                 // Retention may have advanced the log start in the meantime.
@@ -412,7 +414,7 @@ impl PartitionHandle {
             let group = self.shared.group;
             let newest = self
                 .shared
-                .read_storage(|log_dir| log_dir.max_timestamp(group, from, upto));
+                .read_storage(|log_dir| read::max_timestamp(log_dir, group, from, upto));
             match newest {
                 Ok(newest) => return Ok(newest),
                 // Retention may have advanced the log start in the meantime.
@@ -431,7 +433,7 @@ impl PartitionHandle {
         let group = self.shared.group;
         let bytes = self
             .shared
-            .with_log_dir(|log_dir| log_dir.bytes_between(group, from, upto, limit_bytes));
+            .with_log_dir(|log_dir| read::bytes_between(log_dir, group, from, upto, limit_bytes));
         bytes.unwrap_or(0)
     }
 
@@ -521,13 +523,13 @@ impl PartitionHandle {
     pub fn retained_bytes(&self) -> Result<u64, storage::Error> {
         let (group, log_start) = (self.shared.group, self.positions().log_start);
         self.shared
-            .with_log_dir(|log_dir| log_dir.group_bytes_from(group, log_start))
+            .with_log_dir(|log_dir| retention::group_bytes_from(log_dir, group, log_start))
     }
 
     /// Returns the size of the replica's records on disk.
     pub fn size_bytes(&self) -> Result<u64, storage::Error> {
         let group = self.shared.group;
         self.shared
-            .with_log_dir(|log_dir| log_dir.group_bytes(group))
+            .with_log_dir(|log_dir| retention::group_bytes(log_dir, group))
     }
 }

@@ -364,9 +364,9 @@ impl Engine {
                 let log_dir = &host.log_dir;
                 (
                     has_failed || is_hung(&host.path),
-                    !log_dir.has_free_space(),
+                    !log_dir.space.has_free_space(),
                     is_cordoned(&host.path),
-                    log_dir.group_ids().len(),
+                    log_dir.groups.ids().len(),
                 )
             })
             .collect();
@@ -411,7 +411,7 @@ impl Engine {
     /// that is not found then does not exist on this broker.
     pub fn is_complete(&self) -> bool {
         let is_healthy = |dir: &OnlineLogDir| {
-            dir.host.log_dir.corrupt_groups().is_empty() && !dir.host.log_thread.has_failed()
+            dir.host.log_dir.groups.corrupt().is_empty() && !dir.host.log_thread.has_failed()
         };
         self.is_complete && self.log_dirs.iter().all(is_healthy)
     }
@@ -526,7 +526,7 @@ impl Engine {
             .filter_map(|(group, to)| {
                 let positions = self.partition(group)?.positions();
                 let host = &self.log_dirs[to].host;
-                let arrived = host.log_dir.copy_progress(group).unwrap_or_default();
+                let arrived = host.log_dir.groups.copy_progress(group).unwrap_or_default();
                 let copied_to = arrived.next_offset.max(positions.log_start);
                 Some(ReplicaMove {
                     group,
@@ -569,13 +569,14 @@ impl Engine {
         for OnlineLogDir { host, .. } in &self.log_dirs {
             let column_family_bytes =
                 host.log_dir
-                    .column_family_bytes()
+                    .runs
+                    .disk_bytes()
                     .map_err(|error| Error::Storage {
                         path: host.path.clone(),
                         error,
                     })?;
             sum = (
-                sum.0 + host.log_dir.log_bytes(),
+                sum.0 + host.log_dir.log.bytes(),
                 sum.1 + column_family_bytes,
             );
         }

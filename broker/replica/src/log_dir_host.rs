@@ -98,19 +98,19 @@ impl Drop for LogDirHost {
 
 impl LogDirHost {
     pub fn status(&self) -> LogDirStatus {
-        let erasure = self.log_dir.erasure_status();
+        let erasure = self.log_dir.erasure.status();
         LogDirStatus {
             path: self.path.clone(),
             stats: self.log_dir.stats(),
-            log_bytes: self.log_dir.log_bytes(),
-            column_family_bytes: self.log_dir.column_family_bytes().ok(),
+            log_bytes: self.log_dir.log.bytes(),
+            column_family_bytes: self.log_dir.runs.disk_bytes().ok(),
             trash_bytes: self.column_families.trash_bytes(),
             erasure_pending_age: erasure.pending_age(millrace_process::clock::now_ms()),
             erasure_exempt_replicas: self.erasure_exempt_replicas() + erasure.importing_replicas,
             salvage_files: erasure.salvage_files,
-            free_bytes: self.log_dir.free_bytes(),
-            reserve_bytes: self.log_dir.reserve_bytes(),
-            has_free_space: self.log_dir.has_free_space(),
+            free_bytes: self.log_dir.space.free_bytes(),
+            reserve_bytes: self.log_dir.space.reserve_bytes(),
+            has_free_space: self.log_dir.space.has_free_space(),
             has_failed: self.log_thread.has_failed(),
             tail_cache_bytes: self.log_dir.cached_bytes(),
             block_cache_bytes: self.column_families.cached_bytes(),
@@ -129,7 +129,7 @@ impl LogDirHost {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.log_dir.group_ids().is_empty() && self.log_dir.corrupt_groups().is_empty()
+        self.log_dir.groups.ids().is_empty() && self.log_dir.groups.corrupt().is_empty()
     }
 
     /// Opens a directory and starts its threads. `others_are_empty` is true if all other
@@ -176,7 +176,7 @@ impl LogDirHost {
         let log_failed = move |error: &storage::Error| log_failed.signal(&error.to_string());
         let log_thread = LogThread::spawn(log_dir.clone(), &name, log_failed).map_err(io)?;
         let corrupt = CorruptReplicas::default();
-        for (group, error) in log_dir.corrupt_groups() {
+        for (group, error) in log_dir.groups.corrupt() {
             corrupt.insert(group, &error.to_string());
         }
         let mut workers = Vec::new();
@@ -220,6 +220,7 @@ impl LogDirHost {
             false => None,
         };
         let max_entry_bytes = log_dir
+            .log
             .max_entry_bytes()
             .min(options.raft.max_uncommitted_bytes as usize);
         Ok(Arc::new_cyclic(|this| LogDirHost {
@@ -240,7 +241,7 @@ impl LogDirHost {
 
     /// Returns the partitions stored in this directory, except those in `excluded`.
     pub fn stored_partitions(&self, excluded: &BTreeSet<GroupId>) -> Vec<GroupId> {
-        let mut found = self.log_dir.group_ids();
+        let mut found = self.log_dir.groups.ids();
         found.retain(|group| *group != metadata::GROUP && !excluded.contains(group));
         found
     }
@@ -364,6 +365,7 @@ impl LogDirHost {
     fn load(&self, group: GroupId, config: TopicConfig) -> Result<LoadedReplica, Error> {
         let start = self
             .log_dir
+            .groups
             .start_state(group)
             .map_err(|error| self.storage_error(error))?;
         let machine = match start.state_machine.is_empty() {

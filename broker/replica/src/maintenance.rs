@@ -20,8 +20,9 @@ use millrace_partition::cleaner::LastProducerBatch;
 use millrace_partition::{Command, Positions, Role, SetLogStart};
 use millrace_process::clock::now_ms;
 use millrace_storage as storage;
-use millrace_storage::retention::Retention;
-use millrace_storage::seal::{Checkpoint, SealReport, SealScope};
+use millrace_storage::aborted;
+use millrace_storage::retention::{self, Retention};
+use millrace_storage::seal::{self, Checkpoint, SealReport, SealScope};
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -220,7 +221,7 @@ fn run(
                 Err(NoProgress) => failed_at = Some(Instant::now()),
             }
         }
-        if !host.log_dir.has_free_space() && reclaimed_at.elapsed() >= SEAL_RETRY_BACKOFF {
+        if !host.log_dir.space.has_free_space() && reclaimed_at.elapsed() >= SEAL_RETRY_BACKOFF {
             reclaim_space(host, urgent);
             reclaimed_at = Instant::now();
         }
@@ -240,7 +241,7 @@ fn run(
         }
         if due(&mut producers_at, options.producer_expiry_check_interval) {
             let now_ms = now_ms();
-            let ids = host.log_dir.group_ids();
+            let ids = host.log_dir.groups.ids();
             host.visit(ids, move |_, visit| {
                 visit.machine.expire_producers(now_ms);
             });
@@ -277,17 +278,17 @@ pub(super) fn seal_slice(host: &LogDirHost, urgent: &AtomicBool) -> Result<SealS
     let until = moved_bytes() + host.log_dir.options().log_budget_bytes / SEAL_SLICES_PER_BUDGET;
     while moved_bytes() <= until {
         process_imports(host);
-        if !host.log_dir.over_budget() {
+        if !host.log_dir.log.over_budget() {
             return Ok(SealSlice::Done);
         }
-        let before = host.log_dir.log_bytes();
-        let ids = host.log_dir.groups_pinning_oldest_segment();
+        let before = host.log_dir.log.bytes();
+        let ids = seal::groups_pinning_oldest_segment(&host.log_dir);
         let round = seal(host, ids, SealScope::OlderHalf, urgent)?;
         let unpinned = unpin(host, &round.stuck, urgent)?;
         if round.groups + unpinned == 0 {
             return Ok(SealSlice::Done);
         }
-        if round.shortened + unpinned == 0 && host.log_dir.log_bytes() >= before {
+        if round.shortened + unpinned == 0 && host.log_dir.log.bytes() >= before {
             return Err(NoProgress);
         }
     }
@@ -307,7 +308,7 @@ fn seal_aborted(host: &LogDirHost, urgent: &AtomicBool) {
 
 /// Frees the oldest segment from groups that cannot be sealed, and returns how many pinned it.
 fn unpin(host: &LogDirHost, stuck: &[GroupId], urgent: &AtomicBool) -> Result<u64, NoProgress> {
-    if stuck.is_empty() || !host.log_dir.over_budget() {
+    if stuck.is_empty() || !host.log_dir.log.over_budget() {
         return Ok(0);
     }
     let unpinned = host.unpin(stuck, urgent);
@@ -324,12 +325,12 @@ fn seal_all(host: &LogDirHost, urgent: &AtomicBool) -> Result<(), NoProgress> {
     let options = host.log_dir.options();
     // Any two consecutive runs hold more than `run_bytes`. The rounds are bounded because
     // concurrent appends could otherwise keep this running forever.
-    let rounds = 1 + 2 * host.log_dir.log_bytes() / options.max_run_bytes.max(1);
+    let rounds = 1 + 2 * host.log_dir.log.bytes() / options.max_run_bytes.max(1);
     for _ in 0..rounds {
-        let ids = host.log_dir.group_ids();
-        let before = host.log_dir.log_bytes();
+        let ids = host.log_dir.groups.ids();
+        let before = host.log_dir.log.bytes();
         let round = seal(host, ids, SealScope::All, urgent)?;
-        if round.groups == 0 || (round.shortened == 0 && host.log_dir.log_bytes() >= before) {
+        if round.groups == 0 || (round.shortened == 0 && host.log_dir.log.bytes() >= before) {
             break;
         }
     }
@@ -365,18 +366,16 @@ pub(super) fn seal(
     urgent: &AtomicBool,
 ) -> Result<SealRound, NoProgress> {
     let checkpoints = host.checkpoints(ids);
-    let bytes = host.log_dir.max_seal_bytes(checkpoints.len(), reach);
+    let bytes = seal::max_bytes(&host.log_dir, checkpoints.len(), reach);
     let mut throttle = IoThrottle::new(&host.log_dir, urgent, bytes);
-    let sealed = host
-        .log_dir
-        .seal_throttled(&checkpoints, reach, &mut |bytes| {
-            throttle.pause(bytes);
-            host.log_thread
-                .set_write_allowance(Some(throttle.allowance()));
-        });
+    let sealed = seal::throttled(&host.log_dir, &checkpoints, reach, &mut |bytes| {
+        throttle.pause(bytes);
+        host.log_thread
+            .set_write_allowance(Some(throttle.allowance()));
+    });
     host.log_thread.set_write_allowance(None);
     for checkpoint in checkpoints.iter().filter(|it| !it.aborted.is_empty()) {
-        if let Ok(sealed_end) = host.log_dir.sealed_end_offset(checkpoint.group) {
+        if let Ok(sealed_end) = host.log_dir.groups.sealed_end_offset(checkpoint.group) {
             host.visit(vec![checkpoint.group], move |_, visit| {
                 visit.machine.release_aborted(sealed_end);
             });
@@ -392,7 +391,8 @@ pub(super) fn seal(
             corrupt,
         }) => {
             let stuck = checkpoints.iter();
-            let stuck = stuck.filter(|checkpoint| host.log_dir.has_nothing_to_seal(checkpoint));
+            let stuck =
+                stuck.filter(|checkpoint| host.log_dir.groups.has_nothing_to_seal(checkpoint));
             let mut stuck: Vec<GroupId> = stuck.map(|checkpoint| checkpoint.group).collect();
             for (group, error) in corrupt {
                 if !stuck.contains(&group) {
@@ -420,12 +420,12 @@ pub(super) fn run_retention(host: &LogDirHost, urgent: &AtomicBool) {
     let partitions = host.partitions();
     let expired = partitions
         .iter()
-        .filter(|p| host.log_dir.has_expired_runs(p.group, log_start(p)));
+        .filter(|p| host.log_dir.groups.has_expired_runs(p.group, log_start(p)));
     let expired: Vec<GroupId> = expired.map(|shared| shared.group).collect();
     for ids in expired.chunks(EXPIRE_STEP_GROUPS) {
         expire_all(host, ids.to_vec(), urgent);
     }
-    if let Err(error) = host.log_dir.reset_quarantined_families() {
+    if let Err(error) = host.log_dir.runs.reset_quarantined_families() {
         host.report_fault("cannot recreate a packed column family", &error);
     }
 }
@@ -439,7 +439,7 @@ fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>, urgent: &AtomicBool) {
     while !ids.is_empty() && busy_steps < MAX_BUSY_EXPIRE_STEPS {
         // Take new checkpoints for each step, because sealing runs in between.
         let checkpoints = host.checkpoints(ids.clone());
-        match host.log_dir.expire_groups(&checkpoints, step_bytes) {
+        match retention::expire_groups(&host.log_dir, &checkpoints, step_bytes) {
             // Every remaining partition has log writes in flight.
             Ok(0) => {
                 busy_steps += 1;
@@ -455,6 +455,7 @@ fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>, urgent: &AtomicBool) {
         let _ = seal_slice(host, urgent);
         let expired = |checkpoint: &Checkpoint| {
             host.log_dir
+                .groups
                 .has_expired_runs(checkpoint.group, checkpoint.log_start())
         };
         let left = checkpoints.iter().filter(|checkpoint| expired(checkpoint));
@@ -483,10 +484,15 @@ fn advance_log_starts(host: &LogDirHost, now_ms: i64) {
         };
         let group = shared.group;
         let (start, end) = (positions.log_start, positions.high_watermark);
-        if let Ok(Some(offset)) =
-            host.log_dir
-                .retention_start_offset(group, retention, now_ms, start, end, &append_times)
-        {
+        if let Ok(Some(offset)) = retention::start_offset(
+            &host.log_dir,
+            group,
+            retention,
+            now_ms,
+            start,
+            end,
+            &append_times,
+        ) {
             tracing::info!(%group, %offset, "advancing log start for retention");
             let command = Command::SetLogStart(SetLogStart {
                 offset: Some(offset),
@@ -562,7 +568,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
         let producers = host.last_producer_batches(shared.group);
         let aborted = |from, to| {
             let recent = shared.view.aborted_in(from, to);
-            host.log_dir.aborted_in(shared.group, from, to, recent)
+            aborted::in_range(&host.log_dir, shared.group, from, to, recent)
         };
         match compaction::compact(
             &host.log_dir,

@@ -48,12 +48,12 @@ impl MetadataHost {
         others_are_empty: bool,
         failure: MetadataFailure,
     ) -> Result<MetadataHost, Error> {
-        let is_new = !log_dir.group_ids().contains(&GROUP);
+        let is_new = !log_dir.groups.ids().contains(&GROUP);
         // Empty metadata could bootstrap a new cluster, which would reuse the partitions' IDs.
         if is_new
             && !(others_are_empty
-                && log_dir.group_ids().is_empty()
-                && log_dir.corrupt_groups().is_empty())
+                && log_dir.groups.ids().is_empty()
+                && log_dir.groups.corrupt().is_empty())
         {
             return Err(group_error(
                 "the metadata is missing, but partitions exist: run `millrace metadata join` if \
@@ -134,7 +134,7 @@ impl MetadataHost {
         let Some(machine) = unstarted.take() else {
             return Ok(());
         };
-        let start = self.log_dir.start_state(GROUP);
+        let start = self.log_dir.groups.start_state(GROUP);
         let start = start.map_err(|error| storage_error(&self.path, error))?;
         let config = GroupConfig {
             group: GROUP,
@@ -221,6 +221,7 @@ impl MetadataHost {
 
 fn read_machine(path: &str, log_dir: &LogDir) -> Result<MetadataStateMachine, Error> {
     let start = log_dir
+        .groups
         .start_state(GROUP)
         .map_err(|error| storage_error(path, error))?;
     match start.state_machine.is_empty() {

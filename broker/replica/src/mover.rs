@@ -18,7 +18,8 @@ use super::shared::SharedPartition;
 use super::throttle::IoThrottle;
 use millrace_common::ports::{GroupId, StateMachine as _};
 use millrace_storage as storage;
-use millrace_storage::moving::{CopyStep, TakeOverError};
+use millrace_storage::moving::{self, CopyStep, TakeOverError};
+use millrace_storage::retention;
 use millrace_storage::rows::MoveId;
 use millrace_storage::seal::Checkpoint;
 use parking_lot::{Condvar, Mutex};
@@ -215,14 +216,11 @@ impl MoverState {
         let started_at = Instant::now();
         let span = tracing::info_span!("move", %group, from = source.path, to = target.path);
         let _span = span.enter();
-        let bytes = source.log_dir.group_bytes(group).unwrap_or(0);
+        let bytes = retention::group_bytes(&source.log_dir, group).unwrap_or(0);
         tracing::info!(bytes, "moving a replica to another directory");
         let move_id = MoveId(random_salt());
         let prepared = match check_free_space(&target.log_dir, bytes) {
-            Ok(()) => target
-                .log_dir
-                .begin_incoming(group, move_id)
-                .map_err(move_error),
+            Ok(()) => moving::begin_incoming(&target.log_dir, group, move_id).map_err(move_error),
             Err(failure) => Err(failure),
         };
         if let Err(failure) = prepared {
@@ -239,9 +237,7 @@ impl MoverState {
             return;
         }
         // Discard the copy only after the source has durably reclaimed ownership.
-        let rolled_back = source
-            .log_dir
-            .cancel_leaving(group)
+        let rolled_back = moving::cancel_leaving(&source.log_dir, group)
             .and_then(|()| target.log_dir.discard(group));
         if let Err(error) = rolled_back {
             tracing::error!(
@@ -266,10 +262,10 @@ impl MoverState {
                 let reason = format!("no progress for {} s", NO_PROGRESS_TIMEOUT.as_secs());
                 return Err(MoveError::Failed(reason));
             }
-            let copied = target
-                .log_dir
-                .copy_runs(&source.log_dir, group, &mut |bytes| throttle.pause(bytes))
-                .map_err(move_error)?;
+            let copied = moving::copy_runs(&target.log_dir, &source.log_dir, group, &mut |bytes| {
+                throttle.pause(bytes)
+            })
+            .map_err(move_error)?;
             if let CopyStep::Partial(bytes) = copied {
                 self.moved_bytes.fetch_add(bytes, Ordering::Relaxed);
                 if bytes > 0 {
@@ -277,7 +273,11 @@ impl MoverState {
                 }
                 continue;
             }
-            let tail_bytes = source.log_dir.tail_bytes(group).map_err(move_error)?;
+            let tail_bytes = source
+                .log_dir
+                .groups
+                .tail_bytes(group)
+                .map_err(move_error)?;
             if tail_bytes <= MAX_SWITCHOVER_BYTES {
                 match switch(source, target, shared)? {
                     true => {
@@ -288,11 +288,16 @@ impl MoverState {
                 }
             } else {
                 self.seal(endpoint, group)?;
-                let (runs, _) = source.log_dir.sealed_runs(group).map_err(move_error)?;
+                let (runs, _) = source
+                    .log_dir
+                    .groups
+                    .sealed_runs(group)
+                    .map_err(move_error)?;
                 let sealed_to = runs.last().map(|run| run.next_offset);
                 if sealed_to
                     <= target
                         .log_dir
+                        .groups
                         .copy_progress(group)
                         .map(|arrived| arrived.next_offset)
                 {
@@ -378,8 +383,8 @@ fn log_failure(failure: &MoveError) {
 /// Checks that the target can still accept new records after receiving `bytes` more.
 fn check_free_space(target: &storage::log_dir::LogDir, bytes: u64) -> Result<(), MoveError> {
     let min_free_bytes = target.options().min_free_bytes;
-    let free_bytes = target.free_bytes().unwrap_or(u64::MAX);
-    match target.has_free_space() && free_bytes >= bytes.saturating_add(min_free_bytes) {
+    let free_bytes = target.space.free_bytes().unwrap_or(u64::MAX);
+    match target.space.has_free_space() && free_bytes >= bytes.saturating_add(min_free_bytes) {
         true => Ok(()),
         false => Err(MoveError::Failed(format!(
             "the target directory has {free_bytes} bytes free, but needs {bytes} for the copy plus \
@@ -408,7 +413,8 @@ fn switch(
     } = released;
     let applied = status.applied;
     let taken_over = match machine.snapshot() {
-        Ok(snapshot) => target.log_dir.take_over(
+        Ok(snapshot) => moving::take_over(
+            &target.log_dir,
             &source.log_dir,
             &Checkpoint {
                 group,

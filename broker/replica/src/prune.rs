@@ -9,16 +9,17 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use millrace_partition::cleaner::intersect;
 use millrace_storage as storage;
-use millrace_storage::import::ImportBatch;
+use millrace_storage::compact;
+use millrace_storage::import::{self, ImportBatch};
 use millrace_storage::log_dir::LogDir;
-use millrace_storage::purge::ImportSource;
+use millrace_storage::purge::{self, ImportSource};
 use millrace_storage::rows::SealedRun;
 use millrace_wire::Batch;
 use millrace_wire::batch::{BatchHeader, MAX_DECOMPRESSED_BATCH_BYTES, split};
 use std::collections::HashMap;
 
 /// Applies `import` from offset `from`, which it must cover and which must be the current
-/// [`LogDir::transfer_start_offset`]. Stops early after pruning about `step_bytes` of runs, because
+/// `purge::transfer_start_offset`. Stops early after pruning about `step_bytes` of runs, because
 /// a compacted batch can cover any amount of uncompacted records.
 pub fn prune_and_import(
     log_dir: &LogDir,
@@ -28,7 +29,7 @@ pub fn prune_and_import(
     import: ImportBatch,
     step_bytes: u64,
 ) -> Result<(), Error> {
-    let (mut runs, cleaned_to) = log_dir.sealed_runs(group)?;
+    let (mut runs, cleaned_to) = log_dir.groups.sealed_runs(group)?;
     runs.retain(|run| run.next_offset > from && run.base_offset < import.next_offset);
     let (step, rest) = runs.split_at(first_step_len(&runs, step_bytes));
     let upto = rest
@@ -56,14 +57,16 @@ pub fn prune_and_import(
                 push(&mut entries, base, bytes, newest_ms);
             }
         }
-        if is_changed && !log_dir.replace_runs(group, step, entries, cleaned_to, purged_to)? {
+        if is_changed
+            && !compact::replace_runs(log_dir, group, step, entries, cleaned_to, purged_to)?
+        {
             return Err(storage::Error::Moving(group).into());
         }
     }
     if rest.is_empty() {
-        log_dir.import_run(group, import, purged_to)?;
+        import::import_run(log_dir, group, import, purged_to)?;
     }
-    Ok(log_dir.set_pruned(group, source, upto)?)
+    Ok(purge::set_pruned(log_dir, group, source, upto)?)
 }
 
 /// Returns how many of the first runs are adjacent and start within `step_bytes`.

@@ -116,7 +116,7 @@ impl SharedPartition {
         // On a full disk, replicated records would use up the space that deletion needs. The leader
         // sends them again.
         let bytes = message.entries.iter().map(|entry| entry.data.len() as u64);
-        if !location.log_dir.admit_replicated_records(bytes.sum()) && has_records(&message) {
+        if !location.log_dir.space.admit_replicated_records(bytes.sum()) && has_records(&message) {
             return;
         }
         let _ = location.raft.message(self.group, message);

@@ -5,6 +5,7 @@ use super::{Engine, Error};
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ports::{GroupId, GroupLog as _, all_members};
 use millrace_storage::log_dir::ReplicaLabel;
+use millrace_storage::{import, retention};
 use raft::Storage as _;
 use raft::eraftpb::HardState;
 use std::sync::Arc;
@@ -38,8 +39,10 @@ impl Engine {
     /// Returns a replica's label. Never waits for a disk.
     pub fn label(&self, group: GroupId) -> Option<Arc<ReplicaLabel>> {
         match self.partition(group) {
-            Some(handle) => handle.shared.with_log_dir(|log_dir| log_dir.label(group)),
-            None => self.host_of(group)?.log_dir.label(group),
+            Some(handle) => handle
+                .shared
+                .with_log_dir(|log_dir| log_dir.groups.label(group)),
+            None => self.host_of(group)?.log_dir.groups.label(group),
         }
     }
 
@@ -59,7 +62,7 @@ impl Engine {
     /// Describes a replica's log, unless it is corrupt. May block on the directory's locks.
     pub fn stored_log(&self, group: GroupId) -> Option<StoredLog> {
         let host = self.host_of(group).filter(|_| !self.is_corrupt(group))?;
-        let start = host.log_dir.start_state(group).ok()?;
+        let start = host.log_dir.groups.start_state(group).ok()?;
         let (log, last_index) = (&start.log, start.log.last_index());
         let header = SnapshotHeader::decode(&start.state_machine);
         Some(StoredLog {
@@ -68,9 +71,9 @@ impl Engine {
             last_index,
             start_offset: header.map_or(0, |header| header.log_start.0),
             end_offset: log.log_end().0,
-            bytes: host.log_dir.group_bytes(group).ok()?,
+            bytes: retention::group_bytes(&host.log_dir, group).ok()?,
             last_peer: all_members(&log.conf_state()).max().unwrap_or(0),
-            is_electable: last_index > 0 && !host.log_dir.has_unfinished_import(group).ok()?,
+            is_electable: last_index > 0 && !import::is_unfinished(&host.log_dir, group).ok()?,
         })
     }
 
@@ -78,7 +81,8 @@ impl Engine {
     /// This is not durable, so it must precede each start.
     pub fn raise_term(&self, group: GroupId, term: u64) {
         let host = self.dormant.read().get(&group).cloned();
-        let Some(mut start) = host.and_then(|host| host.log_dir.start_state(group).ok()) else {
+        let Some(mut start) = host.and_then(|host| host.log_dir.groups.start_state(group).ok())
+        else {
             return;
         };
         let state = start.log.hard_state();

@@ -41,8 +41,8 @@ impl<'a> IoThrottle<'a> {
         IoThrottle {
             log_dir,
             urgent,
-            rates: ThrottleRates::new(log_dir.options(), log_dir.filled_log_bytes(), bytes),
-            written_before: log_dir.written_bytes(),
+            rates: ThrottleRates::new(log_dir.options(), log_dir.log.filled_bytes(), bytes),
+            written_before: log_dir.log.written_bytes(),
             moved: 0,
             since_pause: 0,
             last_pause_end: Instant::now(),
@@ -68,12 +68,12 @@ impl<'a> IoThrottle<'a> {
     }
 
     fn may_pause(&self) -> bool {
-        let written = self.log_dir.written_bytes() - self.written_before;
+        let written = self.log_dir.log.written_bytes() - self.written_before;
         let is_ahead = self.moved >= self.rates.required(written);
-        is_ahead && self.log_dir.has_free_space() && !self.urgent.load(Ordering::Relaxed)
+        is_ahead && self.log_dir.space.has_free_space() && !self.urgent.load(Ordering::Relaxed)
     }
 
-    /// Returns the value that [`LogDir::written_bytes`] may reach before more bytes are moved.
+    /// Returns the value that `DirectoryLog::written_bytes` may reach before more bytes are moved.
     pub fn allowance(&self) -> u64 {
         self.written_before + self.rates.allowed(self.moved)
     }

@@ -9,6 +9,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, GroupLog as _, PeerId, all_members};
 use millrace_metadata::UncleanElection;
 use millrace_storage::GroupLog;
+use millrace_storage::import;
 use millrace_storage::log_dir::LogDir;
 use raft::Storage as _;
 use raft::eraftpb::{ConfState, HardState};
@@ -24,7 +25,7 @@ pub struct LogSummary {
     pub committed: Offset,
     pub log_end: Offset,
     pub membership: ConfState,
-    /// See [`LogDir::has_unfinished_import`].
+    /// See `import::is_unfinished`.
     pub has_unfinished_import: bool,
 }
 
@@ -34,11 +35,11 @@ impl Engine {
     pub fn log_summary(&self, group: GroupId) -> Option<LogSummary> {
         let handle = self.partition(group)?;
         let host = handle.shared.host().ok()?;
-        let is_candidate = || matches!(host.log_dir.has_unfinished_import(group), Ok(false));
+        let is_candidate = || matches!(import::is_unfinished(&host.log_dir, group), Ok(false));
         host.imports
             .hold_for_election(group, handle.peer(), is_candidate);
         handle.shared.with_log_dir(|log_dir| {
-            let start = log_dir.start_state(group).ok()?;
+            let start = log_dir.groups.start_state(group).ok()?;
             let (log, last_index) = (&start.log, start.log.last_index());
             let HardState { term, commit, .. } = log.hard_state();
             Some(LogSummary {
@@ -49,7 +50,7 @@ impl Engine {
                 committed: log.next_offset_at(commit.max(start.applied)),
                 log_end: log.log_end(),
                 membership: log.conf_state(),
-                has_unfinished_import: log_dir.has_unfinished_import(group).ok()?,
+                has_unfinished_import: import::is_unfinished(log_dir, group).ok()?,
             })
         })
     }
@@ -60,7 +61,7 @@ impl Engine {
             return handle.peer() < election.peer;
         }
         let host = self.dormant.read().get(&group).cloned();
-        let start = host.and_then(|host| host.log_dir.start_state(group).ok());
+        let start = host.and_then(|host| host.log_dir.groups.start_state(group).ok());
         // A replica in term 0 has never heard from either group.
         start.is_some_and(|start| (1..election.term).contains(&start.log.hard_state().term))
     }
@@ -116,10 +117,7 @@ pub(super) fn prepare_survivor(
     }
     let state = log.hard_state();
     if state.term < election.term {
-        if log_dir
-            .has_unfinished_import(group)
-            .map_err(|error| error.to_string())?
-        {
+        if import::is_unfinished(log_dir, group).map_err(|error| error.to_string())? {
             return Err(
                 "the replica began a snapshot transfer after it was chosen by an unclean \
                         election, and cannot continue the log: repeat the election"

@@ -6,6 +6,7 @@ use millrace_common::ports::GroupId;
 use millrace_metadata as metadata;
 use millrace_partition::Partition;
 use millrace_storage as storage;
+use millrace_storage::log_dir::relocate;
 use millrace_storage::seal::Checkpoint;
 use std::sync::atomic::AtomicBool;
 
@@ -19,7 +20,7 @@ impl LogDirHost {
         if !self.is_stopped(group) || self.log_thread.has_failed() {
             return None;
         }
-        let mut stored = self.log_dir.stored_checkpoint(group)?;
+        let mut stored = self.log_dir.groups.stored_checkpoint(group)?;
         // Sealing must index the abort markers that it moves into runs. A replica whose state
         // cannot be decoded has either applied nothing or cannot start again.
         stored.aborted =
@@ -37,11 +38,11 @@ impl LogDirHost {
         stuck: &[GroupId],
         urgent: &AtomicBool,
     ) -> Result<u64, storage::Error> {
-        let tails = stuck.iter().map(|group| self.log_dir.tail_bytes(*group));
+        let tails = stuck
+            .iter()
+            .map(|group| self.log_dir.groups.tail_bytes(*group));
         let mut throttle = IoThrottle::new(&self.log_dir, urgent, tails.flatten().sum());
-        let report = self
-            .log_dir
-            .relocate_tails(stuck, &mut |bytes| throttle.pause(bytes))?;
+        let report = relocate::tails(&self.log_dir, stuck, &mut |bytes| throttle.pause(bytes))?;
         let (replicas, bytes) = (report.groups, report.bytes);
         if replicas > 0 {
             tracing::info!(
@@ -55,7 +56,7 @@ impl LogDirHost {
         let mut quarantined = 0;
         for (group, error) in report.corrupt {
             // The replica may have been deleted or rebuilt while other tails were copied.
-            if !self.log_dir.has_unreadable_tail(group) {
+            if !self.log_dir.groups.has_unreadable_tail(group) {
                 continue;
             }
             if let (metadata::GROUP, Some(metadata)) = (group, &self.metadata) {

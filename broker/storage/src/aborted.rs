@@ -4,7 +4,7 @@
 //! Its rows are written and deleted in the same update as those runs. Newer transactions are in the
 //! partition's state machine. Log compaction keeps abort markers, so it does not change the index.
 
-use crate::column_families::{ColumnFamily, RowChange};
+use crate::column_families::RowChange;
 use crate::error::Error;
 use crate::keys;
 use crate::log_dir::LogDir;
@@ -26,105 +26,79 @@ pub(crate) fn rows(id: GroupId, run: &SealedRun, aborted: &[AbortedTransaction])
     in_run.chunks(ENTRIES_PER_ROW).map(row).collect()
 }
 
-impl LogDir {
-    /// Returns the offset after the group's last sealed run.
-    pub fn sealed_end_offset(&self, id: GroupId) -> Result<Offset, Error> {
-        let group = self.group(id)?;
-        let sealed = group.sealed.lock();
-        Ok(sealed.sealed_end_offset())
-    }
+/// Returns the aborted transactions with records in `from..to`, ordered by marker.
+///
+/// `recent` is the state machine's result for the same range. It must be taken before this
+/// call, because entries move from the state machine to the stored index.
+pub fn in_range(
+    log_dir: &LogDir,
+    id: GroupId,
+    from: Offset,
+    to: Offset,
+    recent: Vec<AbortedTransaction>,
+) -> Result<Vec<AbortedTransaction>, Error> {
+    let group = log_dir.groups.get(id)?;
+    let sealed_end = group.lock_unless_deleted()?.sealed_end_offset();
+    let mut found = Vec::new();
+    scan(log_dir, id, from, sealed_end, &mut |entry| {
+        found.extend(Some(entry).filter(|entry| entry.first_offset < to));
+        // After that, no entry can have records below `to`.
+        entry.last_stable < to
+    })?;
+    drop(group.lock_unless_deleted()?);
+    found.extend(
+        recent
+            .into_iter()
+            .filter(|entry| entry.last_offset >= sealed_end),
+    );
+    Ok(found)
+}
 
-    /// Returns the aborted transactions with records in `from..to`, ordered by marker.
-    ///
-    /// `recent` is the state machine's result for the same range. It must be taken before this
-    /// call, because entries move from the state machine to the stored index.
-    pub fn aborted_in(
-        &self,
-        id: GroupId,
-        from: Offset,
-        to: Offset,
-        recent: Vec<AbortedTransaction>,
-    ) -> Result<Vec<AbortedTransaction>, Error> {
-        let group = self.group(id)?;
-        let sealed_end = group.lock_unless_deleted()?.sealed_end_offset();
-        let mut found = Vec::new();
-        self.scan_aborted(id, from, sealed_end, &mut |entry| {
-            found.extend(Some(entry).filter(|entry| entry.first_offset < to));
-            // After that, no entry can have records below `to`.
-            entry.last_stable < to
-        })?;
-        drop(group.lock_unless_deleted()?);
-        found.extend(
-            recent
+/// Visits the stored entries with markers in `from..to`, until `visit` returns false.
+pub(crate) fn scan(
+    log_dir: &LogDir,
+    id: GroupId,
+    from: Offset,
+    to: Offset,
+    visit: &mut dyn FnMut(AbortedTransaction) -> bool,
+) -> Result<(), Error> {
+    if from >= to {
+        return Ok(());
+    }
+    // A row's key is its last marker, so the row that contains `to` has a larger key.
+    let (start, end) = (keys::aborted(id, from), keys::aborted_of(id).1);
+    let mut result = Ok(());
+    log_dir.rows.scan(
+        &start,
+        &end,
+        &mut |key, value| match decode_aborted(value) {
+            Ok(entries) => entries
                 .into_iter()
-                .filter(|entry| entry.last_offset >= sealed_end),
+                .filter(|entry| entry.last_offset >= from)
+                .all(|entry| entry.last_offset < to && visit(entry)),
+            Err(error) => {
+                let key = key.to_vec();
+                result = Err(Error::Row { key, error });
+                false
+            }
+        },
+    )?;
+    result
+}
+
+/// Returns the changes that delete the entries of `runs`.
+pub(crate) fn removals(
+    log_dir: &LogDir,
+    id: GroupId,
+    runs: &[SealedRun],
+) -> Result<Vec<RowChange>, Error> {
+    let mut changes = Vec::new();
+    for run in runs {
+        let range = (
+            keys::aborted(id, run.base_offset),
+            keys::aborted(id, run.next_offset),
         );
-        Ok(found)
+        changes.extend(log_dir.rows.removals(range)?);
     }
-
-    /// Visits the stored entries with markers in `from..to`, until `visit` returns false.
-    pub(crate) fn scan_aborted(
-        &self,
-        id: GroupId,
-        from: Offset,
-        to: Offset,
-        visit: &mut dyn FnMut(AbortedTransaction) -> bool,
-    ) -> Result<(), Error> {
-        if from >= to {
-            return Ok(());
-        }
-        // A row's key is its last marker, so the row that contains `to` has a larger key.
-        let (start, end) = (keys::aborted(id, from), keys::aborted_of(id).1);
-        let mut result = Ok(());
-        self.column_families
-            .scan(
-                ColumnFamily::Rows,
-                &start,
-                &end,
-                0,
-                &mut |key, value| match decode_aborted(value) {
-                    Ok(entries) => entries
-                        .into_iter()
-                        .filter(|entry| entry.last_offset >= from)
-                        .all(|entry| entry.last_offset < to && visit(entry)),
-                    Err(error) => {
-                        let key = key.to_vec();
-                        result = Err(Error::Row { key, error });
-                        false
-                    }
-                },
-            )?;
-        result
-    }
-
-    /// Returns the changes that delete the entries of `runs`.
-    pub(crate) fn aborted_removals(
-        &self,
-        id: GroupId,
-        runs: &[SealedRun],
-    ) -> Result<Vec<RowChange>, Error> {
-        let mut changes = Vec::new();
-        for run in runs {
-            let range = (
-                keys::aborted(id, run.base_offset),
-                keys::aborted(id, run.next_offset),
-            );
-            changes.extend(self.row_removals(range)?);
-        }
-        Ok(changes)
-    }
-
-    /// Returns the changes that delete all rows in a key range.
-    pub(crate) fn row_removals(
-        &self,
-        (from, to): (Vec<u8>, Vec<u8>),
-    ) -> Result<Vec<RowChange>, Error> {
-        let mut changes = Vec::new();
-        self.column_families
-            .scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, _| {
-                changes.push((key.to_vec(), None));
-                true
-            })?;
-        Ok(changes)
-    }
+    Ok(changes)
 }

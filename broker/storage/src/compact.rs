@@ -7,9 +7,8 @@
 use super::column_families::RowChange;
 use super::error::Error;
 use super::keys;
-use super::log_dir::{GroupStorage, LogDir};
+use super::log_dir::{GroupStorage, LogDir, PackedRows};
 use super::rows::{GroupRow, SealedRun};
-use super::seal::PackedRows;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
@@ -18,7 +17,7 @@ use std::sync::Arc;
 /// An entry's base offset, batches and largest timestamp.
 pub(super) type RunEntry = (Offset, Bytes, i64);
 
-/// A change to one group's runs. See [`LogDir::replace_runs`].
+/// A change to one group's runs. See [`replace_runs`].
 pub(super) struct RunReplacement {
     pub group: Arc<GroupStorage>,
     pub old: Vec<SealedRun>,
@@ -27,208 +26,178 @@ pub(super) struct RunReplacement {
     pub purged_to: Option<Offset>,
 }
 
-impl LogDir {
-    /// Returns a group's sealed runs, oldest first, and the offset up to which they are compacted.
-    pub fn sealed_runs(&self, group: GroupId) -> Result<(Vec<SealedRun>, Offset), Error> {
-        let group = self.group(group)?;
-        let sealed = group.sealed.lock();
-        Ok((sealed.runs.clone(), sealed.row.cleaned_to))
+/// Replaces the runs `old` with `entries`, their compacted contents. Offsets are preserved, and
+/// the new runs cover the same range. `purged_to` records, in the same step, that tombstones or
+/// transaction markers below that offset were removed.
+///
+/// Returns false and changes nothing if the group changed concurrently: retention dropped one
+/// of the runs, or the group was deleted or is being moved.
+pub fn replace_runs(
+    log_dir: &LogDir,
+    id: GroupId,
+    old: &[SealedRun],
+    entries: Vec<(Offset, Bytes, i64)>,
+    cleaned_to: Offset,
+    purged_to: Option<Offset>,
+) -> Result<bool, Error> {
+    if old.is_empty() {
+        return Ok(false);
     }
+    let replacement = RunReplacement {
+        group: log_dir.groups.get(id)?,
+        old: old.to_vec(),
+        entries,
+        cleaned_to,
+        purged_to,
+    };
+    Ok(replace_runs_of_groups(log_dir, vec![replacement])?.is_empty())
+}
 
-    /// Visits the entries of one run in order, until `visit` returns false.
-    pub fn scan_run(
-        &self,
-        group: GroupId,
-        run: &SealedRun,
-        visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
-    ) -> Result<(), Error> {
-        let (from, to) = keys::record_range(group, run);
-        self.column_families.scan(
-            keys::column_family(group, run),
-            &from,
-            &to,
-            1 << 20,
-            &mut |key, value| keys::parse_record(key).is_none_or(|(_, _, base)| visit(base, value)),
-        )?;
-        Ok(())
+/// Like [`replace_runs`] for several distinct groups, which share one row update and
+/// the files of their small runs. Returns the groups that changed concurrently.
+pub(super) fn replace_runs_of_groups(
+    log_dir: &LogDir,
+    mut replacements: Vec<RunReplacement>,
+) -> Result<Vec<GroupId>, Error> {
+    let _placement = log_dir.runs.lock_placement();
+    drop(log_dir.rows.lock()?);
+    let mut packed_rows = PackedRows::new();
+    let mut added = Vec::new();
+    for replacement in &mut replacements {
+        added.push(write_generation(log_dir, replacement, &mut packed_rows)?);
     }
+    log_dir.runs.ingest_packed(packed_rows, &mut |_| ())?;
+    switch_generations(log_dir, &replacements, added)
+}
 
-    /// Replaces the runs `old` with `entries`, their compacted contents. Offsets are preserved, and
-    /// the new runs cover the same range. `purged_to` records, in the same step, that tombstones or
-    /// transaction markers below that offset were removed.
-    ///
-    /// Returns false and changes nothing if the group changed concurrently: retention dropped one
-    /// of the runs, or the group was deleted or is being moved.
-    pub fn replace_runs(
-        &self,
-        id: GroupId,
-        old: &[SealedRun],
-        entries: Vec<(Offset, Bytes, i64)>,
-        cleaned_to: Offset,
-        purged_to: Option<Offset>,
-    ) -> Result<bool, Error> {
-        if old.is_empty() {
-            return Ok(false);
-        }
-        let replacement = RunReplacement {
-            group: self.group(id)?,
-            old: old.to_vec(),
-            entries,
-            cleaned_to,
-            purged_to,
+/// Turns a replacement's entries into runs. Ingests the large ones, and adds the records of the
+/// small ones to `packed_rows`.
+fn write_generation(
+    log_dir: &LogDir,
+    replacement: &mut RunReplacement,
+    packed_rows: &mut PackedRows,
+) -> Result<Vec<SealedRun>, Error> {
+    let entries = std::mem::take(&mut replacement.entries);
+    let (Some(first), Some(last)) = (replacement.old.first(), replacement.old.last()) else {
+        return Ok(Vec::new());
+    };
+    let id = replacement.group.log.id();
+    let (generation, runs) = {
+        let sealed = replacement.group.sealed.lock();
+        (sealed.row.generation + 1, sealed.runs.clone())
+    };
+    let excluded = log_dir.runs.drop_orphans(id, &runs)?;
+    let mut added = Vec::new();
+    let mut chunks = split_into_runs(entries, log_dir.options.max_run_bytes)
+        .into_iter()
+        .peekable();
+    let mut base = first.base_offset;
+    while let Some(chunk) = chunks.next() {
+        // Keep the runs contiguous although records were removed, so that every offset belongs
+        // to a run.
+        let next = chunks
+            .peek()
+            .and_then(|chunk| chunk.first())
+            .map_or(last.next_offset, |(base, ..)| *base);
+        let bytes = chunk.iter().map(|(_, data, _)| data.len() as u64).sum();
+        let max_timestamp_ms = chunk
+            .iter()
+            .map(|(.., timestamp)| *timestamp)
+            .max()
+            .unwrap_or(-1);
+        let packed = log_dir.runs.choose_placement(id, bytes, &excluded)?;
+        let run = SealedRun {
+            generation,
+            base_offset: base,
+            next_offset: next,
+            bytes,
+            max_timestamp_ms,
+            packed_family: packed,
         };
-        Ok(self.replace_runs_of_groups(vec![replacement])?.is_empty())
-    }
-
-    /// Like [`LogDir::replace_runs`] for several distinct groups, which share one row update and
-    /// the files of their small runs. Returns the groups that changed concurrently.
-    pub(super) fn replace_runs_of_groups(
-        &self,
-        mut replacements: Vec<RunReplacement>,
-    ) -> Result<Vec<GroupId>, Error> {
-        let _placement = self.placement_lock.read();
-        drop(self.lock_rows()?);
-        let mut packed_rows = PackedRows::new();
-        let mut added = Vec::new();
-        for replacement in &mut replacements {
-            added.push(self.write_generation(replacement, &mut packed_rows)?);
-        }
-        self.ingest_packed(packed_rows, &mut |_| ())?;
-        self.switch_generations(&replacements, added)
-    }
-
-    /// Turns a replacement's entries into runs. Ingests the large ones, and adds the records of the
-    /// small ones to `packed_rows`.
-    fn write_generation(
-        &self,
-        replacement: &mut RunReplacement,
-        packed_rows: &mut PackedRows,
-    ) -> Result<Vec<SealedRun>, Error> {
-        let entries = std::mem::take(&mut replacement.entries);
-        let (Some(first), Some(last)) = (replacement.old.first(), replacement.old.last()) else {
-            return Ok(Vec::new());
-        };
-        let id = replacement.group.log.id();
-        let (generation, runs) = {
-            let sealed = replacement.group.sealed.lock();
-            (sealed.row.generation + 1, sealed.runs.clone())
-        };
-        let excluded = self.drop_orphans(id, &runs)?;
-        let mut added = Vec::new();
-        let mut chunks = split_into_runs(entries, self.options.max_run_bytes)
+        let rows = chunk
             .into_iter()
-            .peekable();
-        let mut base = first.base_offset;
-        while let Some(chunk) = chunks.next() {
-            // Keep the runs contiguous although records were removed, so that every offset belongs
-            // to a run.
-            let next = chunks
-                .peek()
-                .and_then(|chunk| chunk.first())
-                .map_or(last.next_offset, |(base, ..)| *base);
-            let bytes = chunk.iter().map(|(_, data, _)| data.len() as u64).sum();
-            let max_timestamp_ms = chunk
-                .iter()
-                .map(|(.., timestamp)| *timestamp)
-                .max()
-                .unwrap_or(-1);
-            let packed = self.choose_placement(id, bytes, &excluded)?;
-            let run = SealedRun {
-                generation,
-                base_offset: base,
-                next_offset: next,
-                bytes,
-                max_timestamp_ms,
-                packed_family: packed,
-            };
-            let mut rows = chunk
-                .into_iter()
-                .map(|(base, data, _)| (keys::record(id, generation, base), data));
-            let family = keys::column_family(id, &run);
-            if packed.is_some() {
-                packed_rows.entry(family).or_default().extend(rows);
-            } else {
-                let written = self.column_families.ingest(family, &mut rows)?;
-                self.counters.ingested(written);
-            }
-            added.push(run);
-            base = next;
+            .map(|(base, data, _)| (keys::record(id, generation, base), data));
+        let family = keys::column_family(id, &run);
+        if packed.is_some() {
+            packed_rows.entry(family).or_default().extend(rows);
+        } else {
+            log_dir.runs.ingest(family, rows, &mut |_| ())?;
         }
-        if added.is_empty() {
-            added.push(SealedRun {
-                generation,
-                base_offset: base,
-                next_offset: last.next_offset,
-                bytes: 0,
-                max_timestamp_ms: -1,
-                packed_family: None,
-            });
-        }
-        Ok(added)
+        added.push(run);
+        base = next;
     }
+    if added.is_empty() {
+        added.push(SealedRun {
+            generation,
+            base_offset: base,
+            next_offset: last.next_offset,
+            bytes: 0,
+            max_timestamp_ms: -1,
+            packed_family: None,
+        });
+    }
+    Ok(added)
+}
 
-    /// Switches each group to its `added` runs in one row update, and drops the old runs. Returns
-    /// the groups that changed concurrently, whose new runs are dropped instead.
-    fn switch_generations(
-        &self,
-        replacements: &[RunReplacement],
-        added: Vec<Vec<SealedRun>>,
-    ) -> Result<Vec<GroupId>, Error> {
-        // Only the holder of this lock may lock the sealed state of several groups.
-        let mut rows = self.lock_rows()?;
-        let mut changes: Vec<RowChange> = Vec::new();
-        let (mut ready, mut stale) = (Vec::new(), Vec::new());
-        for (replacement, added) in replacements.iter().zip(added) {
-            let (id, old) = (replacement.group.log.id(), &replacement.old);
-            let sealed = replacement.group.sealed.lock();
-            if sealed.deleted || sealed.frozen || !old.iter().all(|run| sealed.runs.contains(run)) {
-                stale.push((id, sealed.deleted, sealed.runs.clone()));
-                continue;
-            }
-            let row = GroupRow {
-                generation: added
-                    .first()
-                    .map_or(sealed.row.generation, |run| run.generation),
-                cleaned_to: replacement.cleaned_to,
-                ..sealed.row.clone()
-            };
-            changes.push((keys::group(id), Some(row.encode())));
-            changes.extend(old.iter().map(|run| (keys::run(id, run), None)));
-            changes.extend(
-                added
-                    .iter()
-                    .map(|run| (keys::run(id, run), Some(run.encode()))),
-            );
-            ready.push((id, replacement, sealed, row, added));
+/// Switches each group to its `added` runs in one row update, and drops the old runs. Returns
+/// the groups that changed concurrently, whose new runs are dropped instead.
+fn switch_generations(
+    log_dir: &LogDir,
+    replacements: &[RunReplacement],
+    added: Vec<Vec<SealedRun>>,
+) -> Result<Vec<GroupId>, Error> {
+    // Only the holder of this lock may lock the sealed state of several groups.
+    let mut rows = log_dir.rows.lock()?;
+    let mut changes: Vec<RowChange> = Vec::new();
+    let (mut ready, mut stale) = (Vec::new(), Vec::new());
+    for (replacement, added) in replacements.iter().zip(added) {
+        let (id, old) = (replacement.group.log.id(), &replacement.old);
+        let sealed = replacement.group.sealed.lock();
+        if sealed.deleted || sealed.frozen || !old.iter().all(|run| sealed.runs.contains(run)) {
+            stale.push((id, sealed.deleted, sealed.runs.clone()));
+            continue;
         }
-        if !changes.is_empty() {
-            self.commit_rows(&mut rows, &changes)?;
-        }
-        let mut replaced = Vec::new();
-        for (id, replacement, mut sealed, row, added) in ready {
-            if let Some(purged_to) = replacement.purged_to {
-                sealed.purges.record(row.generation, purged_to);
-            }
-            sealed.row = row;
-            sealed.runs.retain(|run| !replacement.old.contains(run));
-            sealed.runs.extend(added);
-            sealed.runs.sort_by_key(|run| run.base_offset);
-            replaced.extend(replacement.old.iter().map(|run| (id, *run)));
-        }
-        for (id, run) in replaced {
-            let (from, to) = keys::record_range(id, &run);
-            self.column_families
-                .drop_range(keys::column_family(id, &run), &from, &to)?;
-        }
-        for (id, deleted, runs) in &stale {
-            match *deleted {
-                false => _ = self.drop_orphans(*id, runs)?,
-                true if self.has_group_or_copy(*id) => {}
-                true => _ = self.drop_orphans(*id, &[])?,
-            }
-        }
-        Ok(stale.into_iter().map(|(id, ..)| id).collect())
+        let row = GroupRow {
+            generation: added
+                .first()
+                .map_or(sealed.row.generation, |run| run.generation),
+            cleaned_to: replacement.cleaned_to,
+            ..sealed.row.clone()
+        };
+        changes.push((keys::group(id), Some(row.encode())));
+        changes.extend(old.iter().map(|run| (keys::run(id, run), None)));
+        changes.extend(
+            added
+                .iter()
+                .map(|run| (keys::run(id, run), Some(run.encode()))),
+        );
+        ready.push((id, replacement, sealed, row, added));
     }
+    if !changes.is_empty() {
+        rows.commit(&changes)?;
+    }
+    let mut replaced = Vec::new();
+    for (id, replacement, mut sealed, row, added) in ready {
+        if let Some(purged_to) = replacement.purged_to {
+            sealed.purges.record(row.generation, purged_to);
+        }
+        sealed.row = row;
+        sealed.runs.retain(|run| !replacement.old.contains(run));
+        sealed.runs.extend(added);
+        sealed.runs.sort_by_key(|run| run.base_offset);
+        replaced.extend(replacement.old.iter().map(|run| (id, *run)));
+    }
+    for (id, run) in replaced {
+        log_dir.runs.drop_run(id, &run)?;
+    }
+    for (id, deleted, runs) in &stale {
+        match *deleted {
+            false => _ = log_dir.runs.drop_orphans(*id, runs)?,
+            true if log_dir.groups.has_group_or_copy(*id) => {}
+            true => _ = log_dir.runs.drop_orphans(*id, &[])?,
+        }
+    }
+    Ok(stale.into_iter().map(|(id, ..)| id).collect())
 }
 
 fn split_into_runs(

@@ -7,9 +7,8 @@
 use super::error::Error;
 use super::group_log::{EntryData, EntryRef};
 use super::import::ImportBatch;
-use super::keys;
 use super::log;
-use super::log_dir::{GroupStorage, LogDir};
+use super::log_dir::{GroupStorage, LogDir, RunStore};
 use super::rows::SealedRun;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
@@ -32,128 +31,115 @@ struct ExportRequest {
     min_one_entry: bool,
 }
 
-impl LogDir {
-    /// Returns entries below `upto`, starting with the one that contains `from`: at least one if
-    /// there is any, and more while they fit in `max_bytes`. Returns `None` if the log start offset
-    /// has advanced past `from`.
-    ///
-    /// The caller guarantees that `from < upto` and that everything below `upto` is committed. It
-    /// also fills in [`ImportBatch::aborted`], part of which is in the state machine.
-    pub fn export(
-        &self,
-        id: GroupId,
-        from: Offset,
-        upto: Offset,
-        max_bytes: u64,
-    ) -> Result<Option<ImportBatch>, Error> {
-        let group = self.group(id)?;
-        let mut request = ExportRequest {
-            from,
-            upto,
-            max_bytes,
-            min_one_entry: true,
+/// Returns entries below `upto`, starting with the one that contains `from`: at least one if
+/// there is any, and more while they fit in `max_bytes`. Returns `None` if the log start offset
+/// has advanced past `from`.
+///
+/// The caller guarantees that `from < upto` and that everything below `upto` is committed. It
+/// also fills in [`ImportBatch::aborted`], part of which is in the state machine.
+pub fn entries(
+    log_dir: &LogDir,
+    id: GroupId,
+    from: Offset,
+    upto: Offset,
+    max_bytes: u64,
+) -> Result<Option<ImportBatch>, Error> {
+    let group = log_dir.groups.get(id)?;
+    let mut request = ExportRequest {
+        from,
+        upto,
+        max_bytes,
+        min_one_entry: true,
+    };
+    let Some(mut found) = export_chunk(log_dir, &group, request)? else {
+        return Ok(None);
+    };
+    // Runs can be small, so continue with the following ones.
+    while found.next_offset < upto {
+        let bytes = found.entries.iter().map(|(_, data)| data.len() as u64);
+        request = ExportRequest {
+            from: found.next_offset,
+            max_bytes: max_bytes.saturating_sub(bytes.sum()),
+            min_one_entry: found.entries.is_empty(),
+            ..request
         };
-        let Some(mut found) = self.export_chunk(&group, request)? else {
-            return Ok(None);
+        match export_chunk(log_dir, &group, request)? {
+            Some(more) if more.next_offset > found.next_offset => {
+                found.next_offset = more.next_offset;
+                found.entries.extend(more.entries);
+            }
+            _ => break,
+        }
+    }
+    // The log start offset can fall inside an entry. That entry is exported whole.
+    if let Some((base, _)) = found.entries.first() {
+        found.base_offset = found.base_offset.min(*base);
+    }
+    Ok(Some(found))
+}
+
+/// Exports from a single run or from the log.
+fn export_chunk(
+    log_dir: &LogDir,
+    group: &GroupStorage,
+    request: ExportRequest,
+) -> Result<Option<ImportBatch>, Error> {
+    let ExportRequest { from, upto, .. } = request;
+    for _ in 0..MAX_ATTEMPTS {
+        let run = {
+            let sealed = group.sealed.lock();
+            let at = sealed.runs.partition_point(|run| run.next_offset <= from);
+            sealed.runs.get(at).copied()
         };
-        // Runs can be small, so continue with the following ones.
-        while found.next_offset < upto {
-            let bytes = found.entries.iter().map(|(_, data)| data.len() as u64);
-            request = ExportRequest {
-                from: found.next_offset,
-                max_bytes: max_bytes.saturating_sub(bytes.sum()),
-                min_one_entry: found.entries.is_empty(),
-                ..request
-            };
-            match self.export_chunk(&group, request)? {
-                Some(more) if more.next_offset > found.next_offset => {
-                    found.next_offset = more.next_offset;
-                    found.entries.extend(more.entries);
-                }
-                _ => break,
-            }
+        let found = match run {
+            Some(run) if run.base_offset > from => return Ok(None),
+            Some(run) => export_run(&log_dir.runs, group, &run, request)?,
+            None => match group.log.pieces(from, upto, request.max_bytes) {
+                Some(entries) => export_tail(group, entries.entries, request)?,
+                // The entries were sealed or deleted after the runs were searched.
+                None => None,
+            },
+        };
+        if found.is_some() {
+            return Ok(found);
         }
-        // The log start offset can fall inside an entry. That entry is exported whole.
-        if let Some((base, _)) = found.entries.first() {
-            found.base_offset = found.base_offset.min(*base);
-        }
-        Ok(Some(found))
     }
+    Ok(None)
+}
 
-    /// Exports from a single run or from the log.
-    fn export_chunk(
-        &self,
-        group: &GroupStorage,
-        request: ExportRequest,
-    ) -> Result<Option<ImportBatch>, Error> {
-        let ExportRequest { from, upto, .. } = request;
-        for _ in 0..MAX_ATTEMPTS {
-            let run = {
-                let sealed = group.sealed.lock();
-                let at = sealed.runs.partition_point(|run| run.next_offset <= from);
-                sealed.runs.get(at).copied()
-            };
-            let found = match run {
-                Some(run) if run.base_offset > from => return Ok(None),
-                Some(run) => self.export_run(group, &run, request)?,
-                None => match group.log.pieces(from, upto, request.max_bytes) {
-                    Some(entries) => export_tail(group, entries.entries, request)?,
-                    // The entries were sealed or deleted after the runs were searched.
-                    None => None,
-                },
-            };
-            if found.is_some() {
-                return Ok(found);
-            }
+/// Exports from one run. Returns `None` if the run no longer exists.
+fn export_run(
+    runs: &RunStore,
+    group: &GroupStorage,
+    run: &SealedRun,
+    request: ExportRequest,
+) -> Result<Option<ImportBatch>, Error> {
+    let ExportRequest { from, upto, .. } = request;
+    let id = group.log.id();
+    let mut found = empty_batch(from);
+    found.next_offset = run.next_offset.min(upto);
+    let mut bytes = 0;
+    runs.scan_from(id, run, from, READAHEAD_BYTES, &mut |base, value| {
+        if base < from && end_offset_of(value).is_some_and(|end| end <= from) {
+            return true;
         }
-        Ok(None)
-    }
-
-    /// Exports from one run. Returns `None` if the run no longer exists.
-    fn export_run(
-        &self,
-        group: &GroupStorage,
-        run: &SealedRun,
-        request: ExportRequest,
-    ) -> Result<Option<ImportBatch>, Error> {
-        let ExportRequest { from, upto, .. } = request;
-        let id = group.log.id();
-        let family = keys::column_family(id, run);
-        let (first, end) = keys::record_range(id, run);
-        let at = keys::record(id, run.generation, from.max(run.base_offset));
-        let start = self
-            .column_families
-            .last_at_or_before(family, &first, &at)?
-            .map_or(at, |(key, _)| key);
-        let mut found = empty_batch(from);
-        found.next_offset = run.next_offset.min(upto);
-        let mut bytes = 0;
-        self.column_families
-            .scan(family, &start, &end, READAHEAD_BYTES, &mut |key, value| {
-                let Some((_, _, base)) = keys::parse_record(key) else {
-                    return true;
-                };
-                if base < from && end_offset_of(value).is_some_and(|end| end <= from) {
-                    return true;
-                }
-                bytes += value.len() as u64;
-                let is_full = bytes > request.max_bytes
-                    && !(request.min_one_entry && found.entries.is_empty());
-                if base >= upto || is_full {
-                    // An entry that starts before `from` and does not fit must not move the end
-                    // below `from`.
-                    found.next_offset = base.min(upto).max(from);
-                    return false;
-                }
-                found.entries.push((base, Bytes::copy_from_slice(value)));
-                true
-            })?;
-        // A run is removed from memory before its records are dropped, so if it is still listed,
-        // the scan was complete. Otherwise entries may be missing, and the receiver would not
-        // notice.
-        let still_exists = group.lock_unless_deleted()?.runs.contains(run);
-        Ok(still_exists.then_some(found))
-    }
+        bytes += value.len() as u64;
+        let is_full =
+            bytes > request.max_bytes && !(request.min_one_entry && found.entries.is_empty());
+        if base >= upto || is_full {
+            // An entry that starts before `from` and does not fit must not move the end
+            // below `from`.
+            found.next_offset = base.min(upto).max(from);
+            return false;
+        }
+        found.entries.push((base, Bytes::copy_from_slice(value)));
+        true
+    })?;
+    // A run is removed from memory before its records are dropped, so if it is still listed,
+    // the scan was complete. Otherwise entries may be missing, and the receiver would not
+    // notice.
+    let still_exists = group.lock_unless_deleted()?.runs.contains(run);
+    Ok(still_exists.then_some(found))
 }
 
 fn export_tail(

@@ -31,126 +31,124 @@ pub struct ImportBatch {
     pub aborted: Vec<AbortedTransaction>,
 }
 
-impl LogDir {
-    /// Returns the first offset that must be imported before a snapshot with `header` can be
-    /// installed, or `None` if no records are missing.
-    pub fn import_start_offset(
-        &self,
-        group: GroupId,
-        header: &SnapshotHeader,
-    ) -> Result<Option<Offset>, Error> {
-        let group = self.group(group)?;
-        let sealed_to = group.sealed.lock().sealed_end_offset();
-        let from = sealed_to.max(header.log_start);
-        Ok((from < header.next_offset).then_some(from))
-    }
+/// Returns the first offset that must be imported before a snapshot with `header` can be
+/// installed, or `None` if no records are missing.
+pub fn start_offset(
+    log_dir: &LogDir,
+    group: GroupId,
+    header: &SnapshotHeader,
+) -> Result<Option<Offset>, Error> {
+    let group = log_dir.groups.get(group)?;
+    let sealed_to = group.sealed.lock().sealed_end_offset();
+    let from = sealed_to.max(header.log_start);
+    Ok((from < header.next_offset).then_some(from))
+}
 
-    /// Returns true if imported runs extend past the entries that the group's own log knows to be
-    /// committed, because a snapshot transfer was interrupted. Only a leader that has those records
-    /// may then continue the log.
-    pub fn has_unfinished_import(&self, group: GroupId) -> Result<bool, Error> {
-        let group = self.group(group)?;
-        let sealed = group.sealed.lock();
-        let (sealed_to, applied) = (sealed.sealed_end_offset(), sealed.row.applied);
+/// Returns true if imported runs extend past the entries that the group's own log knows to be
+/// committed, because a snapshot transfer was interrupted. Only a leader that has those records
+/// may then continue the log.
+pub fn is_unfinished(log_dir: &LogDir, group: GroupId) -> Result<bool, Error> {
+    let group = log_dir.groups.get(group)?;
+    let sealed = group.sealed.lock();
+    let (sealed_to, applied) = (sealed.sealed_end_offset(), sealed.row.applied);
+    drop(sealed);
+    let committed = group.log.hard_state().commit.max(applied);
+    Ok(sealed_to > group.log.next_offset_at(committed))
+}
+
+/// Stores `import` as one sealed run, durable on return. Skips records that are already sealed,
+/// and returns false if all of them are. The source may have removed tombstones or transaction
+/// markers below `purged_to`.
+///
+/// Must not run concurrently with sealing or compaction of the same group. A single task
+/// performs all maintenance of a group.
+pub fn import_run(
+    log_dir: &LogDir,
+    id: GroupId,
+    import: ImportBatch,
+    purged_to: Option<Offset>,
+) -> Result<bool, Error> {
+    let group = log_dir.groups.get(id)?;
+    let _placement = log_dir.runs.lock_placement();
+    let sealed_to = group.sealed.lock().sealed_end_offset();
+    if import.next_offset <= sealed_to {
+        return Ok(false);
+    }
+    log_dir.sweep_orphans(&group)?;
+    // The generation is what records the purge across a restart.
+    let generation = match purged_to {
+        Some(_) => group.sealed.lock().row.generation + 1,
+        None => 0,
+    };
+    let base = import.base_offset.max(sealed_to);
+    let mut rows = Vec::with_capacity(import.entries.len());
+    let (mut bytes, mut max_timestamp_ms, mut at) = (0, -1, import.base_offset);
+    for (entry, data) in import.entries {
+        let malformed = |reason: &str| Error::Group {
+            group: id,
+            reason: format!("imported entry at offset {entry} {reason}"),
+        };
+        if entry < at || entry >= import.next_offset {
+            return Err(malformed("is out of order"));
+        }
+        let mut rest = &data[..];
+        while !rest.is_empty() {
+            let header =
+                BatchHeader::decode(rest).map_err(|_| malformed("is not a valid record batch"))?;
+            max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp_ms);
+            at = Offset(header.next_offset());
+            rest = &rest[header.size_bytes..];
+        }
+        if at > import.next_offset {
+            return Err(malformed("extends past the end of its run"));
+        }
+        if entry >= base {
+            bytes += data.len() as u64;
+            rows.push((keys::record(id, generation, entry), data));
+        } else if at > base {
+            return Err(malformed("partly overlaps an existing run"));
+        }
+    }
+    let excluded = group.sealed.lock().excluded.clone();
+    let run = SealedRun {
+        generation,
+        base_offset: base,
+        next_offset: import.next_offset,
+        bytes,
+        max_timestamp_ms,
+        packed_family: log_dir.runs.choose_placement(id, bytes, &excluded)?,
+    };
+    if !rows.is_empty() {
+        group.sealed.lock().swept = false;
+        let family = keys::column_family(id, &run);
+        log_dir.runs.ingest(family, rows, &mut |_| ())?;
+    }
+    let mut rows = log_dir.rows.lock()?;
+    let mut sealed = group.sealed.lock();
+    if sealed.deleted {
         drop(sealed);
-        let committed = group.log.hard_state().commit.max(applied);
-        Ok(sealed_to > group.log.next_offset_at(committed))
+        log_dir.runs.finish_deletion(id)?;
+        return Err(Error::UnknownGroup(id));
     }
-
-    /// Stores `import` as one sealed run, durable on return. Skips records that are already sealed,
-    /// and returns false if all of them are. The source may have removed tombstones or transaction
-    /// markers below `purged_to`.
-    ///
-    /// Must not run concurrently with sealing or compaction of the same group. A single task
-    /// performs all maintenance of a group.
-    pub fn import_run(
-        &self,
-        id: GroupId,
-        import: ImportBatch,
-        purged_to: Option<Offset>,
-    ) -> Result<bool, Error> {
-        let group = self.group(id)?;
-        let _placement = self.placement_lock.read();
-        let sealed_to = group.sealed.lock().sealed_end_offset();
-        if import.next_offset <= sealed_to {
-            return Ok(false);
-        }
-        self.sweep_orphans(&group)?;
-        // The generation is what records the purge across a restart.
-        let generation = match purged_to {
-            Some(_) => group.sealed.lock().row.generation + 1,
-            None => 0,
-        };
-        let base = import.base_offset.max(sealed_to);
-        let mut rows = Vec::with_capacity(import.entries.len());
-        let (mut bytes, mut max_timestamp_ms, mut at) = (0, -1, import.base_offset);
-        for (entry, data) in import.entries {
-            let malformed = |reason: &str| Error::Group {
-                group: id,
-                reason: format!("imported entry at offset {entry} {reason}"),
-            };
-            if entry < at || entry >= import.next_offset {
-                return Err(malformed("is out of order"));
-            }
-            let mut rest = &data[..];
-            while !rest.is_empty() {
-                let header = BatchHeader::decode(rest)
-                    .map_err(|_| malformed("is not a valid record batch"))?;
-                max_timestamp_ms = max_timestamp_ms.max(header.max_timestamp_ms);
-                at = Offset(header.next_offset());
-                rest = &rest[header.size_bytes..];
-            }
-            if at > import.next_offset {
-                return Err(malformed("extends past the end of its run"));
-            }
-            if entry >= base {
-                bytes += data.len() as u64;
-                rows.push((keys::record(id, generation, entry), data));
-            } else if at > base {
-                return Err(malformed("partly overlaps an existing run"));
-            }
-        }
-        let excluded = group.sealed.lock().excluded.clone();
-        let run = SealedRun {
+    if sealed.frozen {
+        // The ingested records are now orphans. They are swept before the next run is created.
+        return Err(Error::Moving(id));
+    }
+    let mut changes = crate::aborted::rows(id, &run, &import.aborted);
+    changes.push((keys::run(id, &run), Some(run.encode())));
+    if purged_to.is_some() {
+        let row = GroupRow {
             generation,
-            base_offset: base,
-            next_offset: import.next_offset,
-            bytes,
-            max_timestamp_ms,
-            packed_family: self.choose_placement(id, bytes, &excluded)?,
+            ..sealed.row.clone()
         };
-        if !rows.is_empty() {
-            group.sealed.lock().swept = false;
-            self.column_families
-                .ingest(keys::column_family(id, &run), &mut rows.into_iter())?;
-        }
-        let mut rows = self.lock_rows()?;
-        let mut sealed = group.sealed.lock();
-        if sealed.deleted {
-            drop(sealed);
-            super::log_dir::finish_deletion(&*self.column_families, id)?;
-            return Err(Error::UnknownGroup(id));
-        }
-        if sealed.frozen {
-            // The ingested records are now orphans. They are swept before the next run is created.
-            return Err(Error::Moving(id));
-        }
-        let mut changes = crate::aborted::rows(id, &run, &import.aborted);
-        changes.push((keys::run(id, &run), Some(run.encode())));
-        if purged_to.is_some() {
-            let row = GroupRow {
-                generation,
-                ..sealed.row.clone()
-            };
-            changes.push((keys::group(id), Some(row.encode())));
-        }
-        self.commit_rows(&mut rows, &changes)?;
-        if let Some(purged_to) = purged_to {
-            sealed.row.generation = generation;
-            sealed.purges.record(generation, purged_to);
-        }
-        sealed.runs.push(run);
-        sealed.swept = true;
-        Ok(true)
+        changes.push((keys::group(id), Some(row.encode())));
     }
+    rows.commit(&changes)?;
+    if let Some(purged_to) = purged_to {
+        sealed.row.generation = generation;
+        sealed.purges.record(generation, purged_to);
+    }
+    sealed.runs.push(run);
+    sealed.swept = true;
+    Ok(true)
 }

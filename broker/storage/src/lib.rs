@@ -8,7 +8,7 @@
 //!
 //! - [`seal`] moves committed entries from the log into sealed runs.
 //! - [`read`] finds records in either place.
-//! - `aborted` stores the index of aborted transactions for sealed runs.
+//! - [`aborted`] stores the index of aborted transactions for sealed runs.
 //! - [`retention`] and [`compact`] reclaim space, by the sizes and ages in [`spans`].
 //! - [`erase`] limits how long removed records stay in files.
 //! - [`export`] and [`import`] transfer records to another replica.
@@ -20,7 +20,7 @@
 //! **Invariant:** this layer does not decide what an offset means to a client. Record batches pass
 //! through it as bytes, except for the batch that erasure cuts at the log start offset.
 
-mod aborted;
+pub mod aborted;
 pub mod cache;
 pub mod column_families;
 pub mod compact;
@@ -34,7 +34,6 @@ pub mod keys;
 pub mod log;
 pub mod log_dir;
 pub mod moving;
-mod placement;
 pub mod planned_read;
 pub mod purge;
 pub mod read;

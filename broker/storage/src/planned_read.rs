@@ -23,43 +23,41 @@ pub struct PlannedRead {
     remaining_bytes: u64,
 }
 
-impl LogDir {
-    /// Plans a read of whole entries that start at `range.from` and fit in `range.max_bytes`. Never
-    /// waits for the disk. Returns `None` if there are no such entries, or if they are small,
-    /// sealed or probably not in memory. [`LogDir::read`] handles those cases.
-    pub fn plan_read(&self, id: GroupId, range: ReadRange) -> Result<Option<PlannedRead>, Error> {
-        let log = &self.group(id)?.log;
-        let Some(found) = log.pieces(range.from, range.upto, range.max_bytes) else {
-            return Ok(None);
-        };
-        let (mut entries, mut end_offset) = (found.entries, found.next_offset);
-        if end_offset > range.upto
-            && let Some((base, _)) = entries.pop()
-        {
-            end_offset = base;
-        }
-        let bytes: u64 = entries.iter().map(|(_, entry)| entry.data_len()).sum();
-        let is_in_memory = |entry: &EntryRef| match entry {
-            EntryRef::Cached(_) => true,
-            EntryRef::OnDisk { location, .. } => log.reader().is_cached(*location),
-        };
-        let is_suitable = |(base, entry): &(Offset, EntryRef)| {
-            *base == range.from
-                && bytes <= range.max_bytes
-                && EntryRef::are_large(&entries)
-                && is_in_memory(entry)
-        };
-        Ok(entries
-            .first()
-            .is_some_and(is_suitable)
-            .then(|| PlannedRead {
-                reader: log.reader().clone(),
-                group: id,
-                entries: entries.into(),
-                end_offset,
-                remaining_bytes: bytes,
-            }))
+/// Plans a read of whole entries that start at `range.from` and fit in `range.max_bytes`. Never
+/// waits for the disk. Returns `None` if there are no such entries, or if they are small,
+/// sealed or probably not in memory. `read::records` handles those cases.
+pub fn plan(log_dir: &LogDir, id: GroupId, range: ReadRange) -> Result<Option<PlannedRead>, Error> {
+    let log = &log_dir.groups.get(id)?.log;
+    let Some(found) = log.pieces(range.from, range.upto, range.max_bytes) else {
+        return Ok(None);
+    };
+    let (mut entries, mut end_offset) = (found.entries, found.next_offset);
+    if end_offset > range.upto
+        && let Some((base, _)) = entries.pop()
+    {
+        end_offset = base;
     }
+    let bytes: u64 = entries.iter().map(|(_, entry)| entry.data_len()).sum();
+    let is_in_memory = |entry: &EntryRef| match entry {
+        EntryRef::Cached(_) => true,
+        EntryRef::OnDisk { location, .. } => log.reader().is_cached(*location),
+    };
+    let is_suitable = |(base, entry): &(Offset, EntryRef)| {
+        *base == range.from
+            && bytes <= range.max_bytes
+            && EntryRef::are_large(&entries)
+            && is_in_memory(entry)
+    };
+    Ok(entries
+        .first()
+        .is_some_and(is_suitable)
+        .then(|| PlannedRead {
+            reader: log.reader().clone(),
+            group: id,
+            entries: entries.into(),
+            end_offset,
+            remaining_bytes: bytes,
+        }))
 }
 
 impl PlannedRead {
@@ -79,7 +77,7 @@ impl PlannedRead {
     }
 
     /// Reads and verifies the next entry without waiting for the disk. Returns `None` at the end,
-    /// or if the entry is not in memory, has been sealed or is corrupt. [`LogDir::read`] at
+    /// or if the entry is not in memory, has been sealed or is corrupt. `read::records` at
     /// [`PlannedRead::position`] then finds the records or reports the error.
     pub fn read_cached(&mut self) -> Option<Bytes> {
         let (_, entry) = self.entries.front()?;

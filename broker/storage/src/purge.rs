@@ -10,6 +10,7 @@
 //! **Invariant:** a run of generation 0 lacks no purged record.
 
 use crate::error::Error;
+use crate::import;
 use crate::log_dir::LogDir;
 use crate::rows::SealedRun;
 use millrace_common::entry::SnapshotHeader;
@@ -64,75 +65,73 @@ impl PurgeState {
     }
 }
 
-impl LogDir {
-    fn with_purges<T>(
-        &self,
-        id: GroupId,
-        access: impl FnOnce(&mut PurgeState) -> T,
-    ) -> Result<T, Error> {
-        let group = self.group(id)?;
-        let mut sealed = group.sealed.lock();
-        Ok(access(&mut sealed.purges))
-    }
+fn with_purges<T>(
+    log_dir: &LogDir,
+    id: GroupId,
+    access: impl FnOnce(&mut PurgeState) -> T,
+) -> Result<T, Error> {
+    let group = log_dir.groups.get(id)?;
+    let mut sealed = group.sealed.lock();
+    Ok(access(&mut sealed.purges))
+}
 
-    pub fn purge_mark(&self, id: GroupId) -> Result<PurgeMark, Error> {
-        self.with_purges(id, |purges| purges.mark)
-    }
+pub fn mark(log_dir: &LogDir, id: GroupId) -> Result<PurgeMark, Error> {
+    with_purges(log_dir, id, |purges| purges.mark)
+}
 
-    /// Returns the offset from which `source` must send records. It is below
-    /// [`LogDir::import_start_offset`] while existing runs remain to be pruned.
-    pub fn transfer_start_offset(
-        &self,
-        id: GroupId,
-        header: &SnapshotHeader,
-        source: ImportSource,
-    ) -> Result<Option<Offset>, Error> {
-        let missing = self.import_start_offset(id, header)?;
-        if missing.is_none_or(|missing| missing >= source.mark.purged_to) {
-            return Ok(missing);
-        }
-        let pruned_to = match self.with_purges(id, |purges| purges.pruned)? {
-            Some((pruned_with, offset)) if pruned_with == source => offset,
-            _ => Offset(0),
-        };
-        Ok(Some(pruned_to.max(header.log_start)))
+/// Returns the offset from which `source` must send records. It is below
+/// `import::start_offset` while existing runs remain to be pruned.
+pub fn transfer_start_offset(
+    log_dir: &LogDir,
+    id: GroupId,
+    header: &SnapshotHeader,
+    source: ImportSource,
+) -> Result<Option<Offset>, Error> {
+    let missing = import::start_offset(log_dir, id, header)?;
+    if missing.is_none_or(|missing| missing >= source.mark.purged_to) {
+        return Ok(missing);
     }
+    let pruned_to = match with_purges(log_dir, id, |purges| purges.pruned)? {
+        Some((pruned_with, offset)) if pruned_with == source => offset,
+        _ => Offset(0),
+    };
+    Ok(Some(pruned_to.max(header.log_start)))
+}
 
-    /// Records that the runs below `offset` need no further pruning against `source`.
-    pub fn set_pruned(
-        &self,
-        id: GroupId,
-        source: ImportSource,
-        offset: Offset,
-    ) -> Result<(), Error> {
-        self.with_purges(id, |purges| purges.pruned = Some((source, offset)))
-    }
+/// Records that the runs below `offset` need no further pruning against `source`.
+pub fn set_pruned(
+    log_dir: &LogDir,
+    id: GroupId,
+    source: ImportSource,
+    offset: Offset,
+) -> Result<(), Error> {
+    with_purges(log_dir, id, |purges| purges.pruned = Some((source, offset)))
+}
 
-    /// Postpones, until `until_ms`, the purges that would restart the transfer to `follower`, which
-    /// has reached offset `from`. Replaces the follower's earlier hold.
-    pub fn hold_purges(
-        &self,
-        id: GroupId,
-        follower: PeerId,
-        from: Offset,
-        until_ms: i64,
-    ) -> Result<(), Error> {
-        self.with_purges(id, |purges| {
-            purges.holds.insert(follower, (from, until_ms));
+/// Postpones, until `until_ms`, the purges that would restart the transfer to `follower`, which
+/// has reached offset `from`. Replaces the follower's earlier hold.
+pub fn hold(
+    log_dir: &LogDir,
+    id: GroupId,
+    follower: PeerId,
+    from: Offset,
+    until_ms: i64,
+) -> Result<(), Error> {
+    with_purges(log_dir, id, |purges| {
+        purges.holds.insert(follower, (from, until_ms));
+    })
+}
+
+/// Returns the offset from which log compaction should purge nothing, if there is a hold.
+pub fn limit(log_dir: &LogDir, id: GroupId, now_ms: i64) -> Result<Option<Offset>, Error> {
+    with_purges(log_dir, id, |purges| {
+        purges.holds.retain(|_, (_, until_ms)| *until_ms > now_ms);
+        let from = purges.holds.values().map(|(from, _)| *from).min()?;
+        // A transfer that is still below the mark starts over whenever the mark changes.
+        Some(if from < purges.mark.purged_to {
+            Offset(0)
+        } else {
+            from
         })
-    }
-
-    /// Returns the offset from which log compaction should purge nothing, if there is a hold.
-    pub fn purge_limit(&self, id: GroupId, now_ms: i64) -> Result<Option<Offset>, Error> {
-        self.with_purges(id, |purges| {
-            purges.holds.retain(|_, (_, until_ms)| *until_ms > now_ms);
-            let from = purges.holds.values().map(|(from, _)| *from).min()?;
-            // A transfer that is still below the mark starts over whenever the mark changes.
-            Some(if from < purges.mark.purged_to {
-                Offset(0)
-            } else {
-                from
-            })
-        })
-    }
+    })
 }

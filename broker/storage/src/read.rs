@@ -2,12 +2,10 @@
 //!
 //! Reads return only whole record batches, byte for byte as they were written.
 
-use super::column_families::ColumnFamily;
 use super::error::Error;
 use super::group_log::{EntryData, EntryRef};
-use super::keys;
 use super::log;
-use super::log_dir::{GroupStorage, LogDir};
+use super::log_dir::{GroupStorage, LogDir, RunStore};
 use super::rows::SealedRun;
 use bytes::{Bytes, BytesMut};
 use millrace_common::ids::Offset;
@@ -35,268 +33,254 @@ pub struct ReadRange {
     pub max_bytes: u64,
 }
 
-impl LogDir {
-    /// Reads batches into one buffer, starting with the batch that contains `range.from` or the
-    /// first one after it. Returns an empty buffer at the end of the range.
-    pub fn read(&self, group: GroupId, range: ReadRange) -> Result<Bytes, Error> {
-        let group = self.group(group)?;
-        for _ in 0..MAX_ATTEMPTS {
-            if range.from >= range.upto {
-                return Ok(Bytes::new());
-            }
-            let attempt = match group.log.pieces(range.from, range.upto, range.max_bytes) {
-                Some(entries) => read_tail(&group, &entries.entries, range)?,
-                None => self.read_sealed(&group, range)?,
-            };
-            if let Some(read) = attempt {
-                return Ok(read);
-            }
+/// Reads batches into one buffer, starting with the batch that contains `range.from` or the
+/// first one after it. Returns an empty buffer at the end of the range.
+pub fn records(log_dir: &LogDir, group: GroupId, range: ReadRange) -> Result<Bytes, Error> {
+    let group = log_dir.groups.get(group)?;
+    for _ in 0..MAX_ATTEMPTS {
+        if range.from >= range.upto {
+            return Ok(Bytes::new());
         }
-        let reason = format!("offset {} is neither in the log nor in a run", range.from);
-        Err(Error::Group {
-            group: group.log.id(),
-            reason,
-        })
-    }
-
-    /// Like [`LogDir::read`], but never touches the disk. Returns `None` unless the result is small
-    /// and entirely cached.
-    pub fn read_cached(&self, group: GroupId, range: ReadRange) -> Result<Option<Bytes>, Error> {
-        let group = self.group(group)?;
-        let entries = group.log.pieces(range.from, range.upto, range.max_bytes);
-        let Some(entries) = entries.map(|found| found.entries) else {
-            return Ok(None);
+        let attempt = match group.log.pieces(range.from, range.upto, range.max_bytes) {
+            Some(entries) => read_tail(&group, &entries.entries, range)?,
+            None => read_sealed(log_dir, &group, range)?,
         };
-        let is_cached = |(_, entry): &(Offset, EntryRef)| matches!(entry, EntryRef::Cached(_));
-        let bytes: u64 = entries.iter().map(|(_, entry)| entry.len()).sum();
-        match bytes <= MAX_INLINE_READ_BYTES && !entries.is_empty() && entries.iter().all(is_cached)
-        {
-            true => read_tail(&group, &entries, range),
-            false => Ok(None),
+        if let Some(read) = attempt {
+            return Ok(read);
         }
     }
+    let reason = format!("offset {} is neither in the log nor in a run", range.from);
+    Err(Error::Group {
+        group: group.log.id(),
+        reason,
+    })
+}
 
-    /// Returns whether the record at `offset` has left the shared log. Never waits for the disk.
-    pub fn is_sealed(&self, group: GroupId, offset: Offset) -> bool {
-        self.group(group)
-            .is_ok_and(|group| group.log.pieces(offset, offset, 0).is_none())
+/// Like [`records`], but never touches the disk. Returns `None` unless the result is small
+/// and entirely cached.
+pub fn cached(log_dir: &LogDir, group: GroupId, range: ReadRange) -> Result<Option<Bytes>, Error> {
+    let group = log_dir.groups.get(group)?;
+    let entries = group.log.pieces(range.from, range.upto, range.max_bytes);
+    let Some(entries) = entries.map(|found| found.entries) else {
+        return Ok(None);
+    };
+    let is_cached = |(_, entry): &(Offset, EntryRef)| matches!(entry, EntryRef::Cached(_));
+    let bytes: u64 = entries.iter().map(|(_, entry)| entry.len()).sum();
+    match bytes <= MAX_INLINE_READ_BYTES && !entries.is_empty() && entries.iter().all(is_cached) {
+        true => read_tail(&group, &entries, range),
+        false => Ok(None),
     }
+}
 
-    /// Returns the first batch with a timestamp of at least `timestamp_ms`, or an earlier batch of
-    /// the same entry.
-    pub fn read_by_timestamp(
-        &self,
-        group: GroupId,
-        timestamp_ms: i64,
-        range: ReadRange,
-    ) -> Result<Bytes, Error> {
-        let found = self.group(group)?;
-        for attempt in 1.. {
-            let runs = found.sealed.lock().runs.clone();
-            let mut base = None;
-            // The record with a run's largest timestamp may have been deleted, so later runs must
-            // be searched too.
-            let may_match = |run: &&SealedRun| {
-                run.max_timestamp_ms >= timestamp_ms && run.next_offset > range.from
-            };
-            for run in runs.iter().filter(may_match) {
-                base = self.find_timestamp_in_run(group, run, timestamp_ms, range.from)?;
-                if base.is_some() {
-                    break;
-                }
-            }
-            let in_log = || {
-                let (from, upto) = (range.from, range.upto);
-                let entry = found.log.entry_by_timestamp(timestamp_ms, from, upto);
-                entry.map(|(base, _)| base)
-            };
-            let base = base.or_else(in_log);
-            // Retry if the runs changed, because entries that were sealed or replaced concurrently
-            // could have been missed in both places.
-            if found.lock_unless_deleted()?.runs != runs && attempt < MAX_ATTEMPTS {
-                continue;
-            }
-            let Some(base) = base else {
-                return Ok(Bytes::new());
-            };
-            let range = ReadRange {
-                from: base.max(range.from),
-                max_bytes: 1,
-                ..range
-            };
-            return self.read(group, range);
-        }
-        Ok(Bytes::new())
-    }
+/// Returns whether the record at `offset` has left the shared log. Never waits for the disk.
+pub fn is_sealed(log_dir: &LogDir, group: GroupId, offset: Offset) -> bool {
+    log_dir
+        .groups
+        .get(group)
+        .is_ok_and(|group| group.log.pieces(offset, offset, 0).is_none())
+}
 
-    /// Finds the first batch in a run that reaches `from` and has a timestamp of at least
-    /// `timestamp_ms`. Returns the base offset of its entry.
-    fn find_timestamp_in_run(
-        &self,
-        group: GroupId,
-        run: &SealedRun,
-        timestamp_ms: i64,
-        from: Offset,
-    ) -> Result<Option<Offset>, Error> {
-        let mut found = None;
-        let is_hit = |batch: BatchHeader| {
-            batch.max_timestamp_ms >= timestamp_ms && batch.last_offset() >= from.0
-        };
-        let (first, end) = keys::record_range(group, run);
-        self.column_families.scan(
-            keys::column_family(group, run),
-            &first,
-            &end,
-            READAHEAD_BYTES,
-            &mut |key, value| {
-                if batches(value).any(is_hit) {
-                    found = keys::parse_record(key).map(|(_, _, base)| base);
-                }
-                found.is_none()
-            },
-        )?;
-        Ok(found)
-    }
-
-    /// Returns the largest timestamp of the runs and entries that overlap `from..upto`, without
-    /// the records below `from`. Usually reads at most one run or entry.
-    pub fn max_timestamp(
-        &self,
-        group: GroupId,
-        from: Offset,
-        upto: Offset,
-    ) -> Result<Option<i64>, Error> {
-        let group = self.group(group)?;
-        // Check the log first: an entry that is sealed concurrently appears in a run before it
-        // leaves the log.
-        let first_entry = group.log.pieces(from, upto, 1);
-        let read_to = first_entry.map_or(from, |first| first.next_offset.max(from));
-        let mut largest = group.log.max_timestamp(read_to, upto);
-        let mut runs = group.sealed.lock().runs.clone();
-        runs.retain(|run| run.next_offset > from && run.base_offset < upto);
-        runs.sort_by_key(|run| std::cmp::Reverse(run.max_timestamp_ms));
-        let id = group.log.id();
-        largest = largest.max(self.read_max_timestamp(id, from, read_to.min(upto))?);
-        // A run's timestamp is only an upper bound. It may be that of a deleted record, or of a
-        // batch that compaction has emptied here or on the replica that sent the run.
-        for run in runs {
-            if run.max_timestamp_ms <= largest.unwrap_or(-1) {
+/// Returns the first batch with a timestamp of at least `timestamp_ms`, or an earlier batch of
+/// the same entry.
+pub fn by_timestamp(
+    log_dir: &LogDir,
+    group: GroupId,
+    timestamp_ms: i64,
+    range: ReadRange,
+) -> Result<Bytes, Error> {
+    let found = log_dir.groups.get(group)?;
+    for attempt in 1.. {
+        let runs = found.sealed.lock().runs.clone();
+        let mut base = None;
+        // The record with a run's largest timestamp may have been deleted, so later runs must
+        // be searched too.
+        let may_match =
+            |run: &&SealedRun| run.max_timestamp_ms >= timestamp_ms && run.next_offset > range.from;
+        for run in runs.iter().filter(may_match) {
+            base = find_timestamp_in_run(&log_dir.runs, group, run, timestamp_ms, range.from)?;
+            if base.is_some() {
                 break;
             }
-            let (start, end) = (run.base_offset.max(from), run.next_offset.min(upto));
-            largest = largest.max(self.read_max_timestamp(id, start, end)?);
         }
-        Ok(largest.filter(|timestamp| *timestamp >= 0))
-    }
-
-    /// Reads the records in `from..upto`, and returns their largest timestamp.
-    fn read_max_timestamp(
-        &self,
-        id: GroupId,
-        from: Offset,
-        upto: Offset,
-    ) -> Result<Option<i64>, Error> {
-        let mut largest: Option<i64> = None;
-        let mut range = ReadRange {
-            from,
-            upto,
-            max_bytes: READAHEAD_BYTES as u64,
+        let in_log = || {
+            let (from, upto) = (range.from, range.upto);
+            let entry = found.log.entry_by_timestamp(timestamp_ms, from, upto);
+            entry.map(|(base, _)| base)
         };
-        loop {
-            let data = self.read(id, range)?;
-            let Some(last) = batches(&data).last() else {
-                return Ok(largest);
-            };
-            let found = max_timestamp_from(data, from).map_err(|error| Error::Group {
-                group: id,
-                reason: format!("cannot decode offset {}: {error}", range.from),
-            })?;
-            largest = largest.max(found);
-            range.from = Offset(last.next_offset());
+        let base = base.or_else(in_log);
+        // Retry if the runs changed, because entries that were sealed or replaced concurrently
+        // could have been missed in both places.
+        if found.lock_unless_deleted()?.runs != runs && attempt < MAX_ATTEMPTS {
+            continue;
         }
-    }
-
-    /// Estimates the bytes between two offsets by counting whole runs and entries, and may stop
-    /// once it reaches `enough`. Never waits for the disk: while the sealed state is locked, the
-    /// estimate omits the runs but is at least one byte.
-    pub fn bytes_between(
-        &self,
-        group: GroupId,
-        from: Offset,
-        upto: Offset,
-        enough: u64,
-    ) -> Result<u64, Error> {
-        let group = self.group(group)?;
-        let in_log = group.log.bytes_between(from, upto, enough);
-        if in_log >= enough {
-            return Ok(in_log);
-        }
-        let Some(sealed) = group.sealed.try_lock() else {
-            return Ok(in_log.max(1));
+        let Some(base) = base else {
+            return Ok(Bytes::new());
         };
-        let runs = sealed
-            .runs
-            .iter()
-            .filter(|run| run.next_offset > from && run.base_offset < upto);
-        Ok(in_log + runs.map(|run| run.bytes).sum::<u64>())
+        let range = ReadRange {
+            from: base.max(range.from),
+            max_bytes: 1,
+            ..range
+        };
+        return records(log_dir, group, range);
     }
+    Ok(Bytes::new())
+}
 
-    /// Reads from sealed runs. Returns `None` if sealing, retention or compaction changed them
-    /// concurrently.
-    fn read_sealed(&self, group: &GroupStorage, range: ReadRange) -> Result<Option<Bytes>, Error> {
-        let id = group.log.id();
-        let mut collector = BatchCollector::new(range);
-        let mut from = range.from;
-        loop {
-            let run = {
-                let sealed = group.sealed.lock();
-                let at = sealed.runs.partition_point(|run| run.next_offset <= from);
-                sealed.runs.get(at).copied()
-            };
-            let Some(run) = run.filter(|run| run.base_offset < range.upto) else {
-                // The records after the last run are in the log.
-                let rest = ReadRange { from, ..range };
-                return read_after_runs(group, collector, rest);
-            };
-            let more = self.read_run(id, &run, from, &mut collector)?;
-            // A run is removed from memory before its records are dropped, so if it is still
-            // listed, the scan was complete.
-            if !group.lock_unless_deleted()?.runs.contains(&run) {
-                return Ok(None);
-            }
-            from = run.next_offset;
-            if !more {
-                return Ok(Some(collector.into_bytes()));
-            }
+/// Finds the first batch in a run that reaches `from` and has a timestamp of at least
+/// `timestamp_ms`. Returns the base offset of its entry.
+fn find_timestamp_in_run(
+    runs: &RunStore,
+    group: GroupId,
+    run: &SealedRun,
+    timestamp_ms: i64,
+    from: Offset,
+) -> Result<Option<Offset>, Error> {
+    let mut found = None;
+    let is_hit = |batch: BatchHeader| {
+        batch.max_timestamp_ms >= timestamp_ms && batch.last_offset() >= from.0
+    };
+    let mut visit = |base, entry: &[u8]| {
+        found = batches(entry).any(is_hit).then_some(base);
+        found.is_none()
+    };
+    runs.scan_from(group, run, run.base_offset, READAHEAD_BYTES, &mut visit)?;
+    Ok(found)
+}
+
+/// Returns the largest timestamp of the runs and entries that overlap `from..upto`, without
+/// the records below `from`. Usually reads at most one run or entry.
+pub fn max_timestamp(
+    log_dir: &LogDir,
+    group: GroupId,
+    from: Offset,
+    upto: Offset,
+) -> Result<Option<i64>, Error> {
+    let group = log_dir.groups.get(group)?;
+    // Check the log first: an entry that is sealed concurrently appears in a run before it
+    // leaves the log.
+    let first_entry = group.log.pieces(from, upto, 1);
+    let read_to = first_entry.map_or(from, |first| first.next_offset.max(from));
+    let mut largest = group.log.max_timestamp(read_to, upto);
+    let mut runs = group.sealed.lock().runs.clone();
+    runs.retain(|run| run.next_offset > from && run.base_offset < upto);
+    runs.sort_by_key(|run| std::cmp::Reverse(run.max_timestamp_ms));
+    let id = group.log.id();
+    largest = largest.max(read_max_timestamp(log_dir, id, from, read_to.min(upto))?);
+    // A run's timestamp is only an upper bound. It may be that of a deleted record, or of a
+    // batch that compaction has emptied here or on the replica that sent the run.
+    for run in runs {
+        if run.max_timestamp_ms <= largest.unwrap_or(-1) {
+            break;
+        }
+        let (start, end) = (run.base_offset.max(from), run.next_offset.min(upto));
+        largest = largest.max(read_max_timestamp(log_dir, id, start, end)?);
+    }
+    Ok(largest.filter(|timestamp| *timestamp >= 0))
+}
+
+/// Reads the records in `from..upto`, and returns their largest timestamp.
+fn read_max_timestamp(
+    log_dir: &LogDir,
+    id: GroupId,
+    from: Offset,
+    upto: Offset,
+) -> Result<Option<i64>, Error> {
+    let mut largest: Option<i64> = None;
+    let mut range = ReadRange {
+        from,
+        upto,
+        max_bytes: READAHEAD_BYTES as u64,
+    };
+    loop {
+        let data = records(log_dir, id, range)?;
+        let Some(last) = batches(&data).last() else {
+            return Ok(largest);
+        };
+        let found = max_timestamp_from(data, from).map_err(|error| Error::Group {
+            group: id,
+            reason: format!("cannot decode offset {}: {error}", range.from),
+        })?;
+        largest = largest.max(found);
+        range.from = Offset(last.next_offset());
+    }
+}
+
+/// Estimates the bytes between two offsets by counting whole runs and entries, and may stop
+/// once it reaches `enough`. Never waits for the disk: while the sealed state is locked, the
+/// estimate omits the runs but is at least one byte.
+pub fn bytes_between(
+    log_dir: &LogDir,
+    group: GroupId,
+    from: Offset,
+    upto: Offset,
+    enough: u64,
+) -> Result<u64, Error> {
+    let group = log_dir.groups.get(group)?;
+    let in_log = group.log.bytes_between(from, upto, enough);
+    if in_log >= enough {
+        return Ok(in_log);
+    }
+    let Some(sealed) = group.sealed.try_lock() else {
+        return Ok(in_log.max(1));
+    };
+    let runs = sealed
+        .runs
+        .iter()
+        .filter(|run| run.next_offset > from && run.base_offset < upto);
+    Ok(in_log + runs.map(|run| run.bytes).sum::<u64>())
+}
+
+/// Reads from sealed runs. Returns `None` if sealing, retention or compaction changed them
+/// concurrently.
+fn read_sealed(
+    log_dir: &LogDir,
+    group: &GroupStorage,
+    range: ReadRange,
+) -> Result<Option<Bytes>, Error> {
+    let id = group.log.id();
+    let mut collector = BatchCollector::new(range);
+    let mut from = range.from;
+    loop {
+        let run = {
+            let sealed = group.sealed.lock();
+            let at = sealed.runs.partition_point(|run| run.next_offset <= from);
+            sealed.runs.get(at).copied()
+        };
+        let Some(run) = run.filter(|run| run.base_offset < range.upto) else {
+            // The records after the last run are in the log.
+            let rest = ReadRange { from, ..range };
+            return read_after_runs(group, collector, rest);
+        };
+        let more = read_run(&log_dir.runs, id, &run, from, &mut collector)?;
+        // A run is removed from memory before its records are dropped, so if it is still
+        // listed, the scan was complete.
+        if !group.lock_unless_deleted()?.runs.contains(&run) {
+            return Ok(None);
+        }
+        from = run.next_offset;
+        if !more {
+            return Ok(Some(collector.into_bytes()));
         }
     }
+}
 
-    /// Reads from one run. Returns false if the collector is done. The caller must then stop, or it
-    /// would skip records.
-    fn read_run(
-        &self,
-        id: GroupId,
-        run: &SealedRun,
-        from: Offset,
-        collector: &mut BatchCollector,
-    ) -> Result<bool, Error> {
-        let family: ColumnFamily = keys::column_family(id, run);
-        let (first, end) = keys::record_range(id, run);
-        let at = keys::record(id, run.generation, from.max(run.base_offset));
-        let start = self
-            .column_families
-            .last_at_or_before(family, &first, &at)?
-            .map_or(at, |(key, _)| key);
-        collector.set_size_hint(run.bytes);
-        let readahead_bytes = READAHEAD_BYTES.min(collector.range.max_bytes as usize);
-        let mut more = true;
-        self.column_families
-            .scan(family, &start, &end, readahead_bytes, &mut |_, value| {
-                more = collector.push_entry(EntryData::Read(value));
-                more
-            })?;
-        Ok(more)
-    }
+/// Reads from one run. Returns false if the collector is done. The caller must then stop, or it
+/// would skip records.
+fn read_run(
+    runs: &RunStore,
+    id: GroupId,
+    run: &SealedRun,
+    from: Offset,
+    collector: &mut BatchCollector,
+) -> Result<bool, Error> {
+    collector.set_size_hint(run.bytes);
+    let readahead_bytes = READAHEAD_BYTES.min(collector.range.max_bytes as usize);
+    let mut more = true;
+    runs.scan_from(id, run, from, readahead_bytes, &mut |_, value| {
+        more = collector.push_entry(EntryData::Read(value));
+        more
+    })?;
+    Ok(more)
 }
 
 /// Returns the largest timestamp of the records in `data` at or after `from`.

@@ -5,16 +5,13 @@
 //! proposes it, and each replica drops data after applying it. The log start offset can fall inside
 //! a sealed run, but only whole runs are dropped, which frees whole files.
 
-use super::column_families::ColumnFamily;
 use super::error::Error;
-use super::keys;
 use super::log_dir::LogDir;
-use super::rows::SealedRun;
-use super::seal::{Checkpoint, RowUpdate, SealReport};
+use super::seal::{self, Checkpoint, RowUpdate, SealReport};
+use super::{aborted, spans};
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use std::collections::BTreeMap;
 
 /// `retention.ms` and `retention.bytes`. `None` means unlimited (-1).
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -27,135 +24,106 @@ pub struct Retention {
     pub slack_bytes: u64,
 }
 
-impl LogDir {
-    /// Returns the log start offset that `retention` calls for, at most `high_watermark`, or `None`
-    /// if it does not need to advance.
-    ///
-    /// Spans are treated like Kafka's segments. A span expires by size when the committed data
-    /// after it still reaches the limit, and by age when its newest record is too old.
-    pub fn retention_start_offset(
-        &self,
-        group: GroupId,
-        retention: Retention,
-        now_ms: i64,
-        log_start: Offset,
-        high_watermark: Offset,
-        append_times: &AppendTimes,
-    ) -> Result<Option<Offset>, Error> {
-        let mut spans = self.spans(group, log_start, high_watermark, append_times)?;
-        let mut start = log_start;
-        if let Some(max_bytes) = retention.max_bytes {
-            start = spans.start_of_suffix(max_bytes, retention.slack_bytes);
-            spans.skip_to(start);
-        }
-        if let Some(max_age_ms) = retention.max_age_ms {
-            let cutoff_ms = now_ms.saturating_sub(max_age_ms).saturating_sub(1);
-            start = spans.end_of_old_prefix(cutoff_ms, Some(retention.slack_ms));
-        }
-        Ok((start > log_start).then_some(start))
+/// Returns the log start offset that `retention` calls for, at most `high_watermark`, or `None`
+/// if it does not need to advance.
+///
+/// Spans are treated like Kafka's segments. A span expires by size when the committed data
+/// after it still reaches the limit, and by age when its newest record is too old.
+pub fn start_offset(
+    log_dir: &LogDir,
+    group: GroupId,
+    retention: Retention,
+    now_ms: i64,
+    log_start: Offset,
+    high_watermark: Offset,
+    append_times: &AppendTimes,
+) -> Result<Option<Offset>, Error> {
+    let mut spans = spans::between(log_dir, group, log_start, high_watermark, append_times)?;
+    let mut start = log_start;
+    if let Some(max_bytes) = retention.max_bytes {
+        start = spans.start_of_suffix(max_bytes, retention.slack_bytes);
+        spans.skip_to(start);
     }
-
-    /// Returns true if the group has a run entirely below `log_start`.
-    pub fn has_expired_runs(&self, group: GroupId, log_start: Offset) -> bool {
-        self.group(group).is_ok_and(|group| {
-            group
-                .sealed
-                .lock()
-                .runs
-                .first()
-                .is_some_and(|run| run.next_offset <= log_start)
-        })
+    if let Some(max_age_ms) = retention.max_age_ms {
+        let cutoff_ms = now_ms.saturating_sub(max_age_ms).saturating_sub(1);
+        start = spans.end_of_old_prefix(cutoff_ms, Some(retention.slack_ms));
     }
+    Ok((start > log_start).then_some(start))
+}
 
-    /// Drops the runs below the log start offset of `checkpoint`: first their rows, then their
-    /// files.
-    pub fn expire(&self, checkpoint: &Checkpoint) -> Result<u64, Error> {
-        self.expire_groups(std::slice::from_ref(checkpoint), u64::MAX)
-    }
+/// Drops the runs below the log start offset of `checkpoint`: first their rows, then their
+/// files.
+pub fn expire(log_dir: &LogDir, checkpoint: &Checkpoint) -> Result<u64, Error> {
+    expire_groups(log_dir, std::slice::from_ref(checkpoint), u64::MAX)
+}
 
-    /// Like [`LogDir::expire`] for several groups. Drops the oldest runs first, stops at about
-    /// `max_bytes`, and returns the bytes dropped.
-    ///
-    /// All groups share one row update, and each group needs one file removal per column family.
-    /// This matters because each of those is a sync that competes with the log's.
-    pub fn expire_groups(&self, checkpoints: &[Checkpoint], max_bytes: u64) -> Result<u64, Error> {
-        let mut bytes = 0;
-        let mut updates = Vec::new();
-        let mut expired = Vec::new();
-        for checkpoint in checkpoints {
-            // The group was deleted concurrently.
-            let Ok(group) = self.group(checkpoint.group) else {
-                continue;
-            };
-            let log_start = checkpoint.log_start();
-            let mut removed = Vec::new();
-            for run in &group.sealed.lock().runs {
-                if run.next_offset > log_start || bytes >= max_bytes {
-                    break;
-                }
-                bytes += run.bytes;
-                removed.push(*run);
+/// Like [`expire`] for several groups. Drops the oldest runs first, stops at about
+/// `max_bytes`, and returns the bytes dropped.
+///
+/// All groups share one row update, and each group needs one file removal per column family.
+/// This matters because each of those is a sync that competes with the log's.
+pub fn expire_groups(
+    log_dir: &LogDir,
+    checkpoints: &[Checkpoint],
+    max_bytes: u64,
+) -> Result<u64, Error> {
+    let mut bytes = 0;
+    let mut updates = Vec::new();
+    let mut expired = Vec::new();
+    for checkpoint in checkpoints {
+        // The group was deleted concurrently.
+        let Ok(group) = log_dir.groups.get(checkpoint.group) else {
+            continue;
+        };
+        let log_start = checkpoint.log_start();
+        let mut removed = Vec::new();
+        for run in &group.sealed.lock().runs {
+            if run.next_offset > log_start || bytes >= max_bytes {
+                break;
             }
-            if !removed.is_empty() {
-                let mut update = RowUpdate::new(group.clone(), checkpoint);
-                update.removed = removed.clone();
-                update.aborted_removals = self.aborted_removals(checkpoint.group, &removed)?;
-                updates.push(update);
-                expired.push((group, removed));
-            }
+            bytes += run.bytes;
+            removed.push(*run);
         }
-        self.write_rows(updates, &mut SealReport::default())?;
-        let mut bytes = 0;
-        let mut failed = None;
-        for (group, removed) in expired {
-            let sealed = group.sealed.lock();
-            // No row was written if the group was deleted or has advanced past its checkpoint.
-            if sealed.deleted || removed.iter().any(|run| sealed.runs.contains(run)) {
-                continue;
-            }
-            drop(sealed);
-            bytes += removed.iter().map(|run| run.bytes).sum::<u64>();
-            if let Err(error) = self.drop_runs(group.log.id(), &removed) {
-                failed.get_or_insert(error);
-            }
-        }
-        self.counters.expired(bytes);
-        match failed {
-            Some(error) => Err(error),
-            None => Ok(bytes),
+        if !removed.is_empty() {
+            let mut update = RowUpdate::new(group.clone(), checkpoint);
+            update.removed = removed.clone();
+            update.aborted_removals = aborted::removals(log_dir, checkpoint.group, &removed)?;
+            updates.push(update);
+            expired.push((group, removed));
         }
     }
+    seal::write_rows(log_dir, updates, &mut SealReport::default())?;
+    let mut bytes = 0;
+    let mut failed = None;
+    for (group, removed) in expired {
+        let sealed = group.sealed.lock();
+        // No row was written if the group was deleted or has advanced past its checkpoint.
+        if sealed.deleted || removed.iter().any(|run| sealed.runs.contains(run)) {
+            continue;
+        }
+        drop(sealed);
+        bytes += removed.iter().map(|run| run.bytes).sum::<u64>();
+        if let Err(error) = log_dir.runs.drop_runs(group.log.id(), &removed) {
+            failed.get_or_insert(error);
+        }
+    }
+    log_dir.counters.expired(bytes);
+    match failed {
+        Some(error) => Err(error),
+        None => Ok(bytes),
+    }
+}
 
-    /// Drops the files of runs whose rows were deleted, and all older files.
-    fn drop_runs(&self, id: GroupId, removed: &[SealedRun]) -> Result<(), Error> {
-        let mut ends: BTreeMap<(ColumnFamily, u32), Offset> = BTreeMap::new();
-        for run in removed {
-            let end = ends
-                .entry((keys::column_family(id, run), run.generation))
-                .or_insert(run.next_offset);
-            *end = run.next_offset.max(*end);
-        }
-        for ((family, generation), end) in ends {
-            // Start at the beginning of the generation, because a crash may have left older files
-            // without rows.
-            let from = keys::record(id, generation, Offset(0));
-            let to = keys::record(id, generation, end);
-            self.column_families.drop_range(family, &from, &to)?;
-        }
-        Ok(())
-    }
+/// Returns the size of a group's records, sealed and unsealed.
+pub fn group_bytes(log_dir: &LogDir, group: GroupId) -> Result<u64, Error> {
+    group_bytes_from(log_dir, group, Offset(0))
+}
 
-    /// Returns the size of a group's records, sealed and unsealed.
-    pub fn group_bytes(&self, group: GroupId) -> Result<u64, Error> {
-        self.group_bytes_from(group, Offset(0))
-    }
-
-    /// Like [`LogDir::group_bytes`], without the runs and entries that are entirely below `from`.
-    pub fn group_bytes_from(&self, group: GroupId, from: Offset) -> Result<u64, Error> {
-        let append_times = AppendTimes::default();
-        let spans = self.spans(group, from, Offset(i64::MAX), &append_times)?;
-        let sealed: u64 = spans.sealed().map(|span| span.bytes).sum();
-        let unsealed: u64 = spans.unsealed().iter().map(|span| span.bytes).sum();
-        Ok(sealed + unsealed)
-    }
+/// Like [`group_bytes`], without the runs and entries that are entirely below `from`.
+pub fn group_bytes_from(log_dir: &LogDir, group: GroupId, from: Offset) -> Result<u64, Error> {
+    let append_times = AppendTimes::default();
+    let spans = spans::between(log_dir, group, from, Offset(i64::MAX), &append_times)?;
+    let sealed: u64 = spans.sealed().map(|span| span.bytes).sum();
+    let unsealed: u64 = spans.unsealed().iter().map(|span| span.bytes).sum();
+    Ok(sealed + unsealed)
 }

@@ -12,12 +12,12 @@
 //! sealed again. The commit index becomes durable together with the truncation point, so raft never
 //! starts with a commit index below `first_index - 1`.
 
-use super::column_families::{ColumnFamily, RowChange};
+use super::column_families::RowChange;
 use super::error::Error;
 use super::group_log::{EntryData, EntryRef, SealableEntries, TruncationPoint};
 use super::keys;
 use super::log::Position;
-use super::log_dir::{GroupStorage, LogDir, finish_deletion};
+use super::log_dir::{DirectoryLog, GroupStorage, LogDir, PackedRows, Row, RunStore};
 use super::rows::{GroupRow, SealedRun};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
@@ -25,7 +25,6 @@ use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use raft::eraftpb::ConfState;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// Runs totaling about this size share one row update, and the small ones share one file. This
@@ -66,7 +65,7 @@ pub enum SealScope {
     OldestSegment,
 }
 
-/// The result of one call to [`LogDir::seal`].
+/// The result of one call to [`committed`].
 #[derive(Clone, Debug, Default)]
 pub struct SealReport {
     pub groups: u64,
@@ -95,288 +94,224 @@ pub(super) struct RowUpdate<'a> {
     pub aborted_removals: Vec<RowChange>,
 }
 
-impl LogDir {
-    /// Returns the groups that prevent the oldest log segment from being recycled.
-    pub fn groups_pinning_oldest_segment(&self) -> Vec<GroupId> {
-        let oldest = self.log.lock().oldest_segment();
-        let pins_oldest = |group: &Arc<GroupStorage>| {
-            group.oldest_needed().is_some_and(|at| at.segment <= oldest)
-        };
-        self.all_groups()
-            .iter()
-            .filter(|group| pins_oldest(group))
-            .map(|group| group.log.id())
-            .collect()
-    }
+/// Returns the groups that prevent the oldest log segment from being recycled.
+pub fn groups_pinning_oldest_segment(log_dir: &LogDir) -> Vec<GroupId> {
+    let oldest = log_dir.log.lock().oldest_segment();
+    let pins_oldest =
+        |group: &Arc<GroupStorage>| group.oldest_needed().is_some_and(|at| at.segment <= oldest);
+    log_dir
+        .groups
+        .all()
+        .iter()
+        .filter(|group| pins_oldest(group))
+        .map(|group| group.log.id())
+        .collect()
+}
 
-    /// Returns true if the log has segments other than the one being written.
-    pub fn has_closed_segments(&self) -> bool {
-        let log = self.log.lock();
-        log.oldest_segment() < log.active_segment()
-    }
+/// Returns an upper bound on the bytes that one round seals for `groups` groups.
+pub fn max_bytes(log_dir: &LogDir, groups: usize, scope: SealScope) -> u64 {
+    let in_scope = match scope {
+        SealScope::All => log_dir.log.bytes(),
+        SealScope::OlderHalf => log_dir.log.bytes() / 2,
+        SealScope::OldestSegment => log_dir.options.log.segment_bytes,
+    };
+    in_scope.min(log_dir.options.max_run_bytes * groups as u64)
+}
 
-    pub fn over_budget(&self) -> bool {
-        self.budgeted_log_bytes() > self.options.log_budget_bytes
-    }
-
-    /// Returns an upper bound on the bytes that one round seals for `groups` groups.
-    pub fn max_seal_bytes(&self, groups: usize, scope: SealScope) -> u64 {
-        let in_scope = match scope {
-            SealScope::All => self.log_bytes(),
-            SealScope::OlderHalf => self.log_bytes() / 2,
-            SealScope::OldestSegment => self.options.log.segment_bytes,
-        };
-        in_scope.min(self.options.max_run_bytes * groups as u64)
-    }
-
-    /// Returns the last segment that a round with this scope covers.
-    fn last_segment_in_scope(&self, scope: SealScope) -> u64 {
-        match scope {
-            SealScope::All => u64::MAX,
-            SealScope::OldestSegment => self.log.lock().oldest_segment(),
-            SealScope::OlderHalf => {
-                let log = self.log.lock();
-                let (oldest, active) = (log.oldest_segment(), log.active_segment());
-                oldest + (active - oldest).saturating_sub(1) / 2
-            }
+/// Returns the last segment that a round with this scope covers.
+fn last_segment_in_scope(log: &DirectoryLog, scope: SealScope) -> u64 {
+    match scope {
+        SealScope::All => u64::MAX,
+        SealScope::OldestSegment => log.lock().oldest_segment(),
+        SealScope::OlderHalf => {
+            let log = log.lock();
+            let (oldest, active) = (log.oldest_segment(), log.active_segment());
+            oldest + (active - oldest).saturating_sub(1) / 2
         }
-    }
-
-    /// Seals committed entries, creating at most one run per group.
-    ///
-    /// A group whose records are corrupt is listed in the report and does not block the others.
-    pub fn seal(&self, checkpoints: &[Checkpoint]) -> Result<SealReport, Error> {
-        self.seal_throttled(checkpoints, SealScope::All, &mut |_| ())
-    }
-
-    /// Like [`LogDir::seal`], but limited to `scope`. Calls `throttle` with a byte count before
-    /// writing those bytes. `throttle` may block.
-    pub fn seal_throttled(
-        &self,
-        checkpoints: &[Checkpoint],
-        scope: SealScope,
-        throttle: &mut dyn FnMut(u64),
-    ) -> Result<SealReport, Error> {
-        let _placement = self.placement_lock.read();
-        let last_segment = self.last_segment_in_scope(scope);
-        let mut report = SealReport::default();
-        let mut batch = SealBatch::default();
-        let mut truncations = Vec::new();
-        for checkpoint in checkpoints {
-            let Ok(group) = self.group(checkpoint.group) else {
-                continue;
-            };
-            if group.is_quarantined() {
-                continue;
-            }
-            // Saves only the checkpoint and hard state, which may also be pinning the segment.
-            let mut skip_corrupt = |error| {
-                report.corrupt.push((checkpoint.group, error));
-                RowUpdate::new(group.clone(), checkpoint)
-            };
-            match self.sweep_orphans(&group) {
-                Err(error) if error.is_corruption() => {
-                    truncations.push(skip_corrupt(error));
-                    continue;
-                }
-                swept => swept?,
-            }
-            let sealable = group.log.sealable(
-                checkpoint.applied,
-                checkpoint.log_start(),
-                self.options.max_run_bytes,
-                last_segment,
-            );
-            let mut update = RowUpdate::new(group.clone(), checkpoint);
-            let Some(mut sealable) = sealable else {
-                // There is nothing to seal, but the group's hard state may be pinning the segment.
-                truncations.push(update);
-                continue;
-            };
-            let mut sealed = group.sealed.lock();
-            // Skip entries that an import has already stored in a run.
-            let sealed_to = sealed.sealed_end_offset();
-            sealable.refs.entries.retain(|(base, _)| *base >= sealed_to);
-            update.through_index = sealable.through_index;
-            if sealable.refs.entries.is_empty() {
-                truncations.push(update);
-                continue;
-            }
-            let bytes = sealable.bytes;
-            let placement = self.choose_placement(checkpoint.group, bytes, &sealed.excluded);
-            sealed.swept = false;
-            drop(sealed);
-            if scope == SealScope::OldestSegment {
-                self.ensure_space_for_runs(batch.bytes + bytes);
-            }
-            let result = match placement {
-                Ok(Some(packed)) => batch.add_run(&group, &sealable, packed),
-                Ok(None) => self.write_run(&group, &sealable, throttle)?,
-                Err(error) => Err(error),
-            };
-            let run = match result {
-                Ok(run) => run,
-                Err(error) if error.is_corruption() => {
-                    truncations.push(skip_corrupt(error));
-                    continue;
-                }
-                Err(error) => return Err(error),
-            };
-            report.bytes += bytes;
-            update.added.push(run);
-            batch.updates.push(update);
-            batch.bytes += bytes;
-            if batch.bytes >= MAX_SEAL_BATCH_BYTES {
-                self.write_batch(std::mem::take(&mut batch), &mut report, throttle)?;
-            }
-        }
-        self.write_batch(batch, &mut report, throttle)?;
-        self.write_rows(truncations, &mut report)?;
-        self.counters.sealed(report.runs, report.bytes);
-        Ok(report)
-    }
-
-    /// Recycles the oldest segment if no group needs it, and returns whether it did. Blocks appends
-    /// while it runs, which can take a while on a busy disk.
-    pub fn release_oldest_segment(&self) -> Result<bool, Error> {
-        // While the log is locked, every written entry has a known location, so none is missed.
-        let mut log = self.log.lock();
-        // List the incoming groups first. A completed move adds the group before it removes the
-        // incoming copy, so this order cannot miss it.
-        let mut groups = self.incoming_groups();
-        groups.extend(self.all_groups());
-        let needed = groups
-            .iter()
-            .filter_map(|group| group.oldest_needed())
-            .map(|at| at.segment)
-            .min();
-        let active = log.active_segment();
-        let released = log.release_next(needed.unwrap_or(active).min(active))?;
-        let oldest = log.oldest_segment();
-        let mut relocated = self.relocated.lock();
-        relocated.retain(|segment, _| *segment >= oldest);
-        drop((relocated, log));
-        Ok(released.is_some())
-    }
-
-    /// Streams a run from the log into a dedicated file. The outer error comes from the column
-    /// family. The inner error comes from reading the log, and leaves an orphaned file.
-    fn write_run(
-        &self,
-        group: &GroupStorage,
-        sealable: &SealableEntries,
-        throttle: &mut dyn FnMut(u64),
-    ) -> Result<Result<SealedRun, Error>, Error> {
-        let (mut bytes, mut read_error) = (0, None);
-        let rows = chunks(&sealable.refs.entries)
-            .map_while(|chunk| {
-                read_rows(group, chunk)
-                    .map_err(|error| read_error = Some(error))
-                    .ok()
-            })
-            .flatten()
-            .inspect(|(_, data)| bytes += data.len() as u64);
-        let family = keys::record_family(group.log.id());
-        let written = self
-            .column_families
-            .ingest(family, &mut throttled(rows, throttle))?;
-        self.counters.ingested(written);
-        Ok(read_error.map_or(Ok(new_run(sealable, bytes, None)), Err))
-    }
-
-    fn write_batch(
-        &self,
-        batch: SealBatch,
-        report: &mut SealReport,
-        throttle: &mut dyn FnMut(u64),
-    ) -> Result<(), Error> {
-        self.ingest_packed(batch.rows, throttle)?;
-        self.write_rows(batch.updates, report)
-    }
-
-    /// Ingests one file per column family.
-    pub(super) fn ingest_packed(
-        &self,
-        packed: PackedRows,
-        throttle: &mut dyn FnMut(u64),
-    ) -> Result<(), Error> {
-        for (family, mut rows) in packed {
-            rows.sort_by(|a, b| a.0.cmp(&b.0));
-            let bytes = self
-                .column_families
-                .ingest(family, &mut throttled(rows, throttle))?;
-            self.counters.ingested(bytes);
-        }
-        Ok(())
-    }
-
-    /// Writes the rows of all these groups in one durable update, then updates the in-memory state.
-    pub(super) fn write_rows(
-        &self,
-        updates: Vec<RowUpdate<'_>>,
-        report: &mut SealReport,
-    ) -> Result<(), Error> {
-        if updates.is_empty() {
-            return Ok(());
-        }
-        let mut changes = Vec::with_capacity(updates.len() * 2);
-        let mut ready = Vec::with_capacity(updates.len());
-        let mut busy = Vec::new();
-        {
-            let log = self.log.lock();
-            let (position, synced) = (log.position(), log.synced_position());
-            for update in updates {
-                match update
-                    .group
-                    .log
-                    .truncation_point(update.through_index, synced)
-                {
-                    Some(cut) => ready.push((update.row(&cut, position), cut, update)),
-                    None => busy.push(update),
-                }
-            }
-        }
-        report.busy += busy.len() as u64;
-        let mut rows = self.lock_rows()?;
-        let (ready, stale): (Vec<_>, Vec<_>) = ready
-            .into_iter()
-            .partition(|(row, _, update)| update.add_changes(row, &mut changes));
-        self.commit_rows(&mut rows, &changes)?;
-        for (row, cut, update) in ready {
-            report.groups += 1;
-            report.runs += update.added.len() as u64;
-            let group = update.group.clone();
-            // Publish the new runs before truncating the log, so that readers can always find the
-            // records.
-            update.apply(row);
-            report.truncated += u64::from(group.log.truncate_through(cut.through, &cut.hard_state));
-        }
-        for update in stale.into_iter().map(|(_, _, update)| update).chain(busy) {
-            // If the group was deleted concurrently, drop the records just ingested. If it was also
-            // recreated, have them swept before it is next sealed.
-            let id = update.group.log.id();
-            let is_deleted = update.group.sealed.lock().deleted;
-            if is_deleted && !self.has_group_or_copy(id) {
-                finish_deletion(&*self.column_families, id)?;
-            } else if is_deleted && let Ok(recreated) = self.group(id) {
-                recreated.sealed.lock().swept = false;
-            }
-        }
-        Ok(())
     }
 }
 
-type Row = (Vec<u8>, Bytes);
+/// Seals committed entries, creating at most one run per group.
+///
+/// A group whose records are corrupt is listed in the report and does not block the others.
+pub fn committed(log_dir: &LogDir, checkpoints: &[Checkpoint]) -> Result<SealReport, Error> {
+    throttled(log_dir, checkpoints, SealScope::All, &mut |_| ())
+}
 
-/// The records of small runs that will share files.
-pub(super) type PackedRows = BTreeMap<ColumnFamily, Vec<Row>>;
-
-fn throttled(
-    rows: impl IntoIterator<Item = Row>,
+/// Like [`committed`], but limited to `scope`. Calls `throttle` with a byte count before
+/// writing those bytes. `throttle` may block.
+pub fn throttled(
+    log_dir: &LogDir,
+    checkpoints: &[Checkpoint],
+    scope: SealScope,
     throttle: &mut dyn FnMut(u64),
-) -> impl Iterator<Item = Row> {
-    rows.into_iter()
-        .inspect(move |(_, data)| throttle(data.len() as u64))
+) -> Result<SealReport, Error> {
+    let _placement = log_dir.runs.lock_placement();
+    let last_segment = last_segment_in_scope(&log_dir.log, scope);
+    let mut report = SealReport::default();
+    let mut batch = SealBatch::default();
+    let mut truncations = Vec::new();
+    for checkpoint in checkpoints {
+        let Ok(group) = log_dir.groups.get(checkpoint.group) else {
+            continue;
+        };
+        if group.is_quarantined() {
+            continue;
+        }
+        // Saves only the checkpoint and hard state, which may also be pinning the segment.
+        let mut skip_corrupt = |error| {
+            report.corrupt.push((checkpoint.group, error));
+            RowUpdate::new(group.clone(), checkpoint)
+        };
+        match log_dir.sweep_orphans(&group) {
+            Err(error) if error.is_corruption() => {
+                truncations.push(skip_corrupt(error));
+                continue;
+            }
+            swept => swept?,
+        }
+        let sealable = group.log.sealable(
+            checkpoint.applied,
+            checkpoint.log_start(),
+            log_dir.options.max_run_bytes,
+            last_segment,
+        );
+        let mut update = RowUpdate::new(group.clone(), checkpoint);
+        let Some(mut sealable) = sealable else {
+            // There is nothing to seal, but the group's hard state may be pinning the segment.
+            truncations.push(update);
+            continue;
+        };
+        let mut sealed = group.sealed.lock();
+        // Skip entries that an import has already stored in a run.
+        let sealed_to = sealed.sealed_end_offset();
+        sealable.refs.entries.retain(|(base, _)| *base >= sealed_to);
+        update.through_index = sealable.through_index;
+        if sealable.refs.entries.is_empty() {
+            truncations.push(update);
+            continue;
+        }
+        let bytes = sealable.bytes;
+        let placement = log_dir
+            .runs
+            .choose_placement(checkpoint.group, bytes, &sealed.excluded);
+        sealed.swept = false;
+        drop(sealed);
+        if scope == SealScope::OldestSegment {
+            log_dir.space.ensure_for_runs(batch.bytes + bytes);
+        }
+        let result = match placement {
+            Ok(Some(packed)) => batch.add_run(&group, &sealable, packed),
+            Ok(None) => write_run(&log_dir.runs, &group, &sealable, throttle)?,
+            Err(error) => Err(error),
+        };
+        let run = match result {
+            Ok(run) => run,
+            Err(error) if error.is_corruption() => {
+                truncations.push(skip_corrupt(error));
+                continue;
+            }
+            Err(error) => return Err(error),
+        };
+        report.bytes += bytes;
+        update.added.push(run);
+        batch.updates.push(update);
+        batch.bytes += bytes;
+        if batch.bytes >= MAX_SEAL_BATCH_BYTES {
+            write_batch(log_dir, std::mem::take(&mut batch), &mut report, throttle)?;
+        }
+    }
+    write_batch(log_dir, batch, &mut report, throttle)?;
+    write_rows(log_dir, truncations, &mut report)?;
+    log_dir.counters.sealed(report.runs, report.bytes);
+    Ok(report)
+}
+
+/// Streams a run from the log into a dedicated file. The outer error comes from the column
+/// family. The inner error comes from reading the log, and leaves an orphaned file.
+fn write_run(
+    runs: &RunStore,
+    group: &GroupStorage,
+    sealable: &SealableEntries,
+    throttle: &mut dyn FnMut(u64),
+) -> Result<Result<SealedRun, Error>, Error> {
+    let (mut bytes, mut read_error) = (0, None);
+    let rows = chunks(&sealable.refs.entries)
+        .map_while(|chunk| {
+            read_rows(group, chunk)
+                .map_err(|error| read_error = Some(error))
+                .ok()
+        })
+        .flatten()
+        .inspect(|(_, data)| bytes += data.len() as u64);
+    let family = keys::record_family(group.log.id());
+    runs.ingest(family, rows, throttle)?;
+    Ok(read_error.map_or(Ok(new_run(sealable, bytes, None)), Err))
+}
+
+fn write_batch(
+    log_dir: &LogDir,
+    batch: SealBatch,
+    report: &mut SealReport,
+    throttle: &mut dyn FnMut(u64),
+) -> Result<(), Error> {
+    log_dir.runs.ingest_packed(batch.rows, throttle)?;
+    write_rows(log_dir, batch.updates, report)
+}
+
+/// Writes the rows of all these groups in one durable update, then updates the in-memory state.
+pub(super) fn write_rows(
+    log_dir: &LogDir,
+    updates: Vec<RowUpdate<'_>>,
+    report: &mut SealReport,
+) -> Result<(), Error> {
+    if updates.is_empty() {
+        return Ok(());
+    }
+    let mut changes = Vec::with_capacity(updates.len() * 2);
+    let mut ready = Vec::with_capacity(updates.len());
+    let mut busy = Vec::new();
+    {
+        let log = log_dir.log.lock();
+        let (position, synced) = (log.position(), log.synced_position());
+        for update in updates {
+            match update
+                .group
+                .log
+                .truncation_point(update.through_index, synced)
+            {
+                Some(cut) => ready.push((update.row(&cut, position), cut, update)),
+                None => busy.push(update),
+            }
+        }
+    }
+    report.busy += busy.len() as u64;
+    let mut rows = log_dir.rows.lock()?;
+    let (ready, stale): (Vec<_>, Vec<_>) = ready
+        .into_iter()
+        .partition(|(row, _, update)| update.add_changes(row, &mut changes));
+    rows.commit(&changes)?;
+    for (row, cut, update) in ready {
+        report.groups += 1;
+        report.runs += update.added.len() as u64;
+        let group = update.group.clone();
+        // Publish the new runs before truncating the log, so that readers can always find the
+        // records.
+        update.apply(row);
+        report.truncated += u64::from(group.log.truncate_through(cut.through, &cut.hard_state));
+    }
+    for update in stale.into_iter().map(|(_, _, update)| update).chain(busy) {
+        // If the group was deleted concurrently, drop the records just ingested. If it was also
+        // recreated, have them swept before it is next sealed.
+        let id = update.group.log.id();
+        let is_deleted = update.group.sealed.lock().deleted;
+        if is_deleted && !log_dir.groups.has_group_or_copy(id) {
+            log_dir.runs.finish_deletion(id)?;
+        } else if is_deleted && let Ok(recreated) = log_dir.groups.get(id) {
+            recreated.sealed.lock().swept = false;
+        }
+    }
+    Ok(())
 }
 
 /// Runs whose rows are not yet written, and the records of the small runs, which will share a file.

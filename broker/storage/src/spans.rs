@@ -8,7 +8,6 @@
 //! limit falls inside a run, the run's batch headers are read to find the offset.
 
 use super::error::Error;
-use super::keys;
 use super::log_dir::LogDir;
 use super::read::batches;
 use super::rows::SealedRun;
@@ -36,38 +35,36 @@ pub struct LogSpans<'a> {
     unsealed: Vec<Span>,
 }
 
-impl LogDir {
-    pub fn spans<'a>(
-        &'a self,
-        group: GroupId,
-        from: Offset,
-        upto: Offset,
-        append_times: &'a AppendTimes,
-    ) -> Result<LogSpans<'a>, Error> {
-        // An entry that is sealed concurrently appears in a run before it leaves the log, so this
-        // order cannot miss it.
-        let entries = self.group(group)?.log.tail_spans();
-        let (mut runs, _) = self.sealed_runs(group)?;
-        let mut base = runs.last().map_or(from, |run| run.next_offset.max(from));
-        runs.retain(|run| run.next_offset > from && run.base_offset < upto);
-        let mut spans = LogSpans {
-            log_dir: self,
-            group,
-            from,
-            upto,
-            append_times,
-            runs,
-            unsealed: Vec::new(),
-        };
-        for (next, bytes, max_timestamp_ms) in entries {
-            if next > base && next <= upto {
-                let span = spans.span(base, next, bytes, max_timestamp_ms);
-                spans.unsealed.push(span);
-                base = next;
-            }
+pub fn between<'a>(
+    log_dir: &'a LogDir,
+    group: GroupId,
+    from: Offset,
+    upto: Offset,
+    append_times: &'a AppendTimes,
+) -> Result<LogSpans<'a>, Error> {
+    // An entry that is sealed concurrently appears in a run before it leaves the log, so this
+    // order cannot miss it.
+    let entries = log_dir.groups.get(group)?.log.tail_spans();
+    let (mut runs, _) = log_dir.groups.sealed_runs(group)?;
+    let mut base = runs.last().map_or(from, |run| run.next_offset.max(from));
+    runs.retain(|run| run.next_offset > from && run.base_offset < upto);
+    let mut spans = LogSpans {
+        log_dir,
+        group,
+        from,
+        upto,
+        append_times,
+        runs,
+        unsealed: Vec::new(),
+    };
+    for (next, bytes, max_timestamp_ms) in entries {
+        if next > base && next <= upto {
+            let span = spans.span(base, next, bytes, max_timestamp_ms);
+            spans.unsealed.push(span);
+            base = next;
         }
-        Ok(spans)
     }
+    Ok(spans)
 }
 
 impl LogSpans<'_> {
@@ -214,17 +211,10 @@ impl LogSpans<'_> {
     /// Visits a run's batches in the range until `visit` returns false. Returns true if the scan
     /// reached the end of the run.
     fn scan(&self, run: &SealedRun, visit: &mut dyn FnMut(Span) -> bool) -> Result<bool, Error> {
-        let families = &self.log_dir.column_families;
-        let family = keys::column_family(self.group, run);
-        let (mut start, end) = keys::record_range(self.group, run);
-        if self.from > run.base_offset {
-            let at = keys::record(self.group, run.generation, self.from);
-            let entry = families.last_at_or_before(family, &start, &at)?;
-            start = entry.map_or(at, |(key, _)| key);
-        }
+        let store = &self.log_dir.runs;
         let mut more = true;
         // Most scans stop at the first batch, so they request no readahead.
-        families.scan(family, &start, &end, 0, &mut |_, entry| {
+        store.scan_from(self.group, run, self.from, 0, &mut |_, entry| {
             more = batches(entry).all(|batch| {
                 let (base, next) = (Offset(batch.base_offset), Offset(batch.next_offset()));
                 let span = self.span(base, next, batch.size_bytes as u64, batch.max_timestamp_ms);
@@ -234,7 +224,7 @@ impl LogSpans<'_> {
         })?;
         // A run is removed from memory before its records are dropped, so if it is still listed,
         // the scan skipped nothing.
-        let listed = self.log_dir.sealed_runs(self.group);
+        let listed = self.log_dir.groups.sealed_runs(self.group);
         Ok(more && listed.is_ok_and(|(runs, _)| runs.contains(run)))
     }
 }

@@ -7,6 +7,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use millrace_partition::{AppendOrigin, TopicConfig, TransactionGuard};
 use millrace_storage as storage;
+use millrace_storage::seal;
 use millrace_wire::control::{ControlType, EndMarker};
 use millrace_wire::{BatchBuilder, BatchSettings};
 
@@ -109,8 +110,8 @@ fn transaction_stays_aborted_when_a_stopped_replica_is_sealed() {
         let host = &engine.log_dirs[0].host;
         wait_until("a sealed run", || {
             let checkpoints = host.checkpoints(vec![group]);
-            host.log_dir.seal(&checkpoints).expect("seal");
-            host.log_dir.sealed_end_offset(group).expect("end") == end
+            seal::committed(&host.log_dir, &checkpoints).expect("seal");
+            host.log_dir.groups.sealed_end_offset(group).expect("end") == end
         });
     };
     let (engine, handle) = open_with_leader(&options, &TopicConfig::default());

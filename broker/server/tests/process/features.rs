@@ -10,6 +10,7 @@ use millrace_metadata::{Broker, GROUP, MetadataCommand};
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_server::server::Server;
 use millrace_storage::disk::OsDisk;
+use millrace_storage::log_dir::rewrite;
 use millrace_storage::log_dir::{LogDir, LogDirOptions};
 use prost::Message as _;
 use raft::eraftpb::ConfState;
@@ -74,7 +75,7 @@ fn broker_that_lacks_a_finalized_level_exits_with_the_reason() {
         1,
     );
     let log_dir = log_dir.expect("open the directory");
-    let created = log_dir.create_at(GROUP, (1, 1), ConfState::default(), state.into());
+    let created = rewrite::create_at(&log_dir, GROUP, (1, 1), ConfState::default(), state.into());
     created.expect("create the metadata replica");
     drop(log_dir);
 

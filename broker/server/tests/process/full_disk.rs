@@ -245,7 +245,7 @@ mod fake {
     use std::sync::Arc;
 
     fn append(log_dir: &LogDir) -> Result<(), Error> {
-        let mut log = log_dir.start_state(GroupId(1))?.log;
+        let mut log = log_dir.groups.start_state(GroupId(1))?.log;
         let header = EntryHeader {
             kind: EntryKind::Batches,
             base_offset: log.log_end(),
@@ -266,7 +266,7 @@ mod fake {
         };
         log.stage(&write);
         log_dir.append(&[(GroupId(1), write)])?;
-        log_dir.sync()
+        log_dir.log.sync()
     }
 
     pub fn check_rejects_and_recovers() {
@@ -285,9 +285,9 @@ mod fake {
         let log_dir = LogDir::open(Arc::new(disk.clone()), families, options, 1).expect("open");
         log_dir.create(&[(GroupId(1), vec![1])]).expect("a group");
         let mut accepted = 0;
-        while log_dir.has_free_space() {
+        while log_dir.space.has_free_space() {
             append(&log_dir).expect("the disk has free space");
-            log_dir.refresh_free_space();
+            log_dir.space.refresh();
             accepted += 1;
         }
         assert!(
@@ -306,8 +306,8 @@ mod fake {
             "{rejected}"
         );
         disk.set_capacity(None);
-        log_dir.refresh_free_space();
-        assert!(log_dir.has_free_space());
+        log_dir.space.refresh();
+        assert!(log_dir.space.has_free_space());
         append(&log_dir).expect("the disk has free space again");
     }
 }

@@ -13,13 +13,14 @@ use millrace_metadata as metadata;
 use millrace_partition::{Partition, PartitionView, Positions, TopicConfig};
 use millrace_raft::{GroupConfig, RaftRole, RaftSettings, Worker};
 use millrace_storage::Error;
+use millrace_storage::aborted;
 use millrace_storage::column_families;
 use millrace_storage::column_families::fake::FakeColumnFamilies;
 use millrace_storage::disk::{FakeDisk, UnsyncedWrites};
 use millrace_storage::group_log::GroupLog;
 use millrace_storage::log;
 use millrace_storage::log_dir::LogDir;
-use millrace_storage::read::ReadRange;
+use millrace_storage::read::{self, ReadRange};
 use millrace_storage::seal::Checkpoint;
 use raft::eraftpb::Message;
 use rand::Rng;
@@ -192,7 +193,7 @@ impl Broker {
             self.incarnation,
         )
         .map_err(OpenError::LogDir)?;
-        if let Some((group, error)) = log_dir.corrupt_groups().first_key_value() {
+        if let Some((group, error)) = log_dir.groups.corrupt().first_key_value() {
             return Err(OpenError::Group(format!(
                 "group {group} is corrupt: {error}"
             )));
@@ -233,7 +234,7 @@ impl Broker {
         };
         self.running = Some(running);
         let stored_groups: BTreeSet<GroupId> =
-            self.running().log_dir.group_ids().into_iter().collect();
+            self.running().log_dir.groups.ids().into_iter().collect();
         if plan.is_full_cluster {
             return self.start_metadata_replica(&stored_groups, seed);
         }
@@ -289,9 +290,10 @@ impl Broker {
         let running = self.running.as_mut().expect("the broker is running");
         let start = running
             .log_dir
+            .groups
             .start_state(group)
             .map_err(OpenError::LogDir)?;
-        let max_entry_bytes = running.log_dir.max_entry_bytes();
+        let max_entry_bytes = running.log_dir.log.max_entry_bytes();
         let fail = |error: String| OpenError::Group(format!("group {group}: {error}"));
         let (row, config) = (&start.state_machine, config.clone());
         let state = match (group, row.is_empty()) {
@@ -344,7 +346,7 @@ impl RunningBroker {
             .collect();
         let tokens = batches.iter().map(|batch| batch.token).collect();
         let appended = self.log_dir.append(&writes);
-        self.log_dir.refresh_free_space();
+        self.log_dir.space.refresh();
         if appended.is_ok() {
             self.written.extend(batches);
             return Ok(tokens);
@@ -373,7 +375,7 @@ impl RunningBroker {
 
     /// Syncs all written batches and notifies the raft worker.
     pub fn sync(&mut self, already_acknowledged: bool, ignore_failure: bool) -> Result<(), Error> {
-        let synced = self.log_dir.sync();
+        let synced = self.log_dir.log.sync();
         if !ignore_failure {
             synced?;
         }
@@ -433,8 +435,7 @@ impl RunningBroker {
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, Error> {
         let recent = self.view(group).map(|view| view.aborted_in(from, to));
-        self.log_dir
-            .aborted_in(group, from, to, recent.unwrap_or_default())
+        aborted::in_range(&self.log_dir, group, from, to, recent.unwrap_or_default())
     }
 
     /// Drops the aborted transactions below `offset` from the state machine.
@@ -458,6 +459,6 @@ impl RunningBroker {
             upto,
             max_bytes,
         };
-        self.log_dir.read(group, range)
+        read::records(&self.log_dir, group, range)
     }
 }

@@ -4,6 +4,7 @@ use crate::oracle::CheckResult;
 use crate::world::World;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_raft::{RaftRole, RaftStatus, Reply};
+use millrace_storage::seal;
 use raft::eraftpb::{ConfChangeSingle, ConfChangeType, ConfChangeV2, ConfState};
 use rand::Rng;
 use std::collections::BTreeSet;
@@ -103,7 +104,7 @@ impl World {
                 };
                 let is_same = Some(&checkpoint.conf_state.voters) == expected.as_ref()
                     && checkpoint.conf_state.voters_outgoing.is_empty();
-                let sealed = running.log_dir.seal(&[checkpoint]);
+                let sealed = seal::committed(&running.log_dir, &[checkpoint]);
                 match sealed {
                     Ok(report) if is_same && report.busy == 0 && report.corrupt.is_empty() => {}
                     Ok(_) => return Ok(false),

@@ -7,7 +7,9 @@ use millrace_common::ports::GroupId;
 use millrace_partition::cleaner::LastProducerBatch;
 use millrace_replica::compaction::{self, CompactionParams};
 use millrace_storage::Error;
-use millrace_storage::seal::{Checkpoint, SealScope};
+use millrace_storage::log_dir::relocate;
+use millrace_storage::retention;
+use millrace_storage::seal::{self, Checkpoint, SealScope};
 use rand::Rng;
 use std::collections::HashMap;
 use std::sync::atomic::Ordering;
@@ -59,7 +61,7 @@ impl World {
                 .keys()
                 .copied()
                 .collect(),
-            false => self.running(broker).log_dir.groups_pinning_oldest_segment(),
+            false => seal::groups_pinning_oldest_segment(&self.running(broker).log_dir),
         };
         if self.rng.random_bool(0.2) {
             groups.truncate(1);
@@ -85,25 +87,28 @@ impl World {
         } else {
             SealScope::OlderHalf
         };
-        let sealed = log_dir.seal_throttled(&checkpoints, reach, &mut |_| ());
+        let sealed = seal::throttled(&log_dir, &checkpoints, reach, &mut |_| ());
         let mut result = sealed.and_then(|report| match report.corrupt.into_iter().next() {
             Some((_, error)) => Err(error),
             None => Ok(()),
         });
         for checkpoint in &checkpoints {
-            if let Ok(sealed_end) = log_dir.sealed_end_offset(checkpoint.group) {
+            if let Ok(sealed_end) = log_dir.groups.sealed_end_offset(checkpoint.group) {
                 self.running(broker)
                     .release_aborted(checkpoint.group, sealed_end);
             }
-            if result.is_ok() && log_dir.has_expired_runs(checkpoint.group, checkpoint.log_start())
+            if result.is_ok()
+                && log_dir
+                    .groups
+                    .has_expired_runs(checkpoint.group, checkpoint.log_start())
             {
-                result = log_dir.expire(checkpoint).map(|_| ());
+                result = retention::expire(&log_dir, checkpoint).map(|_| ());
             }
         }
         // Relocation must be safe for any group at any time, not only for one that is stuck.
         if result.is_ok() && self.rng.random_bool(0.3) {
             self.trace_event(format!("broker {broker} relocates {groups:?}"));
-            let relocated = log_dir.relocate_tails(&groups, &mut |_| ());
+            let relocated = relocate::tails(&log_dir, &groups, &mut |_| ());
             result = relocated.and_then(|report| match report.corrupt.into_iter().next() {
                 Some((_, error)) => Err(error),
                 None => Ok(()),

@@ -67,7 +67,7 @@ impl World {
     /// Returns whether the broker has space for new records. `PartitionHandle` makes the same check
     /// before it submits a write.
     fn accepts_records(&mut self, broker: usize) -> bool {
-        self.running(broker).log_dir.has_free_space()
+        self.running(broker).log_dir.space.has_free_space()
     }
 
     /// Resends the producer's outstanding batches that are not in flight, in order. If all are in

@@ -19,7 +19,7 @@ impl World {
             return Ok(());
         };
         let mut upto = positions.high_watermark;
-        if has_injected_bug && let Ok(start) = running.log_dir.start_state(group) {
+        if has_injected_bug && let Ok(start) = running.log_dir.groups.start_state(group) {
             upto = start.log.log_end().max(upto);
         }
         let from = self.first_retained_offset(group, positions.log_start);

@@ -10,9 +10,10 @@ use millrace_common::ports::GroupId;
 use millrace_replica::compaction;
 use millrace_replica::prune::prune_and_import;
 use millrace_storage::Error;
-use millrace_storage::import::ImportBatch;
+use millrace_storage::export;
+use millrace_storage::import::{self, ImportBatch};
 use millrace_storage::log_dir::LogDir;
-use millrace_storage::purge::ImportSource;
+use millrace_storage::purge::{self, ImportSource};
 
 impl World {
     /// Copies the records that a snapshot covers to its recipient. Returns false if that was not
@@ -38,7 +39,7 @@ impl World {
         let source = self.brokers[from].running().log_dir.clone();
         let target = self.brokers[to].running().log_dir.clone();
         let peer = in_flight.message.from;
-        let leader = match source.purge_mark(group) {
+        let leader = match purge::mark(&source, group) {
             Ok(mark) => ImportSource { peer, mark },
             Err(error) => {
                 return self
@@ -46,7 +47,7 @@ impl World {
                     .map(|()| false);
             }
         };
-        let covered = match target.transfer_start_offset(group, &header, leader) {
+        let covered = match purge::transfer_start_offset(&target, group, &header, leader) {
             Ok(Some(covered)) => covered,
             Ok(None) => return Ok(true),
             Err(error) => {
@@ -77,7 +78,7 @@ impl World {
                 }
             }
             // Without a size limit, only a gap between the follower's runs ends a step early.
-            while let Ok(Some(at)) = target.transfer_start_offset(group, &header, leader) {
+            while let Ok(Some(at)) = purge::transfer_start_offset(&target, group, &header, leader) {
                 if at >= next {
                     break;
                 }
@@ -92,7 +93,7 @@ impl World {
                 }
             }
         }
-        match target.import_start_offset(group, &header) {
+        match import::start_offset(&target, group, &header) {
             Ok(None) => Ok(true),
             other => violation(format!(
                 "group {group}: records are still missing after the import: {other:?}"
@@ -111,13 +112,13 @@ fn collect_imports(
 ) -> Result<Option<Vec<ImportBatch>>, Error> {
     let mut covered = from;
     let mut imports = Vec::new();
-    let (runs, _) = log_dir.sealed_runs(group)?;
+    let (runs, _) = log_dir.groups.sealed_runs(group)?;
     for run in runs.iter().filter(|run| run.next_offset > from) {
         if run.base_offset > covered {
             return Ok(None);
         }
         let mut entries = Vec::new();
-        log_dir.scan_run(group, run, &mut |base, data| {
+        log_dir.runs.scan(group, run, &mut |base, data| {
             entries.push((base, bytes::Bytes::copy_from_slice(data)));
             true
         })?;
@@ -129,12 +130,12 @@ fn collect_imports(
             aborted: Vec::new(),
         });
     }
-    let tail_start = log_dir.start_state(group)?.log.tail_start();
+    let tail_start = log_dir.groups.start_state(group)?.log.tail_start();
     if covered < upto {
         if covered < tail_start {
             return Ok(None);
         }
-        match log_dir.export(group, covered, upto, u64::MAX)? {
+        match export::entries(log_dir, group, covered, upto, u64::MAX)? {
             Some(import) => imports.push(import),
             None => return Ok(None),
         }

@@ -6,7 +6,8 @@ use crate::plan::InjectedBug;
 use crate::world::World;
 use millrace_common::ports::GroupId;
 use millrace_storage::Error;
-use millrace_storage::seal::{Checkpoint, SealScope};
+use millrace_storage::log_dir::relocate;
+use millrace_storage::seal::{self, Checkpoint, SealScope};
 use rand::Rng;
 
 /// The number of batches produced between two rounds of maintenance.
@@ -34,7 +35,7 @@ impl World {
         let (mut written, limit) = (0, self.plan.log_dir.log_limit_bytes);
         for _ in 0..MAX_ROUNDS {
             self.step += 1;
-            let before = self.running(leader).log_dir.written_bytes();
+            let before = self.running(leader).log_dir.log.written_bytes();
             for _ in 0..BATCHES_PER_ROUND {
                 let group = self.random_partition_group();
                 if group != stuck {
@@ -42,7 +43,7 @@ impl World {
                 }
             }
             self.round()?;
-            written += self.running(leader).log_dir.written_bytes() - before;
+            written += self.running(leader).log_dir.log.written_bytes() - before;
             (0..self.brokers.len()).try_for_each(|broker| self.maintain_log(broker))?;
             if self.rng.random_bool(0.02) {
                 self.crash(leader)?;
@@ -62,28 +63,29 @@ impl World {
         let running = self.running(broker);
         let log_dir = running.log_dir.clone();
         let mut round = || -> Result<bool, Error> {
-            let pinning = log_dir.groups_pinning_oldest_segment().into_iter();
+            let pinning = seal::groups_pinning_oldest_segment(&log_dir).into_iter();
             let checkpoints = pinning.filter_map(|group| running.checkpoint(group, false));
             let checkpoints: Vec<Checkpoint> = checkpoints.collect();
-            let sealed = log_dir.seal_throttled(&checkpoints, SealScope::OlderHalf, &mut |_| ())?;
+            let sealed =
+                seal::throttled(&log_dir, &checkpoints, SealScope::OlderHalf, &mut |_| ())?;
             let stuck = checkpoints.iter();
-            let stuck = stuck.filter(|it| relocates && log_dir.has_nothing_to_seal(it));
+            let stuck = stuck.filter(|it| relocates && log_dir.groups.has_nothing_to_seal(it));
             let stuck: Vec<GroupId> = stuck.map(|checkpoint| checkpoint.group).collect();
-            log_dir.relocate_tails(&stuck, &mut |_| ())?;
+            relocate::tails(&log_dir, &stuck, &mut |_| ())?;
             let mut has_progressed = sealed.truncated > 0;
             while log_dir.release_oldest_segment()? {
                 has_progressed = true;
             }
             Ok(has_progressed)
         };
-        while log_dir.over_budget() {
+        while log_dir.log.over_budget() {
             match round() {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(error) => return violation(format!("broker {broker} cannot seal: {error}")),
             }
         }
-        let (bytes, limit) = (log_dir.log_bytes(), log_dir.options().log_limit_bytes);
+        let (bytes, limit) = (log_dir.log.bytes(), log_dir.options().log_limit_bytes);
         if bytes > limit {
             return violation(format!(
                 "the log of broker {broker} has {bytes} bytes, but its limit is {limit}"

@@ -15,12 +15,12 @@ mod pass;
 mod sweep;
 mod trim;
 
-use crate::column_families::{ColumnFamily, RowChange};
+use crate::column_families::RowChange;
 use crate::error::Error;
-use crate::keys;
 use crate::log_dir::LogDir;
 use crate::rows::{decode_timestamp, encode_timestamp};
 use crate::seal::Checkpoint;
+use crate::{import, keys};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use parking_lot::Mutex;
@@ -70,7 +70,7 @@ impl ErasureStatus {
 
 /// The state that a log directory's other threads share with its eraser.
 #[derive(Default)]
-pub(crate) struct ErasureSignals {
+pub struct ErasureSignals {
     /// Set by any thread that removes records.
     removed: AtomicBool,
     /// Set when run rows are deleted. Only the eraser's thread does that to a group that continues
@@ -82,13 +82,18 @@ pub(crate) struct ErasureSignals {
 }
 
 impl ErasureSignals {
-    pub fn note_removal(&self) {
+    /// Never waits for the disk.
+    pub fn status(&self) -> ErasureStatus {
+        *self.status.lock()
+    }
+
+    pub(crate) fn note_removal(&self) {
         self.removed.store(true, Ordering::SeqCst);
     }
 
     /// Takes on the deadline of the directory from which a replica has moved here. Otherwise, each
     /// move would restart the delay for the removed records that were copied with the replica.
-    pub fn inherit(&self, source: &ErasureSignals) {
+    pub(crate) fn inherit(&self, source: &ErasureSignals) {
         let unpublished = *source.inherited_ms.lock();
         let published = source.status.lock().oldest_removal_ms;
         let mut inherited = self.inherited_ms.lock();
@@ -96,7 +101,7 @@ impl ErasureSignals {
     }
 
     /// Notes the groups and runs that `changes` delete.
-    pub fn note_row_changes(&self, changes: &[RowChange]) {
+    pub(crate) fn note_row_changes(&self, changes: &[RowChange]) {
         for (key, _) in changes.iter().filter(|(_, value)| value.is_none()) {
             if keys::parse_run(key).is_some() {
                 self.runs_removed.store(true, Ordering::SeqCst);
@@ -109,13 +114,6 @@ impl ErasureSignals {
 
 fn earlier(a_ms: Option<i64>, b_ms: Option<i64>) -> Option<i64> {
     a_ms.into_iter().chain(b_ms).min()
-}
-
-impl LogDir {
-    /// Never waits for the disk.
-    pub fn erasure_status(&self) -> ErasureStatus {
-        *self.erasure.status.lock()
-    }
 }
 
 /// Notices removals in one log directory and schedules passes. It must run on the thread that
@@ -144,14 +142,11 @@ impl Eraser {
         let delay_ms = i64::try_from(delay.as_millis()).unwrap_or(i64::MAX);
         // An unreadable row makes a pass due at once, and the pass replaces the row.
         let overdue_ms = (now_ms - delay_ms).max(0);
-        let stored_ms = match log_dir
-            .column_families
-            .get(ColumnFamily::Rows, keys::ERASURE_KEY)
-        {
+        let stored_ms = match log_dir.rows.get(keys::ERASURE_KEY) {
             Ok(row) => row.map(|row| decode_timestamp(&row).unwrap_or(overdue_ms)),
             Err(_) => Some(overdue_ms),
         };
-        let groups = log_dir.all_groups().into_iter();
+        let groups = log_dir.groups.all().into_iter();
         let with_records = groups.filter(|group| group.log.log_end() > Offset(0));
         let mut eraser = Eraser {
             delay_ms,
@@ -256,7 +251,7 @@ impl Eraser {
         removed |= log_dir.erasure.runs_removed.swap(false, Ordering::SeqCst);
         self.seen.retain(|id, _| running.contains_key(id));
         for (id, log_start) in running {
-            if let Ok(group) = log_dir.group(*id) {
+            if let Ok(group) = log_dir.groups.get(*id) {
                 let state = (*log_start, group.log.rewinds());
                 removed |= self.seen.insert(*id, state).unwrap_or_default() != state;
             }
@@ -275,12 +270,12 @@ impl Eraser {
     }
 
     fn publish(&self, log_dir: &LogDir) {
-        let is_importing = |id: &&GroupId| log_dir.has_unfinished_import(**id).unwrap_or(false);
+        let is_importing = |id: &&GroupId| import::is_unfinished(log_dir, **id).unwrap_or(false);
         let status = ErasureStatus {
             importing_replicas: self.seen.keys().filter(is_importing).count(),
             oldest_removal_ms: self.oldest_removal_ms(),
             checked_ms: Some(self.checked_ms),
-            salvage_files: log_dir.salvage_file_count(),
+            salvage_files: log_dir.salvage.count(),
         };
         *log_dir.erasure.status.lock() = status;
     }
@@ -292,8 +287,8 @@ impl Eraser {
             return;
         }
         let change = (keys::ERASURE_KEY.to_vec(), oldest_ms.map(encode_timestamp));
-        let rows = log_dir.lock_rows();
-        match rows.and_then(|mut rows| log_dir.commit_rows(&mut rows, &[change])) {
+        let rows = log_dir.rows.lock();
+        match rows.and_then(|mut rows| rows.commit(&[change])) {
             Ok(()) => self.stored_ms = oldest_ms,
             // The next step retries. A full or failed disk has its own log message.
             Err(error) => tracing::debug!(%error, "cannot store the time of the oldest removal"),

@@ -4,7 +4,7 @@
 //! any point. After a failure the pass continues, so that one bad replica or file does not keep the
 //! records of the others on disk.
 
-use super::ErasureHost;
+use super::{ErasureHost, sweep, trim};
 use crate::error::Error;
 use crate::log_dir::LogDir;
 use crate::seal::{Checkpoint, MAX_SEAL_BATCH_BYTES};
@@ -66,7 +66,7 @@ impl ErasurePass {
         running: &BTreeMap<GroupId, Offset>,
         is_urgent: bool,
     ) -> PassProgress {
-        if !log_dir.has_free_space() {
+        if !log_dir.space.has_free_space() {
             return PassProgress::Failed(ErasureError::DiskFull);
         }
         let progress = match self.stage {
@@ -110,7 +110,7 @@ impl ErasurePass {
             }
         }
         // This fails if a released segment could not be deleted, which poisons the log.
-        log_dir.sync()?;
+        log_dir.log.sync()?;
         self.enter(PassStage::Runs(GroupId(0)));
         Ok(PassProgress::Advanced)
     }
@@ -127,12 +127,12 @@ impl ErasurePass {
                 break;
             };
             let swept =
-                log_dir.sweep_through_next_group(at, &mut |error| self.fail(error.into()))?;
+                sweep::sweep_through_next_group(log_dir, at, &mut |error| self.fail(error.into()))?;
             next = swept.map(|id| GroupId(id.0 + 1));
             // A replica that is not running is exempt.
             let id = swept.filter(|id| running.contains_key(id));
-            if let Some(checkpoint) = id.and_then(|id| log_dir.stored_checkpoint(id)) {
-                bytes += log_dir.bytes_to_trim(&checkpoint);
+            if let Some(checkpoint) = id.and_then(|id| log_dir.groups.stored_checkpoint(id)) {
+                bytes += trim::bytes_to_trim(log_dir, &checkpoint);
                 checkpoints.push(checkpoint);
             }
         }
@@ -151,7 +151,7 @@ impl ErasurePass {
 
     /// Returns the busy groups. After a failure it tries each half, to isolate a bad group.
     fn trim(&mut self, log_dir: &LogDir, checkpoints: &[Checkpoint]) -> Vec<GroupId> {
-        match log_dir.trim_runs(checkpoints) {
+        match trim::trim_runs(log_dir, checkpoints) {
             Ok(busy) => return busy,
             Err(error) => self.fail(error.into()),
         }

@@ -11,62 +11,39 @@ use crate::log_dir::LogDir;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 
-impl LogDir {
-    /// Returns the first group at or after `from`. Drops its orphans, and the records of deleted
-    /// groups before it. Calls `failed` for each column family that cannot be swept.
-    pub(super) fn sweep_through_next_group(
-        &self,
-        from: GroupId,
-        failed: &mut dyn FnMut(Error),
-    ) -> Result<Option<GroupId>, Error> {
-        // No group is created, deleted or starts to arrive while the rows are locked.
-        let _rows = self.lock_rows()?;
-        let existing = self.first_group_in(&keys::group(from), &keys::groups().1)?;
-        let arriving = self.first_group_in(&keys::arriving(from), &keys::all_arriving().1)?;
-        let next = existing.into_iter().chain(arriving).min();
-        let records = (0..RECORD_FAMILIES).map(ColumnFamily::Records);
-        let start = keys::record(from, 0, Offset(0));
-        let end = keys::record(next.unwrap_or(GroupId(u64::MAX)), 0, Offset(0));
-        for family in records.chain((0..PACKED_FAMILIES).map(ColumnFamily::Packed)) {
-            if let Err(error) = self.drop_deleted_groups(family, &start, &end) {
+/// Returns the first group at or after `from`. Drops its orphans, and the records of deleted
+/// groups before it. Calls `failed` for each column family that cannot be swept.
+pub(super) fn sweep_through_next_group(
+    log_dir: &LogDir,
+    from: GroupId,
+    failed: &mut dyn FnMut(Error),
+) -> Result<Option<GroupId>, Error> {
+    // No group is created, deleted or starts to arrive while the rows are locked.
+    let _rows = log_dir.rows.lock()?;
+    let existing = log_dir
+        .rows
+        .first_group_in(&keys::group(from), &keys::groups().1)?;
+    let arriving = log_dir
+        .rows
+        .first_group_in(&keys::arriving(from), &keys::all_arriving().1)?;
+    let next = existing.into_iter().chain(arriving).min();
+    let records = (0..RECORD_FAMILIES).map(ColumnFamily::Records);
+    let start = keys::record(from, 0, Offset(0));
+    let end = keys::record(next.unwrap_or(GroupId(u64::MAX)), 0, Offset(0));
+    for family in records.chain((0..PACKED_FAMILIES).map(ColumnFamily::Packed)) {
+        if let Err(error) = log_dir.runs.drop_deleted_groups(family, &start, &end) {
+            failed(error);
+        }
+    }
+    // This skips groups that are arriving or were corrupt at startup.
+    if let Some(id) = next
+        && let Ok((runs, _)) = log_dir.groups.sealed_runs(id)
+    {
+        for family in keys::column_families(id) {
+            if let Err(error) = log_dir.runs.drop_orphans_in(family, id, &runs) {
                 failed(error);
             }
         }
-        // This skips groups that are arriving or were corrupt at startup.
-        if let Some(id) = next
-            && let Ok((runs, _)) = self.sealed_runs(id)
-        {
-            for family in keys::column_families(id) {
-                if let Err(error) = self.drop_orphans_in(family, id, &runs) {
-                    failed(error);
-                }
-            }
-        }
-        Ok(next)
     }
-
-    fn first_group_in(&self, from: &[u8], to: &[u8]) -> Result<Option<GroupId>, Error> {
-        let mut first = None;
-        self.column_families
-            .scan(ColumnFamily::Rows, from, to, 0, &mut |key, _| {
-                first = keys::parse_group(key);
-                first.is_none()
-            })?;
-        Ok(first)
-    }
-
-    fn drop_deleted_groups(
-        &self,
-        family: ColumnFamily,
-        from: &[u8],
-        to: &[u8],
-    ) -> Result<(), Error> {
-        if self.has_rows(family, from, to)? {
-            tracing::info!(?family, "removing sealed records of deleted replicas");
-            // Flush first, so that a crash cannot restore rows that refer to these records.
-            self.column_families.flush()?;
-            self.column_families.drop_range(family, from, to)?;
-        }
-        Ok(())
-    }
+    Ok(next)
 }

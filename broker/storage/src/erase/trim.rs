@@ -4,9 +4,10 @@
 //! As in log compaction, both keep their offset ranges. Transaction markers hold no user data and
 //! are kept, because the index of aborted transactions refers to them.
 
-use crate::compact::{RunEntry, RunReplacement};
+use crate::compact::{self, RunEntry, RunReplacement};
 use crate::error::Error;
-use crate::log_dir::LogDir;
+use crate::log_dir::{LogDir, RunStore};
+use crate::retention;
 use crate::rows::SealedRun;
 use crate::seal::Checkpoint;
 use bytes::Bytes;
@@ -17,75 +18,79 @@ use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, split};
 /// A batch cannot be split, verified, decompressed, decoded or rebuilt.
 type BatchError = Box<dyn std::error::Error>;
 
-impl LogDir {
-    /// Returns the size of the runs that trimming a group may drop or rewrite.
-    pub(super) fn bytes_to_trim(&self, checkpoint: &Checkpoint) -> u64 {
-        let log_start = checkpoint.log_start();
-        self.sealed_runs(checkpoint.group).map_or(0, |(runs, _)| {
+/// Returns the size of the runs that trimming a group may drop or rewrite.
+pub(super) fn bytes_to_trim(log_dir: &LogDir, checkpoint: &Checkpoint) -> u64 {
+    let log_start = checkpoint.log_start();
+    log_dir
+        .groups
+        .sealed_runs(checkpoint.group)
+        .map_or(0, |(runs, _)| {
             let affected = runs.iter().filter(|run| run.base_offset < log_start);
             affected.map(|run| run.bytes).sum()
         })
-    }
+}
 
-    /// Trims runs to the log start offsets of stored checkpoints, which no crash can move back. The
-    /// groups share their syncs. Returns those that are busy.
-    pub(super) fn trim_runs(&self, checkpoints: &[Checkpoint]) -> Result<Vec<GroupId>, Error> {
-        self.expire_groups(checkpoints, u64::MAX)?;
-        let (mut busy, mut replacements) = (Vec::new(), Vec::new());
-        for checkpoint in checkpoints {
-            let (id, log_start) = (checkpoint.group, checkpoint.log_start());
-            let Ok(group) = self.group(id) else {
-                continue;
-            };
-            let (first, cleaned_to) = {
-                let sealed = group.sealed.lock();
-                (sealed.runs.first().copied(), sealed.row.cleaned_to)
-            };
-            let Some(run) = first.filter(|run| run.base_offset < log_start) else {
-                continue;
-            };
-            if run.next_offset <= log_start {
-                busy.push(id);
-            } else if let Some(entries) = self.trim_run(id, &run, log_start)? {
-                replacements.push(RunReplacement {
-                    group,
-                    old: vec![run],
-                    entries,
-                    cleaned_to,
-                    purged_to: None,
-                });
-            }
+/// Trims runs to the log start offsets of stored checkpoints, which no crash can move back. The
+/// groups share their syncs. Returns those that are busy.
+pub(super) fn trim_runs(
+    log_dir: &LogDir,
+    checkpoints: &[Checkpoint],
+) -> Result<Vec<GroupId>, Error> {
+    retention::expire_groups(log_dir, checkpoints, u64::MAX)?;
+    let (mut busy, mut replacements) = (Vec::new(), Vec::new());
+    for checkpoint in checkpoints {
+        let (id, log_start) = (checkpoint.group, checkpoint.log_start());
+        let Ok(group) = log_dir.groups.get(id) else {
+            continue;
+        };
+        let (first, cleaned_to) = {
+            let sealed = group.sealed.lock();
+            (sealed.runs.first().copied(), sealed.row.cleaned_to)
+        };
+        let Some(run) = first.filter(|run| run.base_offset < log_start) else {
+            continue;
+        };
+        if run.next_offset <= log_start {
+            busy.push(id);
+        } else if let Some(entries) = trim_run(&log_dir.runs, id, &run, log_start)? {
+            replacements.push(RunReplacement {
+                group,
+                old: vec![run],
+                entries,
+                cleaned_to,
+                purged_to: None,
+            });
         }
-        busy.extend(self.replace_runs_of_groups(replacements)?);
-        Ok(busy)
     }
+    busy.extend(compact::replace_runs_of_groups(log_dir, replacements)?);
+    Ok(busy)
+}
 
-    /// Returns what remains of a run, or `None` if it has no records below `log_start`.
-    fn trim_run(
-        &self,
-        id: GroupId,
-        run: &SealedRun,
-        log_start: Offset,
-    ) -> Result<Option<Vec<RunEntry>>, Error> {
-        let (mut entries, mut is_changed, mut failure) = (Vec::new(), false, None);
-        self.scan_run(id, run, &mut |base, data| {
-            match trim_entry(data, log_start) {
-                Ok(kept) => {
-                    is_changed |= kept != data;
-                    if !kept.is_empty() {
-                        // The run keeps its timestamp, so that it expires when it would have.
-                        entries.push((base, Bytes::from(kept), run.max_timestamp_ms));
-                    }
+/// Returns what remains of a run, or `None` if it has no records below `log_start`.
+fn trim_run(
+    runs: &RunStore,
+    id: GroupId,
+    run: &SealedRun,
+    log_start: Offset,
+) -> Result<Option<Vec<RunEntry>>, Error> {
+    let (mut entries, mut is_changed, mut failure) = (Vec::new(), false, None);
+    runs.scan(id, run, &mut |base, data| {
+        match trim_entry(data, log_start) {
+            Ok(kept) => {
+                is_changed |= kept != data;
+                if !kept.is_empty() {
+                    // The run keeps its timestamp, so that it expires when it would have.
+                    entries.push((base, Bytes::from(kept), run.max_timestamp_ms));
                 }
-                Err(error) => failure = Some(format!("cannot trim offset {base}: {error}")),
             }
-            // Stop early if an earlier pass has trimmed the run.
-            failure.is_none() && (is_changed || base < log_start)
-        })?;
-        match failure {
-            Some(reason) => Err(Error::Group { group: id, reason }),
-            None => Ok(is_changed.then_some(entries)),
+            Err(error) => failure = Some(format!("cannot trim offset {base}: {error}")),
         }
+        // Stop early if an earlier pass has trimmed the run.
+        failure.is_none() && (is_changed || base < log_start)
+    })?;
+    match failure {
+        Some(reason) => Err(Error::Group { group: id, reason }),
+        None => Ok(is_changed.then_some(entries)),
     }
 }
 

@@ -1,10 +1,13 @@
 //! Tracks whether the disk has enough free space to accept new records, and draws on the space
 //! reserve for the writes that must succeed on a full disk.
 
-use super::LogDir;
+use super::LogDirOptions;
 use crate::column_families::{MIN_FREE_BYTES_FOR_ROWS, MIN_FREE_BYTES_FOR_RUNS};
+use crate::disk::Disk;
 use crate::reserve::SpaceReserve;
-use std::sync::atomic::Ordering;
+use crate::stats::Counters;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
 
 /// Extra space released for a write, which covers file system overhead.
 const MARGIN_BYTES: u64 = 2 << 20;
@@ -13,44 +16,70 @@ const MARGIN_BYTES: u64 = 2 << 20;
 /// for elections and deletions.
 const ESSENTIAL_RECORDS_DIVISOR: u64 = 4;
 
-impl LogDir {
-    /// Gives the directory a space reserve, and fills it if the disk has the space.
-    pub fn with_reserve(mut self, reserve: SpaceReserve) -> LogDir {
-        self.reserve = Some(reserve);
-        self.restore_reserve();
-        self
+/// The free space and the space reserve of a log directory's disk.
+pub struct DiskSpace {
+    disk: Arc<dyn Disk>,
+    reserve: OnceLock<SpaceReserve>,
+    accepts_records: AtomicBool,
+    /// The bytes that had been written to the log when the reserve was last seen intact.
+    written_with_reserve_intact: AtomicU64,
+    /// The replicated bytes admitted to a nearly full disk since its free space was last checked.
+    admitted_since_refresh: AtomicU64,
+    options: LogDirOptions,
+    counters: Arc<Counters>,
+}
+
+impl DiskSpace {
+    pub(super) fn new(
+        disk: Arc<dyn Disk>,
+        options: &LogDirOptions,
+        counters: Arc<Counters>,
+    ) -> Self {
+        DiskSpace {
+            disk,
+            reserve: OnceLock::new(),
+            accepts_records: AtomicBool::new(true),
+            written_with_reserve_intact: AtomicU64::new(0),
+            admitted_since_refresh: AtomicU64::new(0),
+            options: options.clone(),
+            counters,
+        }
+    }
+
+    pub(super) fn set_reserve(&self, reserve: SpaceReserve) {
+        assert!(self.reserve.set(reserve).is_ok(), "the reserve is set once");
     }
 
     /// Refills the space reserve if the disk has the space, and then rechecks the free space.
     pub fn restore_reserve(&self) {
-        if let Some(Err(error)) = self.reserve.as_ref().map(SpaceReserve::restore) {
+        if let Some(Err(error)) = self.reserve.get().map(SpaceReserve::restore) {
             tracing::warn!(%error, "cannot restore the reserved space");
         }
-        self.refresh_free_space();
+        self.refresh();
     }
 
     pub fn reserve_bytes(&self) -> u64 {
-        self.reserve.as_ref().map_or(0, SpaceReserve::bytes)
+        self.reserve.get().map_or(0, SpaceReserve::bytes)
     }
 
     fn is_reserve_intact(&self) -> bool {
-        self.reserve.as_ref().is_none_or(SpaceReserve::is_intact)
+        self.reserve.get().is_none_or(SpaceReserve::is_intact)
     }
 
-    pub(crate) fn ensure_space_for_rows(&self) {
-        if let Some(reserve) = &self.reserve {
+    pub(crate) fn ensure_for_rows(&self) {
+        if let Some(reserve) = self.reserve.get() {
             reserve.ensure_free(MIN_FREE_BYTES_FOR_ROWS + MARGIN_BYTES);
         }
     }
 
-    pub(crate) fn ensure_space_for_segment(&self) {
-        if let Some(reserve) = &self.reserve {
+    pub(crate) fn ensure_for_segment(&self) {
+        if let Some(reserve) = self.reserve.get() {
             reserve.ensure_free(self.options.log.segment_bytes + MARGIN_BYTES);
         }
     }
 
-    pub(crate) fn ensure_space_for_runs(&self, bytes: u64) {
-        if let Some(reserve) = &self.reserve {
+    pub(crate) fn ensure_for_runs(&self, bytes: u64) {
+        if let Some(reserve) = self.reserve.get() {
             reserve.ensure_free_for_sealing(bytes + MIN_FREE_BYTES_FOR_RUNS + MARGIN_BYTES);
         }
     }
@@ -60,12 +89,12 @@ impl LogDir {
     pub fn has_space_for_essential_records(&self) -> bool {
         let since = self.written_with_reserve_intact.load(Ordering::Relaxed);
         let allowed = self.options.log.segment_bytes / ESSENTIAL_RECORDS_DIVISOR;
-        self.is_reserve_intact() || self.written_bytes().saturating_sub(since) < allowed
+        self.is_reserve_intact() || self.counters.log_bytes().saturating_sub(since) < allowed
     }
 
     /// Decides whether a follower accepts `bytes` of records from its leader. On a nearly full disk
     /// it accepts only a little per write, because a burst could use up the reserve before
-    /// [`LogDir::has_space_for_essential_records`] notices.
+    /// `DiskSpace::has_space_for_essential_records` notices.
     pub fn admit_replicated_records(&self, bytes: u64) -> bool {
         let allowed = self.options.log.segment_bytes / ESSENTIAL_RECORDS_DIVISOR;
         self.has_space_for_essential_records()
@@ -87,12 +116,12 @@ impl LogDir {
     ///
     /// To avoid flapping, records are accepted again only when the free space exceeds the minimum
     /// by one sixteenth. They are never accepted while the reserve is in use.
-    pub fn refresh_free_space(&self) {
+    pub fn refresh(&self) {
         self.admitted_since_refresh.store(0, Ordering::Relaxed);
         let is_reserve_intact = self.is_reserve_intact();
         if is_reserve_intact {
             self.written_with_reserve_intact
-                .store(self.written_bytes(), Ordering::Relaxed);
+                .store(self.counters.log_bytes(), Ordering::Relaxed);
         }
         let min_free_bytes = self.options.min_free_bytes;
         let needed = match self.has_free_space() {

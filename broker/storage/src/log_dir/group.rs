@@ -6,6 +6,7 @@ use crate::group_log::GroupLog;
 use crate::log::{Position, Record, RecordLocation};
 use crate::purge::PurgeState;
 use crate::rows::{GroupRow, SealedRun};
+use crate::seal::Checkpoint;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, PeerId};
@@ -87,6 +88,17 @@ impl GroupStorage {
     /// Returns the oldest position in the shared log that this group still needs.
     pub(crate) fn oldest_needed(&self) -> Option<Position> {
         self.log.oldest_needed(&self.sealed.lock().row)
+    }
+
+    pub(super) fn stored_checkpoint(&self) -> Checkpoint {
+        let row = &self.sealed.lock().row;
+        Checkpoint {
+            group: self.log.id(),
+            applied: row.applied,
+            conf_state: row.conf_state.clone(),
+            state_machine: row.state_machine.clone(),
+            aborted: Vec::new(),
+        }
     }
 
     pub(crate) fn is_quarantined(&self) -> bool {

@@ -3,8 +3,7 @@
 //! A label identifies a replica even if the cluster metadata has forgotten it. Storage only keeps
 //! the label, moves it and deletes it together with its group.
 
-use super::LogDir;
-use crate::column_families::{ColumnFamilies, ColumnFamily, RowChange};
+use crate::column_families::{ColumnFamilies, ColumnFamily};
 use crate::error::Error;
 use crate::keys;
 use crate::rows::{self, RowError};
@@ -77,44 +76,6 @@ impl ReplicaLabel {
             label.group_ranges.push(range);
         }
         Ok(label)
-    }
-}
-
-impl LogDir {
-    /// Returns a group's label. Never waits for the disk.
-    pub fn label(&self, id: GroupId) -> Option<Arc<ReplicaLabel>> {
-        self.labels.read().get(&id).cloned()
-    }
-
-    /// Returns [`ReplicaLabel::origin`], which is zero for a group without a label.
-    pub fn origin(&self, id: GroupId) -> (u64, u64) {
-        self.label(id).unwrap_or_default().origin()
-    }
-
-    /// Stores labels in one durable update. The groups must not be moving between directories.
-    pub fn set_labels(&self, labels: Vec<(GroupId, ReplicaLabel)>) -> Result<(), Error> {
-        let mut rows = self.lock_rows()?;
-        let mut changes: Vec<RowChange> = Vec::with_capacity(labels.len());
-        for (id, label) in &labels {
-            if self.group(*id).is_err() && !self.is_corrupt(*id) {
-                return Err(Error::UnknownGroup(*id));
-            }
-            changes.push((keys::label(*id), Some(label.encode())));
-        }
-        self.commit_rows(&mut rows, &changes)?;
-        for (id, label) in labels {
-            self.cache_label(id, Some(Arc::new(label)));
-        }
-        Ok(())
-    }
-
-    /// Updates the in-memory copy of a label whose row has changed.
-    pub(crate) fn cache_label(&self, id: GroupId, label: Option<Arc<ReplicaLabel>>) {
-        let mut labels = self.labels.write();
-        match label {
-            Some(label) => labels.insert(id, label),
-            None => labels.remove(&id),
-        };
     }
 }
 

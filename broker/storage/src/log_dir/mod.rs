@@ -4,54 +4,61 @@
 //! group takes only that group offline. All operations are synchronous. [`super::writer`] runs them
 //! on threads, and the simulation drives them step by step.
 //!
-//! - `opening.rs`: loading the directory at startup.
-//! - `group.rs`: the state of one group.
-//! - `labels.rs`: the identity of the replica that each group stores.
-//! - `append.rs`: writing to the log.
-//! - `free_space.rs`: detecting a full disk, and using the space reserve.
-//! - `relocate.rs`: moving entries that cannot be sealed to the head of the log.
-//! - `salvage.rs`: preserving the records of a corrupt group outside the log.
-//! - `rewrite.rs`: offline changes by recovery tools.
+//! A [`LogDir`] consists of parts that each own their state and their locks:
 //!
-//! See also [`super::seal`], [`super::read`] and [`super::retention`].
+//! - [`GroupTable`]: the groups in memory, each with its [`GroupStorage`] and [`ReplicaLabel`].
+//! - [`DirectoryLog`]: the shared log, and its size in relation to its budget.
+//! - `RowStore`: the metadata rows, and the rollback of a failed update.
+//! - [`RunStore`]: the records of sealed runs.
+//! - [`DiskSpace`]: detecting a full disk, and using the space reserve.
+//! - `SalvageFiles`: the records of corrupt groups, preserved outside the log.
+//!
+//! `LogDir` itself opens the parts, appends raft's writes (`append.rs`), and creates and deletes
+//! groups (`lifecycle.rs`). The other procedures have no state of their own, and are functions in
+//! modules such as [`super::seal`], [`super::read`], [`relocate`] and [`rewrite`].
+//!
+//! **Lock order:** placement (`RunStore::lock_placement`), the log, the rows, a group's sealed
+//! state, and last the maps in `GroupTable`.
 
 mod append;
+mod directory_log;
 mod free_space;
 mod group;
+mod group_table;
 mod labels;
+mod lifecycle;
 mod opening;
-mod relocate;
-mod rewrite;
+pub mod relocate;
+pub mod rewrite;
+mod row_store;
+mod run_store;
 mod salvage;
 
+pub use directory_log::DirectoryLog;
+pub use free_space::DiskSpace;
 pub use group::{GroupStartState, GroupStorage};
+pub use group_table::GroupTable;
 pub use labels::ReplicaLabel;
 pub use relocate::RelocationReport;
 pub use rewrite::GroupRewrite;
-
-pub(super) use opening::finish_deletion;
+pub(crate) use row_store::RowStore;
+pub use run_store::RunStore;
+pub(crate) use run_store::{PackedRows, Row};
 
 use super::cache::TailCache;
-use super::column_families::{ColumnFamilies, ColumnFamily, RowChange};
+use super::column_families::ColumnFamilies;
 use super::disk::Disk;
 use super::erase::ErasureSignals;
 use super::error::Error;
 use super::group_log::GroupLog;
-use super::keys;
-use super::log::{LogOptions, LogReader, Record, RecordLocation, SharedLog};
-use super::moving::IncomingCopy;
+use super::log::{LogOptions, Record, RecordLocation, SharedLog};
 use super::reserve::SpaceReserve;
 use super::stats::{Counters, LogDirStats};
-use group::initial_row;
-use millrace_common::ports::{GroupId, PeerId};
+use millrace_common::ports::GroupId;
 use opening::{check_format, finish_deletions, read_rows, read_runs};
-use parking_lot::{Mutex, MutexGuard, RwLock};
-use std::collections::{BTreeMap, BTreeSet};
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use salvage::SalvageFiles;
+use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
-
-/// An upper bound on the combined size of the segment, block, record and entry headers.
-const ENTRY_OVERHEAD_BYTES: usize = 8 << 10;
 
 #[derive(Clone, Debug)]
 pub struct LogDirOptions {
@@ -98,36 +105,16 @@ impl LogDirOptions {
 
 /// An open log directory.
 pub struct LogDir {
-    pub(super) options: LogDirOptions,
-    pub(super) disk: Arc<dyn Disk>,
-    pub(super) column_families: Arc<dyn ColumnFamilies>,
-    pub(super) log: Mutex<SharedLog>,
-    pub(super) reader: Arc<OnceLock<LogReader>>,
-    pub(super) cache: TailCache,
-    pub(super) groups: RwLock<BTreeMap<GroupId, Arc<GroupStorage>>>,
-    /// Locked by `lock_rows` while metadata rows change on disk and in memory. Holds the previous
-    /// values of a failed update until they are restored. Lock order: after `log`, before a group's
-    /// lock.
-    rows: Mutex<Vec<RowChange>>,
-    /// Read-locked from placing a run until its row is written, and write-locked while a column
-    /// family is reset. Lock order: before all other locks.
-    pub(super) placement_lock: RwLock<()>,
-    /// Groups being copied from other directories. Lock order: after `log` and `rows`.
-    pub(super) incoming: Mutex<BTreeMap<GroupId, IncomingCopy>>,
-    /// The label rows. Lock order: after all others.
-    labels: RwLock<BTreeMap<GroupId, Arc<ReplicaLabel>>>,
-    /// Groups whose rows or entries are corrupt, with the error.
-    corrupt_groups: Mutex<BTreeMap<GroupId, Error>>,
-    /// The bytes that relocated entries occupy in each segment. Lock order: after all others.
-    pub(super) relocated: Mutex<BTreeMap<u64, u64>>,
-    accepts_records: AtomicBool,
-    reserve: Option<SpaceReserve>,
-    /// The value of [`LogDir::written_bytes`] when the reserve was last seen intact.
-    written_with_reserve_intact: AtomicU64,
-    /// The replicated bytes admitted to a nearly full disk since its free space was last checked.
-    admitted_since_refresh: AtomicU64,
-    pub(super) counters: Counters,
-    pub(super) erasure: ErasureSignals,
+    pub groups: GroupTable,
+    pub log: DirectoryLog,
+    pub(crate) rows: RowStore,
+    pub runs: RunStore,
+    pub space: Arc<DiskSpace>,
+    pub(crate) salvage: SalvageFiles,
+    pub erasure: Arc<ErasureSignals>,
+    cache: TailCache,
+    pub(crate) counters: Arc<Counters>,
+    pub(crate) options: LogDirOptions,
 }
 
 impl LogDir {
@@ -139,7 +126,9 @@ impl LogDir {
         salt_seed: u64,
     ) -> Result<LogDir, Error> {
         check_format(&*column_families)?;
-        finish_deletions(&*column_families)?;
+        let counters = Arc::new(Counters::default());
+        let run_store = RunStore::new(column_families.clone(), &options, counters.clone());
+        finish_deletions(&*column_families, &run_store)?;
         let mut corrupt_groups = BTreeMap::new();
         let rows = read_rows(&*column_families, &mut corrupt_groups)?;
         let mut runs = read_runs(&*column_families, &rows, &mut corrupt_groups)?;
@@ -197,246 +186,58 @@ impl LogDir {
         for (group, error) in &corrupt_groups {
             tracing::error!(%group, %error, "replica is corrupt and stays offline");
         }
-        let erasure = ErasureSignals::default();
+        let erasure = Arc::new(ErasureSignals::default());
         // An earlier process may have stopped before it noticed a removal, or leaked records.
         if log.active_segment() > 1 {
             erasure.note_removal();
         }
+        let space = Arc::new(DiskSpace::new(disk.clone(), &options, counters.clone()));
         let log_dir = LogDir {
+            groups: GroupTable::new(groups, corrupt_groups, labels),
+            salvage: SalvageFiles::new(disk, log.reader()),
+            log: DirectoryLog::new(log, reader, &options, counters.clone()),
+            rows: RowStore::new(column_families, space.clone(), erasure.clone()),
+            runs: run_store,
             cache: TailCache::new(options.cache_bytes),
-            options,
-            disk,
-            column_families,
-            log: Mutex::new(log),
-            reader,
-            groups: RwLock::new(groups),
-            rows: Mutex::default(),
-            placement_lock: RwLock::new(()),
-            incoming: Mutex::default(),
-            labels: RwLock::new(labels),
-            corrupt_groups: Mutex::new(corrupt_groups),
-            relocated: Mutex::default(),
-            accepts_records: AtomicBool::new(true),
-            reserve: None,
-            written_with_reserve_intact: AtomicU64::new(0),
-            admitted_since_refresh: AtomicU64::new(0),
-            counters: Counters::default(),
+            space,
             erasure,
+            counters,
+            options,
         };
         for (id, entries) in rejected {
-            log_dir.salvage_once(id, &entries);
+            log_dir.salvage.write_once(id, &entries);
         }
-        log_dir.refresh_free_space();
+        log_dir.space.refresh();
         Ok(log_dir)
     }
 
-    /// Returns the groups that were found corrupt at startup and must stay offline, with the error.
-    pub fn corrupt_groups(&self) -> BTreeMap<GroupId, Error> {
-        self.corrupt_groups.lock().clone()
+    /// Gives the directory a space reserve, and fills it if the disk has the space.
+    pub fn with_reserve(self, reserve: SpaceReserve) -> LogDir {
+        self.space.set_reserve(reserve);
+        self.space.restore_reserve();
+        self
     }
 
-    pub(super) fn is_corrupt(&self, id: GroupId) -> bool {
-        self.corrupt_groups.lock().contains_key(&id)
-    }
-
-    pub fn group_ids(&self) -> Vec<GroupId> {
-        self.groups.read().keys().copied().collect()
-    }
-
-    pub fn group(&self, id: GroupId) -> Result<Arc<GroupStorage>, Error> {
-        self.groups
-            .read()
-            .get(&id)
-            .cloned()
-            .ok_or(Error::UnknownGroup(id))
-    }
-
-    pub(super) fn all_groups(&self) -> Vec<Arc<GroupStorage>> {
-        self.groups.read().values().cloned().collect()
-    }
-
-    pub fn start_state(&self, id: GroupId) -> Result<GroupStartState, Error> {
-        let group = self.group(id)?;
-        let sealed = group.sealed.lock();
-        Ok(GroupStartState {
-            log: group.log.clone(),
-            applied: sealed.row.applied,
-            state_machine: sealed.row.state_machine.clone(),
-        })
-    }
-
-    /// Creates groups, durable on return. A group starts either with its initial voters, or with
-    /// none if it is a replica that waits for a snapshot from the leader.
-    pub fn create(&self, new: &[(GroupId, Vec<PeerId>)]) -> Result<(), Error> {
-        let position = self.log.lock().position();
-        let mut changes: Vec<RowChange> = Vec::with_capacity(new.len());
-        let mut created = Vec::with_capacity(new.len());
-        for (id, voters) in new {
-            if self.groups.read().contains_key(id) || self.is_corrupt(*id) {
-                return Err(Error::GroupExists(*id));
-            }
-            let row = initial_row(voters, position);
-            // Remove leftover run rows, which the new group would treat as its own, and any
-            // deletion marker, which the next open would act on.
-            changes.extend(self.run_removals(*id)?);
-            changes.push((keys::deleting(*id), None));
-            changes.push((keys::group(*id), Some(row.encode())));
-            let log = GroupLog::from_row(*id, &row, self.reader.clone());
-            created.push((*id, Arc::new(GroupStorage::new(log, row, Vec::new()))));
-        }
-        let mut rows = self.lock_rows()?;
-        self.commit_rows(&mut rows, &changes)?;
-        self.groups.write().extend(created);
-        Ok(())
-    }
-
-    /// Locks the metadata rows and completes any pending rollback. Hold the guard while changing
-    /// rows or inspecting the data that they refer to.
-    pub(super) fn lock_rows(&self) -> Result<MutexGuard<'_, Vec<RowChange>>, Error> {
-        let mut pending_rollback = self.rows.lock();
-        self.ensure_space_for_rows();
-        self.roll_back_rows(&mut pending_rollback)?;
-        Ok(pending_rollback)
-    }
-
-    /// Writes and flushes `changes` atomically. If the flush fails, rolls them back. Otherwise a
-    /// later flush could make them durable after their records had been swept as orphans.
-    pub(super) fn commit_rows(
-        &self,
-        pending_rollback: &mut Vec<RowChange>,
-        changes: &[RowChange],
-    ) -> Result<(), Error> {
-        let before = changes.iter().filter_map(|(key, _)| {
-            // A row that cannot be read cannot be restored.
-            let value = self.column_families.get(ColumnFamily::Rows, key).ok()?;
-            Some((key.clone(), value.map(Vec::from)))
-        });
-        let before: Vec<RowChange> = before.collect();
-        self.column_families.put(changes)?;
-        let flushed = self.column_families.flush();
-        self.erasure.note_row_changes(changes);
-        flushed.map_err(|error| {
-            *pending_rollback = before;
-            // If this fails, the next caller of `lock_rows` retries the rollback.
-            let _ = self.roll_back_rows(pending_rollback);
-            error.into()
-        })
-    }
-
-    fn roll_back_rows(&self, pending_rollback: &mut Vec<RowChange>) -> Result<(), Error> {
-        if !pending_rollback.is_empty() {
-            self.column_families.put(pending_rollback)?;
-            pending_rollback.clear();
-        }
-        Ok(())
-    }
-
-    /// Deletes a group, which may be corrupt. Its column family files are freed immediately, and
-    /// its log space when the segments are recycled. If a crash interrupts the deletion, the next
-    /// `open` finishes it.
-    pub fn delete(&self, id: GroupId) -> Result<(), Error> {
-        if self.is_corrupt(id) {
-            self.remove_salvaged(id)?;
-            self.discard(id)?;
-            self.corrupt_groups.lock().remove(&id);
-            return Ok(());
-        }
-        if self.group(id).is_err() && self.is_partly_deleted(id)? {
-            self.ensure_space_for_rows();
-            return finish_deletion(&*self.column_families, id);
-        }
-        self.delete_all(&BTreeSet::from([id]))
-    }
-
-    /// Deletes existing groups with a single durable row update.
-    pub fn delete_all(&self, ids: &BTreeSet<GroupId>) -> Result<(), Error> {
-        let groups: Vec<Arc<GroupStorage>> = ids
+    /// Recycles the oldest segment if no group needs it, and returns whether it did. Blocks appends
+    /// while it runs, which can take a while on a busy disk.
+    pub fn release_oldest_segment(&self) -> Result<bool, Error> {
+        // While the log is locked, every written entry has a known location, so none is missed.
+        let mut log = self.log.lock();
+        // List the incoming groups first. A completed move adds the group before it removes the
+        // incoming copy, so this order cannot miss it.
+        let mut groups = self.groups.incoming_groups();
+        groups.extend(self.groups.all());
+        let needed = groups
             .iter()
-            .map(|id| self.group(*id))
-            .collect::<Result<_, _>>()?;
-        let mut rows = self.lock_rows()?;
-        for group in groups.iter().filter(|group| group.is_quarantined()) {
-            self.remove_salvaged(group.log.id())?;
-        }
-        let mut sealed: Vec<_> = groups.iter().map(|group| group.sealed.lock()).collect();
-        let mut changes = Vec::new();
-        for (id, sealed) in ids.iter().zip(&sealed) {
-            changes.push((keys::group(*id), None));
-            changes.push((keys::deleting(*id), Some(Vec::new())));
-            changes.push((keys::leaving(*id), None));
-            changes.push((keys::label(*id), None));
-            changes.extend(self.row_removals(keys::aborted_of(*id))?);
-            let runs = sealed.runs.iter();
-            changes.extend(runs.map(|run| (keys::run(*id, run), None)));
-        }
-        self.commit_rows(&mut rows, &changes)?;
-        sealed.iter_mut().for_each(|sealed| sealed.deleted = true);
-        // Remove the groups before their records. Otherwise a reader would report the missing
-        // records as corruption.
-        self.groups.write().retain(|id, _| !ids.contains(id));
-        ids.iter().for_each(|id| self.cache_label(*id, None));
-        drop((rows, sealed));
-        // If one fails, it and the remaining groups stay partly deleted, and a retry detects that.
-        for id in ids {
-            // Lock separately for each group, so that sealing and snapshot installation, which
-            // blocks the log, can run in between.
-            let _rows = self.lock_rows()?;
-            if !self.has_group_or_copy(*id) {
-                finish_deletion(&*self.column_families, *id)?;
-            }
-        }
-        Ok(())
-    }
-
-    /// Returns true if the group exists or is partly deleted.
-    pub fn has_data_of(&self, id: GroupId) -> bool {
-        self.group(id).is_ok() || self.is_partly_deleted(id).unwrap_or(true)
-    }
-
-    /// Returns true if the group's rows were deleted but a failure left its records behind.
-    fn is_partly_deleted(&self, id: GroupId) -> Result<bool, Error> {
-        let marker = self
-            .column_families
-            .get(ColumnFamily::Rows, &keys::deleting(id))?;
-        Ok(marker.is_some() && !self.has_group_or_copy(id))
-    }
-
-    /// Returns true if the group exists here or is being copied in. A caller that holds a deleted
-    /// group with the same ID must not touch its data.
-    pub(super) fn has_group_or_copy(&self, id: GroupId) -> bool {
-        // Check the incoming copies first. A completed move adds the group before it removes the
-        // copy, so this order cannot miss it.
-        let is_arriving = self.incoming.lock().contains_key(&id);
-        is_arriving || self.groups.read().contains_key(&id)
+            .filter_map(|group| group.oldest_needed())
+            .map(|at| at.segment)
+            .min();
+        self.log.release_before(&mut log, needed)
     }
 
     /// Returns the activity counters since the directory was opened.
     pub fn stats(&self) -> LogDirStats {
         self.counters.read()
-    }
-
-    /// Returns the bytes written to the log since the directory was opened.
-    pub fn written_bytes(&self) -> u64 {
-        self.counters.log_bytes()
-    }
-
-    /// Returns the size of the log's segment files. Does not lock the log, because sealing calls
-    /// this while the log may be waiting for the column families.
-    pub fn log_bytes(&self) -> u64 {
-        self.reader.get().map_or(0, LogReader::bytes_in_use)
-    }
-
-    /// Like [`LogDir::budgeted_log_bytes`], but excludes the unused part of the active segment.
-    pub fn filled_log_bytes(&self) -> u64 {
-        let log = self.log.lock();
-        let with_newest = log.bytes_in_use() + u64::from(log.position().offset);
-        with_newest.saturating_sub(self.options.log.segment_bytes + self.relocated_log_bytes())
-    }
-
-    /// Returns the maximum data size of one entry, which must fit in a log segment along with its
-    /// headers.
-    pub fn max_entry_bytes(&self) -> usize {
-        (self.options.log.segment_bytes as usize).saturating_sub(ENTRY_OVERHEAD_BYTES)
     }
 
     /// Returns the memory that the tail cache uses.
@@ -446,10 +247,5 @@ impl LogDir {
 
     pub fn options(&self) -> &LogDirOptions {
         &self.options
-    }
-
-    /// Returns the total size of the column family files.
-    pub fn column_family_bytes(&self) -> Result<u64, Error> {
-        Ok(self.column_families.disk_bytes()?)
     }
 }

@@ -1,11 +1,11 @@
 //! Loading a log directory: checks the format version, finishes interrupted deletions, and reads
 //! the metadata rows.
 
+use super::RunStore;
 use crate::column_families::{ColumnFamilies, ColumnFamily};
 use crate::error::Error;
 use crate::keys;
 use crate::rows::{GroupRow, SealedRun};
-use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use std::collections::BTreeMap;
 
@@ -29,7 +29,10 @@ pub(super) fn check_format(column_families: &dyn ColumnFamilies) -> Result<(), E
     }
 }
 
-pub(super) fn finish_deletions(column_families: &dyn ColumnFamilies) -> Result<(), Error> {
+pub(super) fn finish_deletions(
+    column_families: &dyn ColumnFamilies,
+    runs: &RunStore,
+) -> Result<(), Error> {
     let (from, to) = keys::all_deleting();
     let mut unfinished = Vec::new();
     column_families.scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, _| {
@@ -38,7 +41,7 @@ pub(super) fn finish_deletions(column_families: &dyn ColumnFamilies) -> Result<(
     })?;
     for group in unfinished {
         // A failure is harmless, because the deletion marker remains.
-        if let Err(error) = finish_deletion(column_families, group) {
+        if let Err(error) = runs.finish_deletion(group) {
             tracing::error!(
                 %group,
                 %error,
@@ -47,19 +50,6 @@ pub(super) fn finish_deletions(column_families: &dyn ColumnFamilies) -> Result<(
             );
         }
     }
-    Ok(())
-}
-
-pub(crate) fn finish_deletion(
-    column_families: &dyn ColumnFamilies,
-    group: GroupId,
-) -> Result<(), Error> {
-    let from = keys::record(group, 0, Offset(0));
-    let to = keys::record(GroupId(group.0 + 1), 0, Offset(0));
-    for family in keys::column_families(group) {
-        column_families.drop_range(family, &from, &to)?;
-    }
-    column_families.put(&[(keys::deleting(group), None)])?;
     Ok(())
 }
 

@@ -20,13 +20,13 @@ use super::{GroupStorage, LogDir};
 use crate::error::Error;
 use crate::group_log::TailVersion;
 use crate::log::{self, RecordLocation, RecordRef};
-use crate::seal::{Checkpoint, RowUpdate, SealReport};
+use crate::seal::{self, RowUpdate, SealReport};
 use millrace_common::ports::GroupId;
 
 /// The approximate size of one append. It bounds the memory used and the delay of other writes.
 const MAX_CHUNK_BYTES: u64 = 1 << 20;
 
-/// The result of one call to [`LogDir::relocate_tails`].
+/// The result of one call to [`tails`].
 #[derive(Clone, Debug, Default)]
 pub struct RelocationReport {
     pub groups: u64,
@@ -35,166 +35,111 @@ pub struct RelocationReport {
     pub corrupt: Vec<(GroupId, Error)>,
 }
 
-impl LogDir {
-    /// Returns the checkpoint in a group's row. It stands in for a replica that is not running.
-    /// Before sealing records with it, the caller must fill in [`Checkpoint::aborted`].
-    pub fn stored_checkpoint(&self, id: GroupId) -> Option<Checkpoint> {
-        Some(self.group(id).ok()?.stored_checkpoint())
-    }
-
-    /// Returns true if `checkpoint` covers no entry that is still in the log.
-    pub fn has_nothing_to_seal(&self, checkpoint: &Checkpoint) -> bool {
-        let group = self.group(checkpoint.group);
-        group.is_ok_and(|group| group.log.first_index() > checkpoint.applied)
-    }
-
-    /// Returns the size of the log without relocated entries. The budget and limit apply to this.
-    pub fn budgeted_log_bytes(&self) -> u64 {
-        self.log_bytes().saturating_sub(self.relocated_log_bytes())
-    }
-
-    pub(super) fn relocated_log_bytes(&self) -> u64 {
-        self.relocated.lock().values().sum()
-    }
-
-    /// Relocates the tails of those of `ids` that start in the oldest segment. A busy group is left
-    /// for a later call. Calls `throttle`, which may block, with the size of each chunk.
-    ///
-    /// Must not run concurrently with sealing or retention.
-    pub fn relocate_tails(
-        &self,
-        ids: &[GroupId],
-        throttle: &mut dyn FnMut(u64),
-    ) -> Result<RelocationReport, Error> {
-        let mut report = RelocationReport::default();
-        let Some(oldest) = self.segment_to_vacate() else {
-            return Ok(report);
-        };
-        let mut groups: Vec<_> = ids.iter().filter_map(|id| self.group(*id).ok()).collect();
-        groups.retain(|group| {
-            let first = group.log.location_of(group.log.first_index());
-            first.is_some_and(|first| first.position.segment <= oldest)
-        });
-        // The segment is freed only after all of its tails have moved. Small tails free more than
-        // they take. Large ones must leave raft its reserve.
-        let bytes: u64 = groups
-            .iter()
-            .filter_map(|group| self.tail_bytes(group.log.id()).ok())
-            .sum();
-        let needed = bytes.saturating_add(self.options.min_free_bytes);
-        let has_space = bytes <= self.options.log.segment_bytes / 4
-            || self.free_bytes().is_some_and(|free| free >= needed);
-        let mut copied = Vec::new();
-        for group in groups {
-            match self.copy_tail(&group, has_space, throttle) {
-                Ok(Some((version, copies))) => copied.push((group, version, copies)),
-                Ok(None) | Err(Error::Log(log::Error::Full { .. })) => {}
-                Err(error) if error.is_corruption() => {
-                    group.sealed.lock().unreadable = Some(error.clone());
-                    report.corrupt.push((group.log.id(), error));
-                }
-                Err(error) => return Err(error),
+/// Relocates the tails of those of `ids` that start in the oldest segment. A busy group is left
+/// for a later call. Calls `throttle`, which may block, with the size of each chunk.
+///
+/// Must not run concurrently with sealing or retention.
+pub fn tails(
+    log_dir: &LogDir,
+    ids: &[GroupId],
+    throttle: &mut dyn FnMut(u64),
+) -> Result<RelocationReport, Error> {
+    let mut report = RelocationReport::default();
+    let Some(oldest) = log_dir.log.segment_to_vacate() else {
+        return Ok(report);
+    };
+    let mut groups: Vec<_> = ids
+        .iter()
+        .filter_map(|id| log_dir.groups.get(*id).ok())
+        .collect();
+    groups.retain(|group| {
+        let first = group.log.location_of(group.log.first_index());
+        first.is_some_and(|first| first.position.segment <= oldest)
+    });
+    // The segment is freed only after all of its tails have moved. Small tails free more than
+    // they take. Large ones must leave raft its reserve.
+    let bytes: u64 = groups
+        .iter()
+        .filter_map(|group| log_dir.groups.tail_bytes(group.log.id()).ok())
+        .sum();
+    let needed = bytes.saturating_add(log_dir.options.min_free_bytes);
+    let has_space = bytes <= log_dir.options.log.segment_bytes / 4
+        || log_dir
+            .space
+            .free_bytes()
+            .is_some_and(|free| free >= needed);
+    let mut copied = Vec::new();
+    for group in groups {
+        match copy_tail(log_dir, &group, has_space, throttle) {
+            Ok(Some((version, copies))) => copied.push((group, version, copies)),
+            Ok(None) | Err(Error::Log(log::Error::Full { .. })) => {}
+            Err(error) if error.is_corruption() => {
+                group.sealed.lock().unreadable = Some(error.clone());
+                report.corrupt.push((group.log.id(), error));
             }
-        }
-        if copied.is_empty() {
-            return Ok(report);
-        }
-        self.sync()?;
-        let mut switched = Vec::new();
-        for (group, version, copies) in copied {
-            if group.log.switch_to_copies(version, &copies) {
-                report.groups += 1;
-                report.bytes += copies.iter().map(|copy| u64::from(copy.len)).sum::<u64>();
-                switched.push((group.stored_checkpoint(), group));
-            }
-        }
-        let updates = switched.iter();
-        let updates = updates.map(|(checkpoint, group)| RowUpdate::new(group.clone(), checkpoint));
-        self.write_rows(updates.collect(), &mut SealReport::default())?;
-        Ok(report)
-    }
-
-    /// Returns true if an earlier relocation found an unreadable entry in this group. A replica that
-    /// has since been deleted or rebuilt has none.
-    pub fn has_unreadable_tail(&self, id: GroupId) -> bool {
-        let group = self.group(id);
-        group.is_ok_and(|group| group.sealed.lock().unreadable.is_some())
-    }
-
-    /// Returns the oldest segment, unless relocating its entries is useless or premature.
-    fn segment_to_vacate(&self) -> Option<u64> {
-        // At startup no replica is running or knows its commit index, so every tail looks stuck.
-        // Waiting is harmless until new writes need the space.
-        let is_needed = self.written_bytes() >= self.options.log.segment_bytes / 4
-            || self.budgeted_log_bytes() > self.options.log_limit_bytes;
-        let log = self.log.lock();
-        let oldest = log.oldest_segment();
-        let is_needed = is_needed || log.is_being_erased(oldest);
-        (is_needed && oldest < log.active_segment()).then_some(oldest)
-    }
-
-    /// Appends a copy of the group's log and returns its locations, or `None` if it was abandoned.
-    fn copy_tail(
-        &self,
-        group: &GroupStorage,
-        has_space: bool,
-        throttle: &mut dyn FnMut(u64),
-    ) -> Result<Option<(TailVersion, Vec<RecordLocation>)>, Error> {
-        let sealed = group.sealed.lock();
-        if sealed.row.is_quarantined() {
-            return Ok(None);
-        }
-        if let Some(error) = &sealed.unreadable {
-            return Err(error.clone());
-        }
-        let Some((version, _)) = group.log.settled_tail(&sealed.row).filter(|_| has_space) else {
-            return Ok(None);
-        };
-        let first = sealed.row.truncated_index + 1;
-        drop(sealed);
-        let segment_bytes = self.options.log.segment_bytes;
-        let (id, mut copies) = (group.log.id(), Vec::new());
-        loop {
-            let next = first + copies.len() as u64;
-            let chunk_bytes = MAX_CHUNK_BYTES.min(segment_bytes / 4);
-            let entries = group.log.read_written(next, chunk_bytes)?;
-            // Check under the log's lock, so that any write that replaces these entries, and any
-            // later group with this ID, comes after the copies.
-            let mut log = self.log.lock();
-            let sealed = group.sealed.lock();
-            if sealed.deleted || sealed.frozen || group.log.tail_version() != version {
-                return Ok(None);
-            }
-            drop(sealed);
-            if group.log.location_of(next).is_none() {
-                return Ok(Some((version, copies)));
-            }
-            let records = entries.iter();
-            let records = records.map(|entry| RecordRef::Entry { group: id, entry });
-            let start = log.position();
-            copies.extend(log.append_borrowed(&records.collect::<Vec<_>>())?);
-            let end = log.position();
-            // This includes the unused end of a segment that the chunk did not fit in.
-            let used = (end.segment - start.segment) * segment_bytes + u64::from(end.offset)
-                - u64::from(start.offset);
-            let mut relocated = self.relocated.lock();
-            *relocated.entry(end.segment).or_default() += used;
-            drop((relocated, log));
-            self.counters.relocated(used);
-            throttle(used);
+            Err(error) => return Err(error),
         }
     }
+    if copied.is_empty() {
+        return Ok(report);
+    }
+    log_dir.log.sync()?;
+    let mut switched = Vec::new();
+    for (group, version, copies) in copied {
+        if group.log.switch_to_copies(version, &copies) {
+            report.groups += 1;
+            report.bytes += copies.iter().map(|copy| u64::from(copy.len)).sum::<u64>();
+            switched.push((group.stored_checkpoint(), group));
+        }
+    }
+    let updates = switched.iter();
+    let updates = updates.map(|(checkpoint, group)| RowUpdate::new(group.clone(), checkpoint));
+    seal::write_rows(log_dir, updates.collect(), &mut SealReport::default())?;
+    Ok(report)
 }
 
-impl GroupStorage {
-    fn stored_checkpoint(&self) -> Checkpoint {
-        let row = &self.sealed.lock().row;
-        Checkpoint {
-            group: self.log.id(),
-            applied: row.applied,
-            conf_state: row.conf_state.clone(),
-            state_machine: row.state_machine.clone(),
-            aborted: Vec::new(),
+/// Appends a copy of the group's log and returns its locations, or `None` if it was abandoned.
+fn copy_tail(
+    log_dir: &LogDir,
+    group: &GroupStorage,
+    has_space: bool,
+    throttle: &mut dyn FnMut(u64),
+) -> Result<Option<(TailVersion, Vec<RecordLocation>)>, Error> {
+    let sealed = group.sealed.lock();
+    if sealed.row.is_quarantined() {
+        return Ok(None);
+    }
+    if let Some(error) = &sealed.unreadable {
+        return Err(error.clone());
+    }
+    let Some((version, _)) = group.log.settled_tail(&sealed.row).filter(|_| has_space) else {
+        return Ok(None);
+    };
+    let first = sealed.row.truncated_index + 1;
+    drop(sealed);
+    let segment_bytes = log_dir.options.log.segment_bytes;
+    let (id, mut copies) = (group.log.id(), Vec::new());
+    loop {
+        let next = first + copies.len() as u64;
+        let chunk_bytes = MAX_CHUNK_BYTES.min(segment_bytes / 4);
+        let entries = group.log.read_written(next, chunk_bytes)?;
+        // Check under the log's lock, so that any write that replaces these entries, and any
+        // later group with this ID, comes after the copies.
+        let log = log_dir.log.lock();
+        let sealed = group.sealed.lock();
+        if sealed.deleted || sealed.frozen || group.log.tail_version() != version {
+            return Ok(None);
         }
+        drop(sealed);
+        if group.log.location_of(next).is_none() {
+            return Ok(Some((version, copies)));
+        }
+        let records = entries.iter();
+        let records = records.map(|entry| RecordRef::Entry { group: id, entry });
+        let (locations, used) = log_dir
+            .log
+            .append_copies(log, &records.collect::<Vec<_>>())?;
+        copies.extend(locations);
+        throttle(used);
     }
 }

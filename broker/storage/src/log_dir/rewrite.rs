@@ -26,100 +26,95 @@ pub struct GroupRewrite {
     pub discard_entries: bool,
 }
 
-impl LogDir {
-    /// Applies all `changes` in one durable update. The in-memory state is not updated, so the
-    /// directory must be reopened afterward.
-    pub fn rewrite(&self, changes: &[GroupRewrite]) -> Result<(), Error> {
-        let position = self.log.lock().position();
-        let _rows = self.lock_rows()?;
-        let mut rows = Vec::with_capacity(changes.len());
-        for change in changes {
-            let group = self.group(change.group)?;
-            let group_error = |reason: String| Error::Group {
-                group: change.group,
-                reason,
-            };
-            let (last, applied) = (group.log.last_index(), change.applied);
-            if applied < last || (applied > last && !change.discard_entries) {
-                let reason = format!(
-                    "its log ends at index {last}, but the new state is as of index {applied}"
-                );
-                return Err(group_error(reason));
-            }
-            let mut row = GroupRow {
-                hard_state: HardState {
-                    term: change.term,
-                    commit: applied,
-                    ..HardState::default()
-                },
-                // Supersede all hard states in the log.
-                hard_state_from: position,
-                conf_state: change.conf_state.clone(),
-                applied,
-                state_machine: change.state_machine.clone(),
-                ..group.sealed.lock().row.clone()
-            };
-            if change.discard_entries {
-                row.next_offset = group.log.next_offset_at(last);
-                row.truncated_term = group
-                    .log
-                    .term(last)
-                    .map_err(|error| group_error(error.to_string()))?;
-                row.truncated_index = applied;
-                row.entries_from = position;
-            }
-            rows.push((keys::group(change.group), Some(row.encode())));
+/// Applies all `changes` in one durable update. The in-memory state is not updated, so the
+/// directory must be reopened afterward.
+pub fn reconfigure(log_dir: &LogDir, changes: &[GroupRewrite]) -> Result<(), Error> {
+    let position = log_dir.log.lock().position();
+    let _rows = log_dir.rows.lock()?;
+    let mut rows = Vec::with_capacity(changes.len());
+    for change in changes {
+        let group = log_dir.groups.get(change.group)?;
+        let group_error = |reason: String| Error::Group {
+            group: change.group,
+            reason,
+        };
+        let (last, applied) = (group.log.last_index(), change.applied);
+        if applied < last || (applied > last && !change.discard_entries) {
+            let reason =
+                format!("its log ends at index {last}, but the new state is as of index {applied}");
+            return Err(group_error(reason));
         }
-        self.column_families.put(&rows)?;
-        Ok(self.column_families.flush()?)
-    }
-
-    /// Durably resets a group to an empty replica that waits for a leader to add it. Fails if the
-    /// group has sealed runs. The directory must be reopened afterward.
-    pub fn reset(&self, id: GroupId) -> Result<(), Error> {
-        let group = self.group(id)?;
-        let position = self.log.lock().position();
-        let _rows = self.lock_rows()?;
-        if !group.sealed.lock().runs.is_empty() {
-            return Err(Error::Group {
-                group: id,
-                reason: "cannot be reset because it holds records".to_owned(),
-            });
-        }
-        let row = initial_row(&[], position);
-        self.column_families
-            .put(&[(keys::group(id), Some(row.encode()))])?;
-        Ok(self.column_families.flush()?)
-    }
-
-    /// Durably creates a group with membership `conf_state` and state `state_machine`, whose log
-    /// starts after entry `applied`.
-    pub fn create_at(
-        &self,
-        id: GroupId,
-        (term, applied): (u64, u64),
-        conf_state: ConfState,
-        state_machine: Bytes,
-    ) -> Result<(), Error> {
-        if self.groups.read().contains_key(&id) || self.is_corrupt(id) {
-            return Err(Error::GroupExists(id));
-        }
-        let position = self.log.lock().position();
-        let row = GroupRow {
+        let mut row = GroupRow {
             hard_state: HardState {
-                term,
+                term: change.term,
                 commit: applied,
                 ..HardState::default()
             },
-            truncated_index: applied,
-            truncated_term: term,
-            conf_state,
+            // Supersede all hard states in the log.
+            hard_state_from: position,
+            conf_state: change.conf_state.clone(),
             applied,
-            state_machine,
-            ..initial_row(&[], position)
+            state_machine: change.state_machine.clone(),
+            ..group.sealed.lock().row.clone()
         };
-        self.column_families
-            .put(&[(keys::group(id), Some(row.encode()))])?;
-        Ok(self.column_families.flush()?)
+        if change.discard_entries {
+            row.next_offset = group.log.next_offset_at(last);
+            row.truncated_term = group
+                .log
+                .term(last)
+                .map_err(|error| group_error(error.to_string()))?;
+            row.truncated_index = applied;
+            row.entries_from = position;
+        }
+        rows.push((keys::group(change.group), Some(row.encode())));
     }
+    log_dir.rows.put(&rows)?;
+    Ok(log_dir.rows.flush()?)
+}
+
+/// Durably resets a group to an empty replica that waits for a leader to add it. Fails if the
+/// group has sealed runs. The directory must be reopened afterward.
+pub fn reset(log_dir: &LogDir, id: GroupId) -> Result<(), Error> {
+    let group = log_dir.groups.get(id)?;
+    let position = log_dir.log.lock().position();
+    let _rows = log_dir.rows.lock()?;
+    if !group.sealed.lock().runs.is_empty() {
+        return Err(Error::Group {
+            group: id,
+            reason: "cannot be reset because it holds records".to_owned(),
+        });
+    }
+    let row = initial_row(&[], position);
+    log_dir.rows.put(&[(keys::group(id), Some(row.encode()))])?;
+    Ok(log_dir.rows.flush()?)
+}
+
+/// Durably creates a group with membership `conf_state` and state `state_machine`, whose log
+/// starts after entry `applied`.
+pub fn create_at(
+    log_dir: &LogDir,
+    id: GroupId,
+    (term, applied): (u64, u64),
+    conf_state: ConfState,
+    state_machine: Bytes,
+) -> Result<(), Error> {
+    if log_dir.groups.exists(id) {
+        return Err(Error::GroupExists(id));
+    }
+    let position = log_dir.log.lock().position();
+    let row = GroupRow {
+        hard_state: HardState {
+            term,
+            commit: applied,
+            ..HardState::default()
+        },
+        truncated_index: applied,
+        truncated_term: term,
+        conf_state,
+        applied,
+        state_machine,
+        ..initial_row(&[], position)
+    };
+    log_dir.rows.put(&[(keys::group(id), Some(row.encode()))])?;
+    Ok(log_dir.rows.flush()?)
 }

@@ -4,14 +4,13 @@
 //! The readable record batches are concatenated in `group-<id>.salvaged` next to the segments,
 //! which is the format of a Kafka log segment. The file is removed together with the group.
 
-use super::LogDir;
+use crate::disk::Disk;
 use crate::error::Error;
-use crate::keys;
-use crate::log::{self, RecordLocation};
-use crate::rows::GroupRow;
+use crate::log::{self, LogReader, RecordLocation};
 use millrace_common::entry::{EntryHeader, EntryKind};
 use millrace_common::ports::GroupId;
 use std::io::ErrorKind;
+use std::sync::Arc;
 
 fn file_name(id: GroupId) -> String {
     format!("group-{}.salvaged", id.0)
@@ -21,40 +20,35 @@ fn partial_file_name(id: GroupId) -> String {
     format!("group-{}.salvaging", id.0)
 }
 
-impl LogDir {
-    /// Salvages the records of a group with an unreadable entry, durably marks the group as
-    /// corrupt, and discards its entries in the log. The group must not be running.
-    pub fn quarantine(&self, id: GroupId) -> Result<(), Error> {
-        let group = self.group(id)?;
-        self.salvage(id, &group.log.locations())?;
-        let mut rows = self.lock_rows()?;
-        let mut sealed = group.sealed.lock();
-        if sealed.deleted {
-            return self.remove_salvaged(id);
-        }
-        let row = GroupRow {
-            applied: GroupRow::QUARANTINED,
-            ..sealed.row.clone()
-        };
-        self.commit_rows(&mut rows, &[(keys::group(id), Some(row.encode()))])?;
-        sealed.row = row;
-        Ok(())
+/// The salvage files of one log directory.
+pub(crate) struct SalvageFiles {
+    disk: Arc<dyn Disk>,
+    reader: LogReader,
+}
+
+impl SalvageFiles {
+    pub(super) fn new(disk: Arc<dyn Disk>, reader: LogReader) -> Self {
+        SalvageFiles { disk, reader }
     }
 
     /// Salvages the entries of a group that was found corrupt at startup, unless an earlier
     /// salvage, which had at least as many entries, has done so.
-    pub(super) fn salvage_once(&self, id: GroupId, entries: &[(u64, RecordLocation)]) {
+    pub(crate) fn write_once(&self, id: GroupId, entries: &[(u64, RecordLocation)]) {
         if self.disk.open(&file_name(id)).is_err()
-            && let Err(error) = self.salvage(id, entries)
+            && let Err(error) = self.write(id, entries)
         {
             tracing::error!(group = %id, %error, "cannot salvage the records of a corrupt replica");
         }
     }
 
-    fn salvage(&self, id: GroupId, entries: &[(u64, RecordLocation)]) -> Result<(), Error> {
-        let Some(reader) = self.reader.get().filter(|_| !entries.is_empty()) else {
+    pub(crate) fn write(
+        &self,
+        id: GroupId,
+        entries: &[(u64, RecordLocation)],
+    ) -> Result<(), Error> {
+        if entries.is_empty() {
             return Ok(());
-        };
+        }
         let (name, partial) = (file_name(id), partial_file_name(id));
         let io = |error| Error::from(log::Error::io("write", &partial, &error));
         self.remove_file(&partial)?;
@@ -62,7 +56,7 @@ impl LogDir {
         let file = self.disk.create(&partial, max_bytes).map_err(io)?;
         let (mut bytes, mut unreadable) = (0, 0);
         for (index, location) in entries {
-            match reader.read(*location, id, *index) {
+            match self.reader.read(*location, id, *index) {
                 Ok(entry) => {
                     let header = EntryHeader::decode(&entry.context).ok().flatten();
                     if header.is_some_and(|header| header.kind == EntryKind::Batches) {
@@ -87,13 +81,13 @@ impl LogDir {
     }
 
     /// Counts the salvage files, including partial ones. Returns `None` if listing fails.
-    pub(crate) fn salvage_file_count(&self) -> Option<u64> {
+    pub(crate) fn count(&self) -> Option<u64> {
         let mut names = self.disk.list().ok()?;
         names.retain(|name| name.ends_with(".salvaged") || name.ends_with(".salvaging"));
         Some(names.len() as u64)
     }
 
-    pub(super) fn remove_salvaged(&self, id: GroupId) -> Result<(), Error> {
+    pub(crate) fn remove(&self, id: GroupId) -> Result<(), Error> {
         self.remove_file(&partial_file_name(id))?;
         self.remove_file(&file_name(id))
     }

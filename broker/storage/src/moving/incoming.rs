@@ -3,14 +3,13 @@
 
 use crate::column_families::{ColumnFamily, RowChange};
 use crate::error::Error;
-use crate::keys;
-use crate::log_dir::{GroupStorage, LogDir, finish_deletion};
+use crate::log_dir::{GroupStorage, LogDir, PackedRows};
 use crate::rows::{MoveId, SealedRun};
+use crate::{aborted, keys};
 use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 /// The approximate amount that one step copies and holds in memory. A run is always copied whole.
@@ -38,7 +37,7 @@ pub struct CopyProgress {
     pub next_offset: Offset,
 }
 
-/// The result of one call to [`LogDir::copy_runs`].
+/// The result of one call to [`copy_runs`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CopyStep {
     /// All runs have been copied.
@@ -47,255 +46,177 @@ pub enum CopyStep {
     Partial(u64),
 }
 
-impl LogDir {
-    /// Starts an incoming copy of a group, and drops any leftovers of an earlier one.
-    pub fn begin_incoming(&self, id: GroupId, move_id: MoveId) -> Result<(), Error> {
-        let mut rows = self.lock_rows()?;
-        let exists = self.groups.read().contains_key(&id);
-        if exists || self.is_corrupt(id) || self.copy_progress(id).is_some() {
-            return Err(Error::GroupExists(id));
-        }
-        for family in keys::column_families(id) {
-            let (from, to) = all_records(id);
-            self.column_families.drop_range(family, &from, &to)?;
-        }
-        let mut changes = self.run_removals(id)?;
-        // Clear any deletion marker. Otherwise the next open would finish that deletion and drop
-        // the copied data.
-        changes.push((keys::deleting(id), None));
-        changes.push((keys::arriving(id), Some(move_id.encode())));
-        self.commit_rows(&mut rows, &changes)?;
-        let arrival = IncomingCopy {
-            move_id,
-            runs: Vec::new(),
-            excluded: Vec::new(),
-            swept: true,
-            group: None,
-        };
-        self.incoming.lock().insert(id, arrival);
-        Ok(())
+/// Starts an incoming copy of a group, and drops any leftovers of an earlier one.
+pub fn begin_incoming(log_dir: &LogDir, id: GroupId, move_id: MoveId) -> Result<(), Error> {
+    let mut rows = log_dir.rows.lock()?;
+    if log_dir.groups.exists(id) || log_dir.groups.copy_progress(id).is_some() {
+        return Err(Error::GroupExists(id));
     }
+    log_dir.runs.drop_all(id)?;
+    let mut changes = log_dir.rows.run_removals(id)?;
+    // Clear any deletion marker. Otherwise the next open would finish that deletion and drop
+    // the copied data.
+    changes.push((keys::deleting(id), None));
+    changes.push((keys::arriving(id), Some(move_id.encode())));
+    rows.commit(&changes)?;
+    let arrival = IncomingCopy {
+        move_id,
+        runs: Vec::new(),
+        excluded: Vec::new(),
+        swept: true,
+        group: None,
+    };
+    log_dir.groups.insert_incoming(id, arrival);
+    Ok(())
+}
 
-    /// Returns the progress of a group's incoming copy, or `None` if there is none.
-    pub fn copy_progress(&self, id: GroupId) -> Option<CopyProgress> {
-        let incoming = self.incoming.lock();
-        incoming.get(&id).map(|arrival| CopyProgress {
-            bytes: arrival.runs.iter().map(|run| run.bytes).sum(),
-            next_offset: arrival.runs.last().map_or(Offset(0), |run| run.next_offset),
-        })
+/// Performs one step of synchronizing the copy's runs with those in `from`, including changes
+/// that sealing, retention and log compaction have made there since the last step. Calls
+/// `throttle` with a byte count before writing those bytes. Must not be called concurrently.
+pub fn copy_runs(
+    log_dir: &LogDir,
+    from: &LogDir,
+    id: GroupId,
+    throttle: &mut dyn FnMut(u64),
+) -> Result<CopyStep, Error> {
+    let (source_runs, _) = from.groups.sealed_runs(id)?;
+    let copied_runs = log_dir
+        .groups
+        .with_incoming(id, |arrival| arrival.runs.clone())?;
+    let obsolete = runs_not_in(&copied_runs, &source_runs);
+    if !obsolete.is_empty() {
+        drop_copied_runs(log_dir, id, &obsolete)?;
+        return Ok(CopyStep::Partial(0));
     }
-
-    pub(crate) fn incoming_groups(&self) -> Vec<Arc<GroupStorage>> {
-        let incoming = self.incoming.lock();
-        let groups = incoming
-            .values()
-            .filter_map(|arrival| arrival.group.clone());
-        groups.collect()
+    let missing = runs_not_in(&source_runs, &copied_runs);
+    if missing.is_empty() {
+        return Ok(CopyStep::Complete);
     }
-
-    /// Performs one step of synchronizing the copy's runs with those in `from`, including changes
-    /// that sealing, retention and log compaction have made there since the last step. Calls
-    /// `throttle` with a byte count before writing those bytes. Must not be called concurrently.
-    pub fn copy_runs(
-        &self,
-        from: &LogDir,
-        id: GroupId,
-        throttle: &mut dyn FnMut(u64),
-    ) -> Result<CopyStep, Error> {
-        let (source_runs, _) = from.sealed_runs(id)?;
-        let copied_runs = self.with_incoming(id, |arrival| arrival.runs.clone())?;
-        let obsolete = runs_not_in(&copied_runs, &source_runs);
-        if !obsolete.is_empty() {
-            self.drop_copied_runs(id, &obsolete)?;
-            return Ok(CopyStep::Partial(0));
+    let (mut step, mut aborted, mut bytes) = (Vec::new(), Vec::new(), 0);
+    for run in missing {
+        if bytes >= COPY_STEP_BYTES {
+            break;
         }
-        let missing = runs_not_in(&source_runs, &copied_runs);
-        if missing.is_empty() {
-            return Ok(CopyStep::Complete);
-        }
-        let (mut step, mut aborted, mut bytes) = (Vec::new(), Vec::new(), 0);
-        for run in missing {
-            if bytes >= COPY_STEP_BYTES {
-                break;
-            }
-            // Read these first, so that they are complete if the run still exists afterward.
-            from.scan_aborted(id, run.base_offset, run.next_offset, &mut |entry| {
-                aborted.push(entry);
-                true
-            })?;
-            match from.read_whole_run(id, &run)? {
-                Some(entries) => step.push((run, entries)),
-                // Retention or log compaction has just dropped the run.
-                None => break,
-            }
-            bytes += run.bytes;
-        }
-        self.store_runs(id, step, &aborted, throttle)?;
-        Ok(CopyStep::Partial(bytes))
-    }
-
-    /// Reads all entries of a run. Returns `None` if the run no longer exists.
-    fn read_whole_run(
-        &self,
-        id: GroupId,
-        run: &SealedRun,
-    ) -> Result<Option<Vec<(Offset, Bytes)>>, Error> {
-        let (mut entries, mut bytes) = (Vec::new(), 0);
-        let scanned = self.scan_run(id, run, &mut |base, data| {
-            bytes += data.len() as u64;
-            entries.push((base, Bytes::copy_from_slice(data)));
+        // Read these first, so that they are complete if the run still exists afterward.
+        aborted::scan(from, id, run.base_offset, run.next_offset, &mut |entry| {
+            aborted.push(entry);
             true
-        });
-        // A run is removed from memory before its records are dropped, so if it is still listed,
-        // the scan was complete.
-        if !self.sealed_runs(id)?.0.contains(run) {
-            return Ok(None);
-        }
-        scanned?;
-        match bytes == run.bytes {
-            true => Ok(Some(entries)),
-            false => Err(Error::Group {
-                group: id,
-                reason: format!(
-                    "the run at offset {} holds {bytes} bytes, but its row records {}",
-                    run.base_offset, run.bytes
-                ),
-            }),
-        }
-    }
-
-    /// Ingests copied runs, then writes their rows.
-    fn store_runs(
-        &self,
-        id: GroupId,
-        step: Vec<(SealedRun, Vec<(Offset, Bytes)>)>,
-        aborted: &[AbortedTransaction],
-        throttle: &mut dyn FnMut(u64),
-    ) -> Result<(), Error> {
-        let _placement = self.placement_lock.read();
-        self.sweep_incoming(id)?;
-        let excluded = self.with_incoming(id, |arrival| {
-            arrival.swept = false;
-            arrival.excluded.clone()
         })?;
-        let mut packs: BTreeMap<ColumnFamily, Vec<(Vec<u8>, Bytes)>> = BTreeMap::new();
-        let mut added = Vec::with_capacity(step.len());
-        for (run, entries) in step {
-            let packed = self.choose_placement(id, run.bytes, &excluded)?;
-            let run = SealedRun {
-                packed_family: packed,
-                ..run
-            };
-            let key = |base| keys::record(id, run.generation, base);
-            let mut rows = entries.into_iter().map(|(base, data)| (key(base), data));
-            let family = keys::column_family(id, &run);
-            if packed.is_some() {
-                packs.entry(family).or_default().extend(rows);
-            } else {
-                // Use a dedicated file, so that the run can be dropped by unlinking it.
-                let mut rows = rows
-                    .by_ref()
-                    .inspect(|(_, data)| throttle(data.len() as u64));
-                let bytes = self.column_families.ingest(family, &mut rows)?;
-                self.counters.ingested(bytes);
-            }
-            added.push(run);
+        match read_whole_run(from, id, &run)? {
+            Some(entries) => step.push((run, entries)),
+            // Retention or log compaction has just dropped the run.
+            None => break,
         }
-        for (family, mut rows) in packs {
-            rows.sort_by(|a, b| a.0.cmp(&b.0));
-            let mut rows = rows
-                .into_iter()
-                .inspect(|(_, data)| throttle(data.len() as u64));
-            let bytes = self.column_families.ingest(family, &mut rows)?;
-            self.counters.ingested(bytes);
-        }
-        let _rows = self.lock_rows()?;
-        let row = |run: &SealedRun| (keys::run(id, run), Some(run.encode()));
-        let mut changes: Vec<RowChange> = added.iter().map(row).collect();
-        changes.extend(
-            added
-                .iter()
-                .flat_map(|run| crate::aborted::rows(id, run, aborted)),
-        );
-        self.column_families.put(&changes)?;
-        self.column_families.flush()?;
-        self.with_incoming(id, |arrival| {
-            arrival.swept = true;
-            arrival.runs.extend(added);
-            arrival.runs.sort_by_key(|run| run.base_offset);
-        })
+        bytes += run.bytes;
     }
+    store_runs(log_dir, id, step, &aborted, throttle)?;
+    Ok(CopyStep::Partial(bytes))
+}
 
-    /// Drops copied runs: first their rows, then their files.
-    fn drop_copied_runs(&self, id: GroupId, obsolete: &[SealedRun]) -> Result<(), Error> {
-        let _rows = self.lock_rows()?;
-        let mut changes = self.aborted_removals(id, obsolete)?;
-        changes.extend(obsolete.iter().map(|run| (keys::run(id, run), None)));
-        self.column_families.put(&changes)?;
-        self.column_families.flush()?;
-        self.with_incoming(id, |arrival| {
-            arrival.runs.retain(|run| !obsolete.contains(run));
-            arrival.swept = false;
-        })?;
-        self.erasure.note_removal();
-        self.sweep_incoming(id)
+/// Reads all entries of a run. Returns `None` if the run no longer exists.
+fn read_whole_run(
+    log_dir: &LogDir,
+    id: GroupId,
+    run: &SealedRun,
+) -> Result<Option<Vec<(Offset, Bytes)>>, Error> {
+    let (mut entries, mut bytes) = (Vec::new(), 0);
+    let scanned = log_dir.runs.scan(id, run, &mut |base, data| {
+        bytes += data.len() as u64;
+        entries.push((base, Bytes::copy_from_slice(data)));
+        true
+    });
+    // A run is removed from memory before its records are dropped, so if it is still listed,
+    // the scan was complete.
+    if !log_dir.groups.sealed_runs(id)?.0.contains(run) {
+        return Ok(None);
     }
-
-    fn sweep_incoming(&self, id: GroupId) -> Result<(), Error> {
-        let runs =
-            self.with_incoming(id, |arrival| (!arrival.swept).then(|| arrival.runs.clone()))?;
-        if let Some(runs) = runs {
-            let excluded = self.drop_orphans(id, &runs)?;
-            self.with_incoming(id, |arrival| {
-                arrival.excluded = excluded;
-                arrival.swept = true;
-            })?;
-        }
-        Ok(())
-    }
-
-    pub(super) fn with_incoming<T>(
-        &self,
-        id: GroupId,
-        access: impl FnOnce(&mut IncomingCopy) -> T,
-    ) -> Result<T, Error> {
-        let mut incoming = self.incoming.lock();
-        let arrival = incoming.get_mut(&id).ok_or(Error::UnknownGroup(id))?;
-        Ok(access(arrival))
-    }
-
-    /// Drops all data of a group that another directory owns: a partial copy, or leftovers after a
-    /// move. Discard a partial copy only once the source is known to have no *leaving* marker.
-    pub fn discard(&self, id: GroupId) -> Result<(), Error> {
-        let mut rows = self.lock_rows()?;
-        let mut changes = self.run_removals(id)?;
-        changes.extend([
-            (keys::group(id), None),
-            (keys::leaving(id), None),
-            (keys::label(id), None),
-            (keys::arriving(id), None),
-            (keys::deleting(id), Some(Vec::new())),
-        ]);
-        self.commit_rows(&mut rows, &changes)?;
-        self.cache_label(id, None);
-        let group = self.groups.write().remove(&id);
-        if let Some(group) = group {
-            group.sealed.lock().deleted = true;
-        }
-        self.incoming.lock().remove(&id);
-        finish_deletion(&*self.column_families, id)
-    }
-
-    pub(crate) fn run_removals(&self, id: GroupId) -> Result<Vec<RowChange>, Error> {
-        let mut changes = self.row_removals(keys::runs_of(id))?;
-        changes.extend(self.row_removals(keys::aborted_of(id))?);
-        Ok(changes)
+    scanned?;
+    match bytes == run.bytes {
+        true => Ok(Some(entries)),
+        false => Err(Error::Group {
+            group: id,
+            reason: format!(
+                "the run at offset {} holds {bytes} bytes, but its row records {}",
+                run.base_offset, run.bytes
+            ),
+        }),
     }
 }
 
-fn all_records(id: GroupId) -> (Vec<u8>, Vec<u8>) {
-    let record = |id| keys::record(id, 0, Offset(0));
-    (record(id), record(GroupId(id.0 + 1)))
+/// Ingests copied runs, then writes their rows.
+fn store_runs(
+    log_dir: &LogDir,
+    id: GroupId,
+    step: Vec<(SealedRun, Vec<(Offset, Bytes)>)>,
+    aborted: &[AbortedTransaction],
+    throttle: &mut dyn FnMut(u64),
+) -> Result<(), Error> {
+    let _placement = log_dir.runs.lock_placement();
+    sweep_incoming(log_dir, id)?;
+    let excluded = log_dir.groups.with_incoming(id, |arrival| {
+        arrival.swept = false;
+        arrival.excluded.clone()
+    })?;
+    let mut packs = PackedRows::new();
+    let mut added = Vec::with_capacity(step.len());
+    for (run, entries) in step {
+        let packed = log_dir.runs.choose_placement(id, run.bytes, &excluded)?;
+        let run = SealedRun {
+            packed_family: packed,
+            ..run
+        };
+        let key = |base| keys::record(id, run.generation, base);
+        let rows = entries.into_iter().map(|(base, data)| (key(base), data));
+        let family = keys::column_family(id, &run);
+        if packed.is_some() {
+            packs.entry(family).or_default().extend(rows);
+        } else {
+            // Use a dedicated file, so that the run can be dropped by unlinking it.
+            log_dir.runs.ingest(family, rows, throttle)?;
+        }
+        added.push(run);
+    }
+    log_dir.runs.ingest_packed(packs, throttle)?;
+    let _rows = log_dir.rows.lock()?;
+    let row = |run: &SealedRun| (keys::run(id, run), Some(run.encode()));
+    let mut changes: Vec<RowChange> = added.iter().map(row).collect();
+    changes.extend(added.iter().flat_map(|run| aborted::rows(id, run, aborted)));
+    log_dir.rows.put(&changes)?;
+    log_dir.rows.flush()?;
+    log_dir.groups.with_incoming(id, |arrival| {
+        arrival.swept = true;
+        arrival.runs.extend(added);
+        arrival.runs.sort_by_key(|run| run.base_offset);
+    })
+}
+
+/// Drops copied runs: first their rows, then their files.
+fn drop_copied_runs(log_dir: &LogDir, id: GroupId, obsolete: &[SealedRun]) -> Result<(), Error> {
+    let _rows = log_dir.rows.lock()?;
+    let mut changes = aborted::removals(log_dir, id, obsolete)?;
+    changes.extend(obsolete.iter().map(|run| (keys::run(id, run), None)));
+    log_dir.rows.put(&changes)?;
+    log_dir.rows.flush()?;
+    log_dir.groups.with_incoming(id, |arrival| {
+        arrival.runs.retain(|run| !obsolete.contains(run));
+        arrival.swept = false;
+    })?;
+    log_dir.erasure.note_removal();
+    sweep_incoming(log_dir, id)
+}
+
+fn sweep_incoming(log_dir: &LogDir, id: GroupId) -> Result<(), Error> {
+    let runs = log_dir
+        .groups
+        .with_incoming(id, |arrival| (!arrival.swept).then(|| arrival.runs.clone()))?;
+    if let Some(runs) = runs {
+        let excluded = log_dir.runs.drop_orphans(id, &runs)?;
+        log_dir.groups.with_incoming(id, |arrival| {
+            arrival.excluded = excluded;
+            arrival.swept = true;
+        })?;
+    }
+    Ok(())
 }
 
 /// Returns true if two runs of a group are equal apart from their placement.

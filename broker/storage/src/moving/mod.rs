@@ -29,6 +29,6 @@ mod recovery;
 mod take_over;
 
 pub(super) use incoming::IncomingCopy;
-pub use incoming::{CopyProgress, CopyStep};
+pub use incoming::{CopyProgress, CopyStep, begin_incoming, copy_runs};
 pub use recovery::{DuplicatePolicy, OfflineReplica, resolve_moves};
-pub use take_over::TakeOverError;
+pub use take_over::{TakeOverError, cancel_leaving, take_over};

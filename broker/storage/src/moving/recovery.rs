@@ -1,11 +1,10 @@
 //! Determines the owner of a group that has data in several log directories. Runs at startup,
 //! before any group is started.
 
-use crate::column_families::ColumnFamily;
 use crate::error::Error;
-use crate::keys;
 use crate::log_dir::LogDir;
 use crate::rows::MoveId;
+use crate::{keys, moving};
 use millrace_common::ports::{GroupId, PeerId, all_members};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -69,7 +68,7 @@ impl DuplicatePolicy {
             return None;
         }
         let rank = |at: &usize| {
-            let log = log_dirs[*at].start_state(group).ok()?.log;
+            let log = log_dirs[*at].groups.start_state(group).ok()?.log;
             let newest_member = all_members(&log.conf_state()).max()?;
             Some((
                 newest_member,
@@ -82,7 +81,7 @@ impl DuplicatePolicy {
         let (newest, others) = found.split_last()?;
         // The newest copy was not rebuilt from a stray, so it may lack the stray's records.
         let may_be_stray = |at: usize| {
-            let label = log_dirs[at].label(group);
+            let label = log_dirs[at].groups.label(group);
             label.is_some_and(|label| label.assigned_at.is_none())
         };
         let is_older = |other: &(PeerId, (u64, u64), usize)| {
@@ -100,8 +99,8 @@ fn presence(log_dirs: &[&LogDir]) -> Result<BTreeMap<GroupId, GroupPresence>, (u
         for (id, marker) in read_markers(keys::all_arriving())? {
             found.entry(id).or_default().arriving.insert(at, marker);
         }
-        let corrupt = log_dir.corrupt_groups().into_keys();
-        for id in log_dir.group_ids().into_iter().chain(corrupt) {
+        let corrupt = log_dir.groups.corrupt().into_keys();
+        for id in log_dir.groups.ids().into_iter().chain(corrupt) {
             let marker = leaving.get(&id).copied();
             found
                 .entry(id)
@@ -122,14 +121,12 @@ fn read_markers(
     (from, to): (Vec<u8>, Vec<u8>),
 ) -> Result<BTreeMap<GroupId, Marker>, Error> {
     let mut found = BTreeMap::new();
-    log_dir
-        .column_families
-        .scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, row| {
-            if let Some(id) = keys::parse_group(key) {
-                found.insert(id, MoveId::decode(row).ok());
-            }
-            true
-        })?;
+    log_dir.rows.scan(&from, &to, &mut |key, row| {
+        if let Some(id) = keys::parse_group(key) {
+            found.insert(id, MoveId::decode(row).ok());
+        }
+        true
+    })?;
     Ok(found)
 }
 
@@ -157,7 +154,9 @@ fn resolve_group(
     };
     // A copy whose directory was absent during a rewind or a bootstrap may be a stray without
     // having been marked. Neither markers nor peer IDs can be compared across that event.
-    let origins = with_group_row.keys().map(|at| log_dirs[*at].origin(group));
+    let origins = with_group_row
+        .keys()
+        .map(|at| log_dirs[*at].groups.origin(group));
     if BTreeSet::from_iter(origins).len() > 1 {
         return all_offline(DUPLICATE_REASON);
     }
@@ -192,7 +191,7 @@ fn resolve_group(
     {
         // The move did not commit. Remove the leaving marker durably before the arriving marker is
         // discarded.
-        if let Err(error) = log_dirs[owner].cancel_leaving(group) {
+        if let Err(error) = moving::cancel_leaving(log_dirs[owner], group) {
             tracing::error!(%group, %error, "cannot roll back an interrupted replica move");
             let others = with_group_row.keys().filter(|at| **at != owner);
             return others.map(|at| offline(*at, MOVED_REASON)).collect();

@@ -2,13 +2,12 @@
 //! must have stopped the group, so that there are no concurrent writes.
 
 use super::incoming::runs_not_in;
-use crate::column_families;
 use crate::error::Error;
 use crate::group_log::GroupLog;
-use crate::keys;
 use crate::log_dir::{GroupStartState, GroupStorage, LogDir, ReplicaLabel};
 use crate::rows::{GroupRow, MoveId, SealedRun};
 use crate::seal::Checkpoint;
+use crate::{column_families, keys};
 use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
 use std::sync::Arc;
 
@@ -34,126 +33,125 @@ struct TransferState {
     write: GroupWrite,
 }
 
-impl LogDir {
-    /// Makes this directory the owner of a group, durable on return. The runs must already be
-    /// copied, and this call copies the log entries from `from`. Afterward, the caller deletes the
-    /// group in `from`.
-    ///
-    /// `checkpoint` is the applied state at the time the group was stopped. If the group resumes in
-    /// `from` instead, call [`LogDir::cancel_leaving`] there.
-    pub fn take_over(
-        &self,
-        from: &LogDir,
-        checkpoint: &Checkpoint,
-    ) -> Result<GroupStartState, TakeOverError> {
-        let id = checkpoint.group;
-        let source = from.group(id)?;
-        let (move_id, copied_runs) =
-            self.with_incoming(id, |arrival| (arrival.move_id, arrival.runs.clone()))?;
-        let result = freeze_source(from, &source, checkpoint, &copied_runs)
-            .and_then(|transfer| self.receive(from, &source, checkpoint, transfer, move_id));
-        if let Err(TakeOverError::CopyOutdated | TakeOverError::Aborted(_)) = &result {
-            source.sealed.lock().frozen = false;
-            let _ = self.with_incoming(id, |arrival| arrival.group = None);
-        }
-        result
+/// Makes this directory the owner of a group, durable on return. The runs must already be
+/// copied, and this call copies the log entries from `from`. Afterward, the caller deletes the
+/// group in `from`.
+///
+/// `checkpoint` is the applied state at the time the group was stopped. If the group resumes in
+/// `from` instead, call [`cancel_leaving`] there.
+pub fn take_over(
+    log_dir: &LogDir,
+    from: &LogDir,
+    checkpoint: &Checkpoint,
+) -> Result<GroupStartState, TakeOverError> {
+    let id = checkpoint.group;
+    let source = from.groups.get(id)?;
+    let (move_id, copied_runs) = log_dir
+        .groups
+        .with_incoming(id, |arrival| (arrival.move_id, arrival.runs.clone()))?;
+    let result = freeze_source(from, &source, checkpoint, &copied_runs)
+        .and_then(|transfer| receive(log_dir, from, &source, checkpoint, transfer, move_id));
+    if let Err(TakeOverError::CopyOutdated | TakeOverError::Aborted(_)) = &result {
+        source.sealed.lock().frozen = false;
+        let _ = log_dir
+            .groups
+            .with_incoming(id, |arrival| arrival.group = None);
     }
+    result
+}
 
-    fn receive(
-        &self,
-        from: &LogDir,
-        source: &GroupStorage,
-        checkpoint: &Checkpoint,
-        transfer: TransferState,
-        move_id: MoveId,
-    ) -> Result<GroupStartState, TakeOverError> {
-        let id = checkpoint.group;
-        let (row, group, batch) = {
-            let mut log = self.log.lock();
-            let position = log.position();
-            let row = GroupRow {
-                hard_state_from: position,
-                entries_from: position,
-                ..transfer.row
-            };
-            let mut group_log = GroupLog::from_row(id, &row, self.reader.clone());
-            group_log.stage(&transfer.write);
-            // Staging skips an entry that does not continue the log, which would lose it
-            // permanently.
-            if (group_log.last_index(), group_log.log_end())
-                != (source.log.last_index(), source.log.log_end())
-            {
-                let reason = "the copied log does not match the source".to_owned();
-                return Err(TakeOverError::Aborted(Error::Group { group: id, reason }));
-            }
-            let group = Arc::new(GroupStorage::new(group_log, row.clone(), transfer.runs));
-            // Register the group before appending, so that the segments with its entries are not
-            // recycled.
-            self.with_incoming(id, |arrival| arrival.group = Some(group.clone()))?;
-            self.append_writes(&mut log, &[(&group, &transfer.write)])?;
-            (row, group, [(id, transfer.write)])
+fn receive(
+    log_dir: &LogDir,
+    from: &LogDir,
+    source: &GroupStorage,
+    checkpoint: &Checkpoint,
+    transfer: TransferState,
+    move_id: MoveId,
+) -> Result<GroupStartState, TakeOverError> {
+    let id = checkpoint.group;
+    let (row, group, batch) = {
+        let mut log = log_dir.log.lock();
+        let position = log.position();
+        let row = GroupRow {
+            hard_state_from: position,
+            entries_from: position,
+            ..transfer.row
         };
-        self.sync()?;
-        from.mark_leaving(id, move_id)?;
-        let label = from.label(id);
-        self.commit_move(id, &row, label.as_deref())?;
-        self.cache_label(id, label);
-        let start = GroupStartState {
-            log: group.log.clone(),
-            applied: row.applied,
-            state_machine: row.state_machine,
-        };
-        self.groups.write().insert(id, group);
-        self.incoming.lock().remove(&id);
-        self.cache_entries(&batch);
-        self.erasure.inherit(&from.erasure);
-        Ok(start)
-    }
-
-    fn mark_leaving(&self, id: GroupId, move_id: MoveId) -> Result<(), Error> {
-        let mut rows = self.lock_rows()?;
-        self.commit_rows(&mut rows, &[(keys::leaving(id), Some(move_id.encode()))])
-    }
-
-    /// Commits the move with one durable row update.
-    fn commit_move(
-        &self,
-        id: GroupId,
-        row: &GroupRow,
-        label: Option<&ReplicaLabel>,
-    ) -> Result<(), TakeOverError> {
-        let _rows = self.lock_rows().map_err(TakeOverError::Aborted)?;
-        let changes = [
-            (keys::group(id), Some(row.encode())),
-            (keys::label(id), label.map(ReplicaLabel::encode)),
-            (keys::arriving(id), None),
-            // A leaving marker left by an earlier move would indicate that another directory is the
-            // owner.
-            (keys::leaving(id), None),
-        ];
-        match self.column_families.put(&changes) {
-            Ok(()) => {}
-            Err(error @ column_families::Error::Full { .. }) => {
-                return Err(TakeOverError::Aborted(error.into()));
-            }
-            Err(error) => return Err(TakeOverError::OutcomeUnknown(error.into())),
+        let mut group_log = GroupLog::from_row(id, &row, log_dir.log.reader());
+        group_log.stage(&transfer.write);
+        // Staging skips an entry that does not continue the log, which would lose it
+        // permanently.
+        if (group_log.last_index(), group_log.log_end())
+            != (source.log.last_index(), source.log.log_end())
+        {
+            let reason = "the copied log does not match the source".to_owned();
+            return Err(TakeOverError::Aborted(Error::Group { group: id, reason }));
         }
-        let flushed = self.column_families.flush();
-        flushed.map_err(|error| TakeOverError::OutcomeUnknown(error.into()))
-    }
+        let group = Arc::new(GroupStorage::new(group_log, row.clone(), transfer.runs));
+        // Register the group before appending, so that the segments with its entries are not
+        // recycled.
+        log_dir
+            .groups
+            .with_incoming(id, |arrival| arrival.group = Some(group.clone()))?;
+        log_dir
+            .log
+            .append_writes(&mut log, &[(&group, &transfer.write)])?;
+        (row, group, [(id, transfer.write)])
+    };
+    log_dir.log.sync()?;
+    mark_leaving(from, id, move_id)?;
+    let label = from.groups.label(id);
+    commit_move(log_dir, id, &row, label.as_deref())?;
+    log_dir.groups.cache_label(id, label);
+    let start = GroupStartState {
+        log: group.log.clone(),
+        applied: row.applied,
+        state_machine: row.state_machine,
+    };
+    log_dir.groups.extend([(id, group)]);
+    log_dir.groups.remove_incoming(id);
+    log_dir.cache_entries(&batch);
+    log_dir.erasure.inherit(&from.erasure);
+    Ok(start)
+}
 
-    /// Durably removes the leaving marker of a group whose move was abandoned. The target must keep
-    /// its copy until this returns.
-    pub fn cancel_leaving(&self, id: GroupId) -> Result<(), Error> {
-        let mut rows = self.lock_rows()?;
-        self.commit_rows(&mut rows, &[(keys::leaving(id), None)])
-    }
+fn mark_leaving(log_dir: &LogDir, id: GroupId, move_id: MoveId) -> Result<(), Error> {
+    let mut rows = log_dir.rows.lock()?;
+    rows.commit(&[(keys::leaving(id), Some(move_id.encode()))])
+}
 
-    /// Returns the approximate size of a group's unsealed records.
-    pub fn tail_bytes(&self, id: GroupId) -> Result<u64, Error> {
-        let spans = self.group(id)?.log.tail_spans();
-        Ok(spans.iter().map(|(_, bytes, _)| bytes).sum())
+/// Commits the move with one durable row update.
+fn commit_move(
+    log_dir: &LogDir,
+    id: GroupId,
+    row: &GroupRow,
+    label: Option<&ReplicaLabel>,
+) -> Result<(), TakeOverError> {
+    let _rows = log_dir.rows.lock().map_err(TakeOverError::Aborted)?;
+    let changes = [
+        (keys::group(id), Some(row.encode())),
+        (keys::label(id), label.map(ReplicaLabel::encode)),
+        (keys::arriving(id), None),
+        // A leaving marker left by an earlier move would indicate that another directory is the
+        // owner.
+        (keys::leaving(id), None),
+    ];
+    match log_dir.rows.put(&changes) {
+        Ok(()) => {}
+        Err(error @ column_families::Error::Full { .. }) => {
+            return Err(TakeOverError::Aborted(error.into()));
+        }
+        Err(error) => return Err(TakeOverError::OutcomeUnknown(error.into())),
     }
+    let flushed = log_dir.rows.flush();
+    flushed.map_err(|error| TakeOverError::OutcomeUnknown(error.into()))
+}
+
+/// Durably removes the leaving marker of a group whose move was abandoned. The target must keep
+/// its copy until this returns.
+pub fn cancel_leaving(log_dir: &LogDir, id: GroupId) -> Result<(), Error> {
+    let mut rows = log_dir.rows.lock()?;
+    rows.commit(&[(keys::leaving(id), None)])
 }
 
 /// Checks that the copy is current, freezes the source's rows and runs, and returns the state to
@@ -164,7 +162,7 @@ fn freeze_source(
     checkpoint: &Checkpoint,
     copied_runs: &[SealedRun],
 ) -> Result<TransferState, TakeOverError> {
-    let _rows = from.lock_rows().map_err(TakeOverError::Aborted)?;
+    let _rows = from.rows.lock().map_err(TakeOverError::Aborted)?;
     let mut sealed = source.sealed.lock();
     if sealed.deleted {
         return Err(TakeOverError::Aborted(Error::UnknownGroup(source.log.id())));

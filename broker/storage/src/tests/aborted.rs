@@ -2,8 +2,9 @@
 
 use super::harness::{Harness, group};
 use crate::keys;
-use crate::moving::CopyStep;
+use crate::moving::{self, CopyStep};
 use crate::rows::MoveId;
+use crate::{aborted, retention, seal};
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 
@@ -26,9 +27,7 @@ pub(super) fn sealed() -> (Harness, Vec<AbortedTransaction>) {
         }
         let mut checkpoint = harness.checkpoint(1);
         checkpoint.aborted.clone_from(&aborted);
-        while harness
-            .log_dir
-            .seal(std::slice::from_ref(&checkpoint))
+        while seal::committed(&harness.log_dir, std::slice::from_ref(&checkpoint))
             .expect("seal")
             .runs
             > 0
@@ -38,16 +37,14 @@ pub(super) fn sealed() -> (Harness, Vec<AbortedTransaction>) {
 }
 
 fn stored(harness: &Harness, from: Offset, to: Offset) -> Vec<AbortedTransaction> {
-    harness
-        .log_dir
-        .aborted_in(group(1), from, to, Vec::new())
-        .expect("read the index")
+    aborted::in_range(&harness.log_dir, group(1), from, to, Vec::new()).expect("read the index")
 }
 
 fn row_count(harness: &Harness) -> usize {
     harness
         .log_dir
-        .row_removals(keys::aborted_of(group(1)))
+        .rows
+        .removals(keys::aborted_of(group(1)))
         .expect("scan")
         .len()
 }
@@ -67,10 +64,7 @@ fn sealed_transactions_survive_a_crash() {
 fn retention_and_deletion_remove_the_index() {
     let (mut harness, aborted) = sealed();
     harness.log_start.insert(group(1), Offset(300));
-    harness
-        .log_dir
-        .expire(&harness.checkpoint(1))
-        .expect("expire");
+    retention::expire(&harness.log_dir, &harness.checkpoint(1)).expect("expire");
     assert_eq!(stored(&harness, Offset(0), END), aborted[150..]);
     harness.log_dir.delete(group(1)).expect("delete");
     assert_eq!(row_count(&harness), 0);
@@ -80,8 +74,8 @@ fn retention_and_deletion_remove_the_index() {
 fn index_moves_to_another_directory() {
     let ((source, aborted), target) = (sealed(), Harness::new());
     let (from, to) = (&source.log_dir, &target.log_dir);
-    to.begin_incoming(group(1), MoveId(1)).expect("begin");
-    while to.copy_runs(from, group(1), &mut |_| ()).expect("copy") != CopyStep::Complete {}
-    assert!(to.take_over(from, &source.checkpoint(1)).is_ok());
+    moving::begin_incoming(to, group(1), MoveId(1)).expect("begin");
+    while moving::copy_runs(to, from, group(1), &mut |_| ()).expect("copy") != CopyStep::Complete {}
+    assert!(moving::take_over(to, from, &source.checkpoint(1)).is_ok());
     assert_eq!(stored(&target, Offset(0), END), aborted);
 }

@@ -4,7 +4,8 @@ use super::aborted::{END, sealed};
 use super::harness::group;
 use crate::error::Error;
 use crate::log_dir::LogDir;
-use crate::read::ReadRange;
+use crate::read::{self, ReadRange};
+use crate::{aborted, export};
 use millrace_common::ids::Offset;
 
 /// The threads' order is not controlled, so a single round can miss a bug.
@@ -38,26 +39,26 @@ fn assert_complete_until_deleted(read: impl Fn(&LogDir) -> Result<usize, Error>)
 #[test]
 fn aborted_transactions_are_not_omitted() {
     assert_complete_until_deleted(|log_dir| {
-        Ok(log_dir
-            .aborted_in(group(1), Offset(0), END, Vec::new())?
-            .len())
+        Ok(aborted::in_range(log_dir, group(1), Offset(0), END, Vec::new())?.len())
     });
 }
 
 #[test]
 fn records_are_not_skipped() {
-    assert_complete_until_deleted(|log_dir| Ok(log_dir.read(group(1), ALL)?.len()));
+    assert_complete_until_deleted(|log_dir| Ok(read::records(log_dir, group(1), ALL)?.len()));
 }
 
 #[test]
 fn timestamp_is_not_missed() {
-    assert_complete_until_deleted(|log_dir| Ok(log_dir.read_by_timestamp(group(1), 0, ALL)?.len()));
+    assert_complete_until_deleted(|log_dir| {
+        Ok(read::by_timestamp(log_dir, group(1), 0, ALL)?.len())
+    });
 }
 
 #[test]
 fn export_has_no_gap() {
     assert_complete_until_deleted(|log_dir| {
-        let batch = log_dir.export(group(1), Offset(0), END, ALL.max_bytes)?;
+        let batch = export::entries(log_dir, group(1), Offset(0), END, ALL.max_bytes)?;
         Ok(batch.map_or(0, |batch| batch.entries.len()))
     });
 }

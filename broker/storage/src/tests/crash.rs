@@ -2,6 +2,7 @@
 
 use super::harness::{Harness, group};
 use crate::Error;
+use crate::{compact, retention, seal};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use std::collections::BTreeMap;
@@ -34,14 +35,12 @@ fn script(harness: &mut Harness, acked: &mut Acknowledged) -> Result<(), Error> 
                 harness.seal(&[1])?;
                 harness.log_start.insert(group(1), Offset(8));
                 acked.log_start.insert(1, Offset(8));
-                harness.log_dir.expire(&harness.checkpoint(1))?;
+                retention::expire(&harness.log_dir, &harness.checkpoint(1))?;
             }
             4 => {
                 acked.deleted = true;
                 harness.log_dir.delete(group(3))?;
-                let ids: Vec<u64> = harness
-                    .log_dir
-                    .groups_pinning_oldest_segment()
+                let ids: Vec<u64> = seal::groups_pinning_oldest_segment(&harness.log_dir)
                     .iter()
                     .map(|group| group.0)
                     .collect();
@@ -55,15 +54,15 @@ fn script(harness: &mut Harness, acked: &mut Acknowledged) -> Result<(), Error> 
 
 fn check(harness: &Harness, acked: &Acknowledged) {
     assert!(
-        harness.log_dir.corrupt_groups().is_empty(),
+        harness.log_dir.groups.corrupt().is_empty(),
         "{:?}",
-        harness.log_dir.corrupt_groups()
+        harness.log_dir.groups.corrupt()
     );
     for (id, end) in &acked.log_end {
         if *id == 3 && acked.deleted {
             // The deletion was requested and may or may not have happened, but it must not be
             // partly visible.
-            if harness.log_dir.group(group(3)).is_err() {
+            if harness.log_dir.groups.get(group(3)).is_err() {
                 continue;
             }
         }
@@ -76,7 +75,12 @@ fn check(harness: &Harness, acked: &Acknowledged) {
             found <= *end + 2,
             "group {id}: the log ends at {found}, but at most one entry was written after {end}"
         );
-        let log = harness.log_dir.start_state(group(*id)).expect("start").log;
+        let log = harness
+            .log_dir
+            .groups
+            .start_state(group(*id))
+            .expect("start")
+            .log;
         assert!(
             log.hard_state().commit + 1 >= log.first_index(),
             "raft cannot start with a commit index below its log"
@@ -112,7 +116,7 @@ fn crash_after(ops: u64, in_families: bool, seed: u64) -> bool {
         .crash(seed)
         .unwrap_or_else(|error| panic!("ops {ops}, seed {seed}: {error}"));
     check(&harness, &acked);
-    if acked.deleted && harness.log_dir.group(group(3)).is_ok() {
+    if acked.deleted && harness.log_dir.groups.get(group(3)).is_ok() {
         acked.deleted = false;
         harness
             .log_dir
@@ -157,7 +161,7 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
         }
         harness.seal(&[1]).expect("seal");
         harness.seal(&[1]).expect("seal the rest");
-        let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+        let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
         let mut kept = Vec::new();
         for run in &runs {
             let keep = &mut |base: Offset, data: &[u8]| {
@@ -166,18 +170,21 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
                 }
                 true
             };
-            harness.log_dir.scan_run(group(1), run, keep).expect("scan");
+            harness
+                .log_dir
+                .runs
+                .scan(group(1), run, keep)
+                .expect("scan");
         }
         let upto = runs.last().expect("a run").next_offset;
         harness
             .column_families
             .fail_after_ops(harness.column_families.ops() + ops);
-        let done = harness
-            .log_dir
-            .replace_runs(group(1), &runs, kept.clone(), upto, None)
-            .is_ok();
+        let done =
+            compact::replace_runs(&harness.log_dir, group(1), &runs, kept.clone(), upto, None)
+                .is_ok();
         let harness = harness.crash(ops).expect("reopen");
-        let (now, cleaned_to) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+        let (now, cleaned_to) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
         let bases = |harness: &Harness| -> Vec<i64> {
             let read = harness.read(1, Offset(0), upto, 1 << 20).expect("read");
             read.iter().map(|batch| batch.base_offset).collect()
@@ -191,18 +198,14 @@ fn a_crash_in_log_compaction_leaves_the_old_run_or_the_new_one() {
             );
             let kept = kept.clone();
             assert!(
-                harness
-                    .log_dir
-                    .replace_runs(group(1), &now, kept, upto, None)
+                compact::replace_runs(&harness.log_dir, group(1), &now, kept, upto, None)
                     .expect("compaction can be repeated")
             );
         } else {
             assert_eq!(now, runs);
             assert_eq!(found.len(), 10, "after {ops} operations");
             assert!(
-                harness
-                    .log_dir
-                    .replace_runs(group(1), &now, kept, upto, None)
+                compact::replace_runs(&harness.log_dir, group(1), &now, kept, upto, None)
                     .expect("compaction can be retried")
             );
             assert_eq!(bases(&harness).len(), 5);

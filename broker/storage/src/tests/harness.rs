@@ -8,9 +8,9 @@ use crate::disk::{FakeDisk, UnsyncedWrites};
 use crate::keys;
 use crate::log::LogOptions;
 use crate::log_dir::{LogDir, LogDirOptions};
-use crate::read::ReadRange;
+use crate::read::{self, ReadRange};
 use crate::rows::SealedRun;
-use crate::seal::Checkpoint;
+use crate::seal::{self, Checkpoint};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
@@ -112,7 +112,7 @@ impl Harness {
     /// Appends one entry, syncs, and returns the entry's base offset.
     pub fn append(&self, id: u64, records: i64, bytes: usize) -> Result<Offset, Error> {
         self.append_unsynced(id, records, bytes)
-            .and_then(|base| self.log_dir.sync().map(|()| base))
+            .and_then(|base| self.log_dir.log.sync().map(|()| base))
     }
 
     pub fn append_unsynced(&self, id: u64, records: i64, bytes: usize) -> Result<Offset, Error> {
@@ -120,7 +120,7 @@ impl Harness {
         self.log_dir.append(&batch)?;
         self.log_dir.cache_entries(&batch);
         // A single voter commits its entries immediately. Update the hard state in memory.
-        let mut log = self.log_dir.start_state(group(id))?.log;
+        let mut log = self.log_dir.groups.start_state(group(id))?.log;
         log.note_commit(&HardState {
             term: 1,
             vote: 1,
@@ -137,7 +137,7 @@ impl Harness {
         records: i64,
         bytes: usize,
     ) -> Result<(Offset, Vec<(GroupId, GroupWrite)>), Error> {
-        let mut log = self.log_dir.start_state(group(id))?.log;
+        let mut log = self.log_dir.groups.start_state(group(id))?.log;
         let base = log.log_end();
         let header = EntryHeader {
             kind: EntryKind::Batches,
@@ -166,6 +166,7 @@ impl Harness {
     pub fn checkpoint(&self, id: u64) -> Checkpoint {
         let log = self
             .log_dir
+            .groups
             .start_state(group(id))
             .expect("the group exists")
             .log;
@@ -187,7 +188,7 @@ impl Harness {
 
     pub fn seal(&self, ids: &[u64]) -> Result<(), Error> {
         let checkpoints: Vec<_> = ids.iter().map(|id| self.checkpoint(*id)).collect();
-        let mut report = self.log_dir.seal(&checkpoints)?;
+        let mut report = seal::committed(&self.log_dir, &checkpoints)?;
         if let Some((_, error)) = report.corrupt.pop() {
             return Err(error);
         }
@@ -213,6 +214,7 @@ impl Harness {
 
     pub fn log_end(&self, id: u64) -> Offset {
         self.log_dir
+            .groups
             .start_state(group(id))
             .expect("the group exists")
             .log
@@ -226,7 +228,8 @@ impl Harness {
         upto: Offset,
         max_bytes: u64,
     ) -> Result<Vec<BatchHeader>, Error> {
-        let read = self.log_dir.read(
+        let read = read::records(
+            &self.log_dir,
             group(id),
             ReadRange {
                 from,
@@ -255,7 +258,7 @@ impl Harness {
 
     /// Checks that every record in the column families belongs to a run.
     pub fn check_no_orphans(&self, id: u64) {
-        let (runs, _) = self.log_dir.sealed_runs(group(id)).expect("runs");
+        let (runs, _) = self.log_dir.groups.sealed_runs(group(id)).expect("runs");
         let from = keys::record(group(id), 0, Offset(0));
         let to = keys::record(group(id + 1), 0, Offset(0));
         for family in keys::column_families(group(id)) {
@@ -292,7 +295,7 @@ impl Harness {
                 "group {id}: nothing at {at}, the log ends at {end}"
             );
             for batch in batches {
-                let runs = || self.log_dir.sealed_runs(group(id)).expect("runs").0;
+                let runs = || self.log_dir.groups.sealed_runs(group(id)).expect("runs").0;
                 let contains = batch.base_offset <= at.0 && batch.last_offset() >= at.0;
                 assert!(
                     contains,

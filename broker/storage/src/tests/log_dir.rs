@@ -4,11 +4,12 @@
 use super::harness::{Harness, batch, group, options};
 use crate::Error;
 use crate::column_families::{ColumnFamilies as _, ColumnFamily};
+use crate::compact;
 use crate::keys;
 use crate::log_dir::LogDirOptions;
-use crate::read::ReadRange;
-use crate::retention::Retention;
-use crate::seal::SealScope;
+use crate::read::{self, ReadRange};
+use crate::retention::{self, Retention};
+use crate::seal::{self, SealScope};
 use bytes::Bytes;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
@@ -25,12 +26,12 @@ fn records_are_readable_before_and_after_sealing() {
     }
     harness.check_contiguous(1, Offset(0), 1);
     harness.seal(&[1, 2]).expect("seal");
-    let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+    let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     assert!(
         runs.iter().any(|run| run.packed_family.is_none()),
         "a large partition gets a dedicated file: {runs:?}"
     );
-    let (small, _) = harness.log_dir.sealed_runs(group(2)).expect("runs");
+    let (small, _) = harness.log_dir.groups.sealed_runs(group(2)).expect("runs");
     assert!(
         small.iter().all(|run| run.packed_family.is_some()) && !small.is_empty(),
         "a small partition shares a file: {small:?}"
@@ -55,10 +56,11 @@ fn old_checkpoint_does_not_lower_the_commit_index() {
     let durable = harness.checkpoint(1).applied;
     // This entry is committed, but this replica can still lose it.
     harness.append_unsynced(1, 1, 1000).expect("append");
-    harness.log_dir.seal(&[old]).expect("seal");
+    seal::committed(&harness.log_dir, &[old]).expect("seal");
     let harness = harness.crash(1).expect("reopen");
     let log = harness
         .log_dir
+        .groups
         .start_state(group(1))
         .expect("the group exists")
         .log;
@@ -73,18 +75,21 @@ fn sealing_the_older_half_releases_only_that_half() {
         ..options()
     });
     harness.create(&[1, 2]);
-    while harness.log_dir.log_bytes() < 9 * options().log.segment_bytes {
+    while harness.log_dir.log.bytes() < 9 * options().log.segment_bytes {
         harness.append(1, 1, 1000).expect("append");
         harness.append(2, 1, 0).expect("append");
     }
     let checkpoints = [harness.checkpoint(1), harness.checkpoint(2)];
-    let max_bytes = harness.log_dir.max_seal_bytes(2, SealScope::OlderHalf);
-    let sealed = harness
-        .log_dir
-        .seal_throttled(&checkpoints, SealScope::OlderHalf, &mut |_| ());
+    let max_bytes = seal::max_bytes(&harness.log_dir, 2, SealScope::OlderHalf);
+    let sealed = seal::throttled(
+        &harness.log_dir,
+        &checkpoints,
+        SealScope::OlderHalf,
+        &mut |_| (),
+    );
     assert!(sealed.expect("seal").bytes <= max_bytes);
     while harness.log_dir.release_oldest_segment().expect("release") {}
-    assert_eq!(harness.log_dir.log_bytes(), 5 * options().log.segment_bytes);
+    assert_eq!(harness.log_dir.log.bytes(), 5 * options().log.segment_bytes);
     let end = harness.log_end(1);
     let harness = harness.crash(1).expect("reopen");
     for id in [1, 2] {
@@ -102,20 +107,18 @@ fn sealing_shrinks_the_log_to_its_budget() {
             harness.append(id, 1, 1000).expect("append");
         }
     }
-    assert!(harness.log_dir.over_budget());
+    assert!(harness.log_dir.log.over_budget());
     for _ in 0..20 {
-        let ids: Vec<u64> = harness
-            .log_dir
-            .groups_pinning_oldest_segment()
+        let ids: Vec<u64> = seal::groups_pinning_oldest_segment(&harness.log_dir)
             .iter()
             .map(|group| group.0)
             .collect();
         harness.seal(&ids).expect("seal");
     }
     assert!(
-        !harness.log_dir.over_budget(),
+        !harness.log_dir.log.over_budget(),
         "{} bytes of log are in use",
-        harness.log_dir.log_bytes()
+        harness.log_dir.log.bytes()
     );
     for id in 1..=3 {
         harness.check_contiguous(id, Offset(0), 4000);
@@ -182,10 +185,8 @@ fn timestamp_lookup_works_before_and_after_sealing() {
                 upto: Offset(16),
                 max_bytes: 1,
             };
-            let read = harness
-                .log_dir
-                .read_by_timestamp(group(1), timestamp, range)
-                .expect("read");
+            let read =
+                read::by_timestamp(&harness.log_dir, group(1), timestamp, range).expect("read");
             let header = millrace_wire::batch::BatchHeader::decode(&read).expect("a batch");
             assert_eq!(header.base_offset, timestamp / 2 * 2, "sealed: {sealed}");
         }
@@ -195,9 +196,7 @@ fn timestamp_lookup_works_before_and_after_sealing() {
             max_bytes: 1,
         };
         assert!(
-            harness
-                .log_dir
-                .read_by_timestamp(group(1), 16, range)
+            read::by_timestamp(&harness.log_dir, group(1), 16, range)
                 .expect("read")
                 .is_empty()
         );
@@ -215,10 +214,15 @@ fn compacted_run_does_not_hide_later_runs() {
         harness.seal(&[1]).expect("seal");
     }
     let clean = |kept: Vec<(Offset, Bytes, i64)>| {
-        let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
-        let cleaned = harness
-            .log_dir
-            .replace_runs(group(1), &runs[..1], kept, Offset(10), None);
+        let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
+        let cleaned = compact::replace_runs(
+            &harness.log_dir,
+            group(1),
+            &runs[..1],
+            kept,
+            Offset(10),
+            None,
+        );
         assert!(cleaned.expect("clean"));
     };
     // The run's largest timestamp belongs to a removed record.
@@ -228,7 +232,7 @@ fn compacted_run_does_not_hide_later_runs() {
         upto: Offset(20),
         max_bytes: 1,
     };
-    let read = harness.log_dir.read_by_timestamp(group(1), 12, range);
+    let read = read::by_timestamp(&harness.log_dir, group(1), 12, range);
     let read = read.expect("read");
     let header = millrace_wire::batch::BatchHeader::decode(&read).expect("a batch");
     assert_eq!(header.base_offset, 12);
@@ -244,7 +248,8 @@ fn compacted_run_does_not_hide_later_runs() {
     let start = |now_ms| {
         let end = harness.log_end(1);
         let log_dir = &harness.log_dir;
-        let start = log_dir.retention_start_offset(
+        let start = retention::start_offset(
+            log_dir,
             group(1),
             by_age,
             now_ms,
@@ -273,17 +278,16 @@ fn retention_by_size_and_age_reclaims_space() {
     let end = harness.log_end(1);
     let none = Retention::default();
     assert_eq!(
-        harness
-            .log_dir
-            .retention_start_offset(
-                group(1),
-                none,
-                1 << 40,
-                Offset(0),
-                end,
-                &AppendTimes::default()
-            )
-            .expect("compute retention"),
+        retention::start_offset(
+            &harness.log_dir,
+            group(1),
+            none,
+            1 << 40,
+            Offset(0),
+            end,
+            &AppendTimes::default()
+        )
+        .expect("compute retention"),
         None
     );
     let by_size = Retention {
@@ -292,17 +296,16 @@ fn retention_by_size_and_age_reclaims_space() {
         slack_ms: i64::MAX,
         slack_bytes: u64::MAX,
     };
-    let start = harness
-        .log_dir
-        .retention_start_offset(
-            group(1),
-            by_size,
-            0,
-            Offset(0),
-            end,
-            &AppendTimes::default(),
-        )
-        .expect("compute retention");
+    let start = retention::start_offset(
+        &harness.log_dir,
+        group(1),
+        by_size,
+        0,
+        Offset(0),
+        end,
+        &AppendTimes::default(),
+    )
+    .expect("compute retention");
     assert_eq!(
         start,
         Some(Offset(20)),
@@ -315,49 +318,45 @@ fn retention_by_size_and_age_reclaims_space() {
         slack_ms: i64::MAX,
         slack_bytes: u64::MAX,
     };
-    let start = harness
-        .log_dir
-        .retention_start_offset(
-            group(1),
-            by_age,
-            38,
-            Offset(0),
-            end,
-            &AppendTimes::default(),
-        )
-        .expect("compute retention");
+    let start = retention::start_offset(
+        &harness.log_dir,
+        group(1),
+        by_age,
+        38,
+        Offset(0),
+        end,
+        &AppendTimes::default(),
+    )
+    .expect("compute retention");
     assert_eq!(
         start,
         Some(Offset(33)),
         "runs expire whole, and the tail entry by entry"
     );
-    let capped = harness
-        .log_dir
-        .retention_start_offset(
-            group(1),
-            by_age,
-            1000,
-            Offset(0),
-            Offset(5),
-            &AppendTimes::default(),
-        )
-        .expect("compute retention");
+    let capped = retention::start_offset(
+        &harness.log_dir,
+        group(1),
+        by_age,
+        1000,
+        Offset(0),
+        Offset(5),
+        &AppendTimes::default(),
+    )
+    .expect("compute retention");
     assert_eq!(capped, None, "nothing above the high watermark expires");
 
     harness.log_start.insert(group(1), Offset(20));
-    let before = harness.log_dir.column_family_bytes().expect("size");
-    let dropped = harness
-        .log_dir
-        .expire(&harness.checkpoint(1))
-        .expect("expire");
+    let before = harness.log_dir.runs.disk_bytes().expect("size");
+    let dropped = retention::expire(&harness.log_dir, &harness.checkpoint(1)).expect("expire");
     assert!(dropped >= 20_000, "{dropped} bytes dropped");
-    assert!(harness.log_dir.column_family_bytes().expect("size") < before);
+    assert!(harness.log_dir.runs.disk_bytes().expect("size") < before);
     harness.check_contiguous(1, Offset(20), 5000);
     let harness = harness.crash(3).expect("reopen");
     harness.check_contiguous(1, Offset(20), 5000);
     assert_eq!(
         harness
             .log_dir
+            .groups
             .sealed_runs(group(1))
             .expect("runs")
             .0
@@ -374,10 +373,7 @@ fn skipping_deleted_records_counts_as_progress() {
     harness.append(1, 1, 1000).expect("append");
     harness.log_start.insert(group(1), harness.log_end(1));
     let seal = || {
-        let report = harness
-            .log_dir
-            .seal(&[harness.checkpoint(1)])
-            .expect("seal");
+        let report = seal::committed(&harness.log_dir, &[harness.checkpoint(1)]).expect("seal");
         (report.runs, report.truncated)
     };
     assert_eq!([seal(), seal()], [(0, 1), (0, 0)]);
@@ -392,7 +388,7 @@ fn records_below_the_log_start_are_not_sealed() {
     }
     harness.log_start.insert(group(1), Offset(8));
     harness.seal(&[1]).expect("seal");
-    let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+    let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     assert_eq!(
         runs.iter()
             .map(|run| (run.base_offset, run.next_offset))
@@ -409,7 +405,7 @@ fn small_runs_avoid_a_quarantined_family_until_it_is_reset() {
     let seal_one = |harness: &Harness| {
         harness.append(2, 1, 100).expect("append");
         harness.seal(&[2]).expect("seal");
-        let (runs, _) = harness.log_dir.sealed_runs(group(2)).expect("runs");
+        let (runs, _) = harness.log_dir.groups.sealed_runs(group(2)).expect("runs");
         runs.last().expect("a run").packed_family
     };
     assert_eq!(seal_one(&harness), Some(0));
@@ -418,18 +414,23 @@ fn small_runs_avoid_a_quarantined_family_until_it_is_reset() {
     harness.column_families.quarantine(second);
     assert_eq!(seal_one(&harness), None);
     // Each column family still holds a run, so neither may be reset.
-    harness.log_dir.reset_quarantined_families().expect("reset");
+    harness
+        .log_dir
+        .runs
+        .reset_quarantined_families()
+        .expect("reset");
     harness.check_contiguous(2, Offset(0), 1 << 20);
     assert!(
         !harness.column_families.accepts_runs(first)
             && !harness.column_families.accepts_runs(second)
     );
     harness.log_start.insert(group(2), Offset(1));
+    retention::expire(&harness.log_dir, &harness.checkpoint(2)).expect("expire");
     harness
         .log_dir
-        .expire(&harness.checkpoint(2))
-        .expect("expire");
-    harness.log_dir.reset_quarantined_families().expect("reset");
+        .runs
+        .reset_quarantined_families()
+        .expect("reset");
     assert!(
         harness.column_families.accepts_runs(first)
             && !harness.column_families.accepts_runs(second)
@@ -459,7 +460,7 @@ fn corrupt_orphan_redirects_new_runs_to_another_family() {
     for n in 1..10 {
         harness.append(2, 1, 100).expect("append");
         harness.seal(&[2]).expect("seal");
-        let (runs, _) = harness.log_dir.sealed_runs(group(2)).expect("runs");
+        let (runs, _) = harness.log_dir.groups.sealed_runs(group(2)).expect("runs");
         assert_eq!(runs[n].packed_family, Some(1));
     }
     harness.check_contiguous(2, Offset(0), 1 << 20);
@@ -482,12 +483,13 @@ fn expiry_of_several_groups_respects_the_byte_limit() {
     let runs = |id| {
         harness
             .log_dir
+            .groups
             .sealed_runs(group(id))
             .expect("runs")
             .0
             .len()
     };
-    let step = |max_bytes| harness.log_dir.expire_groups(&checkpoints, max_bytes);
+    let step = |max_bytes| retention::expire_groups(&harness.log_dir, &checkpoints, max_bytes);
     assert!(step(1).expect("expire") > 1_000);
     assert_eq!((runs(1), runs(2)), (3, 4));
     assert!(step(u64::MAX).expect("expire") > 5_000);
@@ -512,11 +514,11 @@ fn deletion_is_durable_and_keeps_other_groups() {
     harness.append(1, 1, 0).expect("append");
     harness.log_dir.delete(group(1)).expect("delete");
     assert!(matches!(
-        harness.log_dir.group(group(1)),
+        harness.log_dir.groups.get(group(1)),
         Err(Error::UnknownGroup(GroupId(1)))
     ));
     let harness = harness.crash(1).expect("reopen");
-    assert_eq!(harness.log_dir.group_ids(), [group(17)]);
+    assert_eq!(harness.log_dir.groups.ids(), [group(17)]);
     harness.check_contiguous(17, Offset(0), 1 << 20);
     assert!(
         harness.log_dir.create(&[(group(17), vec![1])]).is_err(),
@@ -534,14 +536,15 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
     harness.seal(&[1]).expect("seal");
     harness.seal(&[1]).expect("seal the rest");
     harness.append(1, 1, 0).expect("append");
-    let (runs, cleaned_to) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+    let (runs, cleaned_to) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     assert_eq!(cleaned_to, Offset(0));
     // Keep every second entry.
     let mut kept = Vec::new();
     for run in &runs {
         harness
             .log_dir
-            .scan_run(group(1), run, &mut |base, data| {
+            .runs
+            .scan(group(1), run, &mut |base, data| {
                 if base.0 % 4 == 2 {
                     kept.push((base, Bytes::copy_from_slice(data), base.0 + 1));
                 }
@@ -551,9 +554,7 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
     }
     let upto = runs.last().expect("a run").next_offset;
     assert!(
-        harness
-            .log_dir
-            .replace_runs(group(1), &runs, kept, upto, None)
+        compact::replace_runs(&harness.log_dir, group(1), &runs, kept, upto, None)
             .expect("replace")
     );
     let check = |harness: &Harness| {
@@ -580,23 +581,27 @@ fn compacted_run_replaces_the_original_and_reads_skip_gaps() {
                 .base_offset,
             20
         );
-        assert_eq!(harness.log_dir.sealed_runs(group(1)).expect("runs").1, upto);
+        assert_eq!(
+            harness
+                .log_dir
+                .groups
+                .sealed_runs(group(1))
+                .expect("runs")
+                .1,
+            upto
+        );
     };
     check(&harness);
     let harness = harness.crash(5).expect("reopen");
     check(&harness);
-    let (new, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+    let (new, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     assert!(
-        !harness
-            .log_dir
-            .replace_runs(group(1), &runs, Vec::new(), upto, None)
+        !compact::replace_runs(&harness.log_dir, group(1), &runs, Vec::new(), upto, None)
             .expect("replace"),
         "the old runs are gone"
     );
     assert!(
-        harness
-            .log_dir
-            .replace_runs(group(1), &new, Vec::new(), upto, None)
+        compact::replace_runs(&harness.log_dir, group(1), &new, Vec::new(), upto, None)
             .expect("replace")
     );
     assert_eq!(
@@ -618,14 +623,19 @@ fn a_read_whose_whole_range_was_compacted_away_is_empty() {
     }
     harness.seal(&[1]).expect("seal");
     harness.seal(&[1]).expect("seal the rest");
-    let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+    let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     assert!(runs.len() > 1, "more runs follow the range");
     let upto = runs[0].next_offset;
     assert!(
-        harness
-            .log_dir
-            .replace_runs(group(1), &runs[..1], Vec::new(), upto, None)
-            .expect("replace")
+        compact::replace_runs(
+            &harness.log_dir,
+            group(1),
+            &runs[..1],
+            Vec::new(),
+            upto,
+            None
+        )
+        .expect("replace")
     );
     // A read_committed consumer reads like this while the last stable offset is at `upto`.
     assert!(
@@ -649,8 +659,8 @@ fn corrupt_row_takes_only_its_group_offline() {
         .column_families
         .flip_bit(&crate::keys::group(group(1)));
     let harness = harness.crash(1).expect("the log directory opens");
-    assert_eq!(harness.log_dir.group_ids(), [group(2)]);
-    let error = harness.log_dir.corrupt_groups()[&group(1)].to_string();
+    assert_eq!(harness.log_dir.groups.ids(), [group(2)]);
+    let error = harness.log_dir.groups.corrupt()[&group(1)].to_string();
     assert!(error.contains("checksum"), "{error}");
     harness.check_contiguous(2, Offset(0), 1);
 }
@@ -666,7 +676,14 @@ fn a_large_run_that_cannot_be_read_to_its_end_stays_in_the_log() {
     for _ in 0..80 {
         harness.append(1, 10, 1000).expect("append");
     }
-    let runs = || harness.log_dir.sealed_runs(group(1)).expect("runs").0;
+    let runs = || {
+        harness
+            .log_dir
+            .groups
+            .sealed_runs(group(1))
+            .expect("runs")
+            .0
+    };
     let flip = || harness.disk.flip_bit("00000000000000000070.log", 5000, 0);
     flip();
     assert!(harness.seal(&[1]).is_err_and(|error| error.is_corruption()));

@@ -5,8 +5,11 @@ use crate::Error;
 use crate::column_families::{ColumnFamilies as _, ColumnFamily};
 use crate::erase::Eraser;
 use crate::keys;
-use crate::moving::{CopyStep, DuplicatePolicy, OfflineReplica, TakeOverError, resolve_moves};
+use crate::moving::{
+    self, CopyStep, DuplicatePolicy, OfflineReplica, TakeOverError, resolve_moves,
+};
 use crate::rows::MoveId;
+use crate::{compact, retention};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
@@ -83,8 +86,8 @@ impl DirPair {
 
     /// Returns the directory that owns the group, and the other one.
     fn owner_and_other(&self) -> (&Harness, &Harness) {
-        let in_a = self.a.log_dir.group(group(MOVED)).is_ok();
-        let in_b = self.b.log_dir.group(group(MOVED)).is_ok();
+        let in_a = self.a.log_dir.groups.get(group(MOVED)).is_ok();
+        let in_b = self.b.log_dir.groups.get(group(MOVED)).is_ok();
         match (in_a, in_b) {
             (true, false) => (&self.a, &self.b),
             (false, true) => (&self.b, &self.a),
@@ -108,9 +111,7 @@ fn append(harness: &Harness, id: u64, bytes: usize, acked: &mut Acknowledged) ->
 }
 
 fn copy_all(from: &Harness, to: &Harness) -> Result<(), Error> {
-    while to
-        .log_dir
-        .copy_runs(&from.log_dir, group(MOVED), &mut |_| ())?
+    while moving::copy_runs(&to.log_dir, &from.log_dir, group(MOVED), &mut |_| ())?
         != CopyStep::Complete
     {}
     Ok(())
@@ -124,7 +125,7 @@ fn move_over(
     acked: &mut Acknowledged,
 ) -> Result<(), Error> {
     let id = group(MOVED);
-    to.log_dir.begin_incoming(id, MoveId(move_id))?;
+    moving::begin_incoming(&to.log_dir, id, MoveId(move_id))?;
     copy_all(from, to)?;
     for _ in 0..3 {
         append(from, MOVED, 1000, acked)?;
@@ -135,10 +136,10 @@ fn move_over(
         })?;
     }
     from.seal(&[MOVED])?;
-    from.log_dir.expire(&from.checkpoint(MOVED))?;
+    retention::expire(&from.log_dir, &from.checkpoint(MOVED))?;
     append(from, MOVED, 100, acked)?;
     copy_all(from, to)?;
-    match to.log_dir.take_over(&from.log_dir, &from.checkpoint(MOVED)) {
+    match moving::take_over(&to.log_dir, &from.log_dir, &from.checkpoint(MOVED)) {
         Ok(_) => from.log_dir.delete(id),
         Err(TakeOverError::CopyOutdated) => {
             panic!("the copy is out of date although the source did not change")
@@ -159,11 +160,9 @@ fn script(pair: &mut DirPair, acked: &mut Acknowledged) -> Result<(), Error> {
     pair.a.seal(&[MOVED])?;
     append(&pair.a, MOVED, 0, acked)?;
     // Start a move and abandon it.
-    pair.b.log_dir.begin_incoming(group(MOVED), MoveId(6))?;
-    pair.b
-        .log_dir
-        .copy_runs(&pair.a.log_dir, group(MOVED), &mut |_| ())?;
-    pair.a.log_dir.cancel_leaving(group(MOVED))?;
+    moving::begin_incoming(&pair.b.log_dir, group(MOVED), MoveId(6))?;
+    moving::copy_runs(&pair.b.log_dir, &pair.a.log_dir, group(MOVED), &mut |_| ())?;
+    moving::cancel_leaving(&pair.a.log_dir, group(MOVED))?;
     pair.b.log_dir.discard(group(MOVED))?;
     pair.set_log_start(14);
     acked.log_start = Offset(14);
@@ -182,9 +181,9 @@ fn script(pair: &mut DirPair, acked: &mut Acknowledged) -> Result<(), Error> {
 fn check(pair: &DirPair, acked: &Acknowledged) {
     for harness in [&pair.a, &pair.b] {
         assert!(
-            harness.log_dir.corrupt_groups().is_empty(),
+            harness.log_dir.groups.corrupt().is_empty(),
             "{:?}",
-            harness.log_dir.corrupt_groups()
+            harness.log_dir.groups.corrupt()
         );
     }
     let (owner, other) = pair.owner_and_other();
@@ -253,7 +252,7 @@ fn open_one_first(pair: &DirPair, seed: u64, acked: &mut Acknowledged) {
     };
     let offline = resolve_moves(&[&harness.log_dir], false, DUPLICATE_POLICY)
         .expect("the directory can be read");
-    if harness.log_dir.group(group(MOVED)).is_err() || !offline.is_empty() {
+    if harness.log_dir.groups.get(group(MOVED)).is_err() || !offline.is_empty() {
         return;
     }
     let end = acked.log_end.get(&MOVED).copied().unwrap_or_default();
@@ -283,14 +282,9 @@ fn crash_after(device: Device, ops: u64, seed: u64) -> bool {
     owner.seal(&[MOVED]).expect("seal");
     owner.check_no_orphans(MOVED);
     let id = group(MOVED);
-    other
-        .log_dir
-        .begin_incoming(id, MoveId(9))
-        .expect("begin the incoming copy");
+    moving::begin_incoming(&other.log_dir, id, MoveId(9)).expect("begin the incoming copy");
     copy_all(owner, other).expect("copy");
-    other
-        .log_dir
-        .take_over(&owner.log_dir, &owner.checkpoint(MOVED))
+    moving::take_over(&other.log_dir, &owner.log_dir, &owner.checkpoint(MOVED))
         .expect("the group can be moved again");
     owner.log_dir.delete(id).expect("delete");
     other.check_no_orphans(MOVED);
@@ -342,14 +336,9 @@ fn taken_over(acked: &mut Acknowledged) -> DirPair {
     pair.a.seal(&[MOVED]).expect("seal");
     append(&pair.a, MOVED, 100, acked).expect("append");
     let id = group(MOVED);
-    pair.b
-        .log_dir
-        .begin_incoming(id, MoveId(7))
-        .expect("begin the incoming copy");
+    moving::begin_incoming(&pair.b.log_dir, id, MoveId(7)).expect("begin the incoming copy");
     copy_all(&pair.a, &pair.b).expect("copy");
-    pair.b
-        .log_dir
-        .take_over(&pair.a.log_dir, &pair.a.checkpoint(MOVED))
+    moving::take_over(&pair.b.log_dir, &pair.a.log_dir, &pair.a.checkpoint(MOVED))
         .expect("the takeover succeeds");
     pair
 }
@@ -360,15 +349,11 @@ fn move_does_not_restart_the_erase_delay() {
     let delay = Duration::from_secs(60);
     a.log_dir.erasure.note_removal();
     Eraser::new(&a.log_dir, delay, 1_000);
-    b.log_dir
-        .begin_incoming(group(MOVED), MoveId(7))
-        .expect("begin the incoming copy");
+    moving::begin_incoming(&b.log_dir, group(MOVED), MoveId(7)).expect("begin the incoming copy");
     copy_all(&a, &b).expect("copy");
-    b.log_dir
-        .take_over(&a.log_dir, &a.checkpoint(MOVED))
-        .expect("the takeover succeeds");
+    moving::take_over(&b.log_dir, &a.log_dir, &a.checkpoint(MOVED)).expect("the takeover succeeds");
     Eraser::new(&b.log_dir, delay, 16_000);
-    let age = b.log_dir.erasure_status().pending_age(16_000);
+    let age = b.log_dir.erasure.status().pending_age(16_000);
     assert_eq!(age, Duration::from_secs(15));
 }
 
@@ -386,8 +371,8 @@ fn duplicate_with_the_newest_member_is_kept() {
         [group(8); 2],
         "identical copies cannot be told apart"
     );
-    assert!(pair.a.log_dir.group(group(7)).is_ok());
-    assert!(pair.b.log_dir.group(group(7)).is_err());
+    assert!(pair.a.log_dir.groups.get(group(7)).is_ok());
+    assert!(pair.b.log_dir.groups.get(group(7)).is_err());
 }
 
 #[test]
@@ -409,7 +394,7 @@ fn duplicate_from_before_a_rewind_is_not_dropped() {
             .expect("label the group");
     }
     assert_eq!(pair.resolve_moves().len(), 2, "both copies stay offline");
-    assert!(pair.b.log_dir.group(group(7)).is_ok());
+    assert!(pair.b.log_dir.groups.get(group(7)).is_ok());
 }
 
 #[test]
@@ -423,7 +408,7 @@ fn leaving_copy_is_not_dropped_for_a_replica_of_another_bootstrap() {
     labeled.expect("label the group");
     let pair = pair.crash(1);
     assert_eq!(pair.resolve_moves().len(), 2, "both copies stay offline");
-    assert!(pair.a.log_dir.group(group(MOVED)).is_ok());
+    assert!(pair.a.log_dir.groups.get(group(MOVED)).is_ok());
 }
 
 #[test]
@@ -442,7 +427,7 @@ fn source_does_not_resume_a_moved_group_without_the_target() {
             .is_empty()
     );
     assert!(pair.resolve_moves().is_empty());
-    assert!(pair.b.log_dir.group(group(MOVED)).is_ok());
+    assert!(pair.b.log_dir.groups.get(group(MOVED)).is_ok());
     check_log(&pair.b, MOVED, &acked);
     check_nothing_is_left(&pair.a);
 }
@@ -453,10 +438,7 @@ fn partial_copy_is_kept_while_a_directory_is_missing() {
     let pair = DirPair::new();
     append(&pair.a, MOVED, 1000, &mut acked).expect("append");
     let id = group(MOVED);
-    pair.b
-        .log_dir
-        .begin_incoming(id, MoveId(7))
-        .expect("begin the incoming copy");
+    moving::begin_incoming(&pair.b.log_dir, id, MoveId(7)).expect("begin the incoming copy");
     let has_marker = |pair: &DirPair| {
         let key = keys::arriving(id);
         let row = pair.b.column_families.get(ColumnFamily::Rows, &key);
@@ -482,18 +464,12 @@ fn outdated_copy_is_rejected_and_the_source_resumes() {
         append(&pair.a, MOVED, 1000, &mut acked).expect("append");
     }
     let id = group(MOVED);
-    pair.b
-        .log_dir
-        .begin_incoming(id, MoveId(7))
-        .expect("begin the incoming copy");
+    moving::begin_incoming(&pair.b.log_dir, id, MoveId(7)).expect("begin the incoming copy");
     copy_all(&pair.a, &pair.b).expect("copy");
     pair.a.seal(&[MOVED]).expect("seal");
     let take_over = |pair: &DirPair| {
         let checkpoint = pair.a.checkpoint(MOVED);
-        pair.b
-            .log_dir
-            .take_over(&pair.a.log_dir, &checkpoint)
-            .map(drop)
+        moving::take_over(&pair.b.log_dir, &pair.a.log_dir, &checkpoint).map(drop)
     };
     assert!(matches!(take_over(&pair), Err(TakeOverError::CopyOutdated)));
     append(&pair.a, MOVED, 1000, &mut acked).expect("the group resumes");
@@ -513,8 +489,8 @@ fn a_group_that_two_directories_claim_runs_in_neither() {
         .map(|offline| (offline.log_dir, offline.group))
         .collect();
     assert_eq!(found, [(0, group(MOVED)), (1, group(MOVED))]);
-    assert!(pair.a.log_dir.group(group(MOVED)).is_ok());
-    assert!(pair.b.log_dir.group(group(MOVED)).is_ok());
+    assert!(pair.a.log_dir.groups.get(group(MOVED)).is_ok());
+    assert!(pair.b.log_dir.groups.get(group(MOVED)).is_ok());
 }
 
 #[test]
@@ -527,12 +503,9 @@ fn runs_compacted_during_a_move_reach_the_target() {
     pair.a.seal(&[MOVED]).expect("seal");
     pair.a.seal(&[MOVED]).expect("seal the rest");
     let id = group(MOVED);
-    pair.b
-        .log_dir
-        .begin_incoming(id, MoveId(7))
-        .expect("begin the incoming copy");
+    moving::begin_incoming(&pair.b.log_dir, id, MoveId(7)).expect("begin the incoming copy");
     copy_all(&pair.a, &pair.b).expect("copy");
-    let (runs, _) = pair.a.log_dir.sealed_runs(id).expect("runs");
+    let (runs, _) = pair.a.log_dir.groups.sealed_runs(id).expect("runs");
     let mut kept = Vec::new();
     for run in &runs {
         let keep = &mut |base: Offset, data: &[u8]| {
@@ -541,25 +514,18 @@ fn runs_compacted_during_a_move_reach_the_target() {
             }
             true
         };
-        pair.a.log_dir.scan_run(id, run, keep).expect("scan");
+        pair.a.log_dir.runs.scan(id, run, keep).expect("scan");
     }
     let upto = runs.last().expect("a run").next_offset;
     let bases: Vec<i64> = kept.iter().map(|(base, ..)| base.0).collect();
-    assert!(
-        pair.a
-            .log_dir
-            .replace_runs(id, &runs, kept, upto, None)
-            .expect("compact")
-    );
+    assert!(compact::replace_runs(&pair.a.log_dir, id, &runs, kept, upto, None).expect("compact"));
     copy_all(&pair.a, &pair.b).expect("copy");
-    pair.b
-        .log_dir
-        .take_over(&pair.a.log_dir, &pair.a.checkpoint(MOVED))
+    moving::take_over(&pair.b.log_dir, &pair.a.log_dir, &pair.a.checkpoint(MOVED))
         .expect("the takeover succeeds");
     pair.a.log_dir.delete(id).expect("delete");
     let pair = pair.crash(1);
     assert!(pair.resolve_moves().is_empty());
-    let (moved_runs, cleaned_to) = pair.b.log_dir.sealed_runs(id).expect("runs");
+    let (moved_runs, cleaned_to) = pair.b.log_dir.groups.sealed_runs(id).expect("runs");
     assert!(
         moved_runs.iter().all(|run| run.generation == 1),
         "{moved_runs:?}"

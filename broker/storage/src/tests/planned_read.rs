@@ -3,8 +3,8 @@
 use super::harness::{Harness, group, options};
 use crate::disk::Disk as _;
 use crate::log_dir::LogDirOptions;
-use crate::planned_read::PlannedRead;
-use crate::read::ReadRange;
+use crate::planned_read::{self, PlannedRead};
+use crate::read::{self, ReadRange};
 use millrace_common::ids::Offset;
 
 const RECORD_BYTES: usize = 4500;
@@ -31,7 +31,7 @@ fn range(from: i64, upto: i64, max_bytes: u64) -> ReadRange {
 }
 
 fn plan(harness: &Harness, range: ReadRange) -> Option<PlannedRead> {
-    let planned = harness.log_dir.plan_read(group(1), range);
+    let planned = planned_read::plan(&harness.log_dir, group(1), range);
     planned.expect("the group exists")
 }
 
@@ -45,7 +45,7 @@ fn planned_size_and_bytes_equal_those_of_a_direct_read() {
         // The entry with offsets 6 and 7 is only partly below the limit.
         (range(2, 7, 1 << 20), 6),
     ] {
-        let direct = harness.log_dir.read(group(1), range).expect("read");
+        let direct = read::records(&harness.log_dir, group(1), range).expect("read");
         let mut planned = plan(&harness, range).expect("the entries are large and in memory");
         assert_eq!(planned.end_offset(), Offset(end));
         assert_eq!(planned.remaining_bytes(), direct.len() as u64);
@@ -86,14 +86,14 @@ fn recycled_segment_is_not_read() {
     let harness = harness();
     let mut planned = plan(&harness, range(0, 12, 1 << 20)).expect("a plan");
     assert!(planned.read_cached().is_some());
-    assert!(!harness.log_dir.is_sealed(group(1), Offset(2)));
+    assert!(!read::is_sealed(&harness.log_dir, group(1), Offset(2)));
     for _ in 0..3 {
         harness.seal(&[1]).expect("seal");
         harness.append(1, 2, RECORD_BYTES).expect("append");
     }
     assert!(planned.read_cached().is_none());
     assert_eq!(planned.position(), Offset(2));
-    assert!(harness.log_dir.is_sealed(group(1), Offset(2)));
+    assert!(read::is_sealed(&harness.log_dir, group(1), Offset(2)));
     assert!(plan(&harness, range(2, 12, 1 << 20)).is_none(), "sealed");
 }
 
@@ -108,6 +108,6 @@ fn entry_that_is_corrupted_after_planning_is_not_returned() {
     assert!(planned.read_cached().is_some());
     assert!(planned.read_cached().is_none());
     let rest = range(planned.position().0, 12, 1 << 20);
-    let read = harness.log_dir.read(group(1), rest);
+    let read = read::records(&harness.log_dir, group(1), rest);
     assert!(read.expect_err("a corrupt entry").is_corruption());
 }

@@ -3,6 +3,8 @@
 use super::harness::{Harness, batch, group};
 use crate::Error;
 use crate::disk::Disk as _;
+use crate::log_dir::relocate;
+use crate::seal;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupLog as _, GroupWrite};
 use raft::Storage as _;
@@ -23,16 +25,16 @@ fn with_tail(entries: i64) -> Harness {
 fn append_uncommitted(harness: &Harness) {
     let (_, write) = harness.stage(STUCK, 1, 1000).expect("stage");
     harness.log_dir.append(&write).expect("append");
-    harness.log_dir.sync().expect("sync");
+    harness.log_dir.log.sync().expect("sync");
     harness.log_dir.cache_entries(&write);
 }
 
 /// Appends 3 KB to the healthy group, then does what the maintenance thread does.
 fn produce_and_maintain(harness: &Harness, throttle: &mut dyn FnMut(u64)) -> Result<(), Error> {
     harness.append(HEALTHY, 1, 3000)?;
-    if harness.log_dir.over_budget() {
+    if harness.log_dir.log.over_budget() {
         harness.seal(&[HEALTHY])?;
-        let report = harness.log_dir.relocate_tails(&[group(STUCK)], throttle)?;
+        let report = relocate::tails(&harness.log_dir, &[group(STUCK)], throttle)?;
         for (id, _) in report.corrupt {
             harness.log_dir.quarantine(id)?;
         }
@@ -46,7 +48,7 @@ fn produce(harness: &Harness, appends: usize) -> Result<(), Error> {
 }
 
 fn assert_tail(harness: &Harness, entries: i64) {
-    let corrupt = harness.log_dir.corrupt_groups();
+    let corrupt = harness.log_dir.groups.corrupt();
     assert!(corrupt.is_empty(), "{corrupt:?}");
     assert_eq!(harness.log_end(STUCK), Offset(entries));
     harness.check_contiguous(STUCK, Offset(0), 3000);
@@ -57,14 +59,18 @@ fn tail_of_any_size_is_copied_at_most_once_per_budget() {
     for entries in [1, 150] {
         let harness = with_tail(entries);
         let options = harness.log_dir.options().clone();
-        let tail = harness.log_dir.tail_bytes(group(STUCK)).expect("size");
+        let tail = harness
+            .log_dir
+            .groups
+            .tail_bytes(group(STUCK))
+            .expect("size");
         let mut copies = 0;
         for _ in 0..300 {
             let before = harness.log_dir.stats().relocated_bytes;
             produce(&harness, 1).expect("produce");
             copies += u64::from(harness.log_dir.stats().relocated_bytes > before);
-            assert!(harness.log_dir.budgeted_log_bytes() <= options.log_limit_bytes);
-            assert!(harness.log_dir.log_bytes() <= options.log_limit_bytes + 2 * tail);
+            assert!(harness.log_dir.log.budgeted_bytes() <= options.log_limit_bytes);
+            assert!(harness.log_dir.log.bytes() <= options.log_limit_bytes + 2 * tail);
         }
         // The budget is three segments of three appends each, and the newest may be nearly empty.
         assert!((5..=300 / 5).contains(&copies), "{copies} copies");
@@ -88,8 +94,8 @@ fn crash_at_any_operation_of_a_relocation_keeps_the_whole_tail() {
             assert_tail(&harness, 20);
             // A partial copy must not mislead a later row update, relocation or replay.
             append_uncommitted(&harness);
-            let checkpoint = harness.log_dir.stored_checkpoint(group(STUCK));
-            harness.log_dir.seal(checkpoint.as_slice()).expect("seal");
+            let checkpoint = harness.log_dir.groups.stored_checkpoint(group(STUCK));
+            seal::committed(&harness.log_dir, checkpoint.as_slice()).expect("seal");
             let harness = harness.crash(ops + 1).expect("reopen");
             assert_tail(&harness, 21);
             produce(&harness, 20).expect("produce");
@@ -109,7 +115,12 @@ fn writes_between_the_chunks_of_a_relocation_are_kept() {
         .flat_map(|r| [(r, 1), (r, 4), (r, 5)])
     {
         let harness = with_tail(20);
-        let mut log = harness.log_dir.start_state(group(STUCK)).expect("log").log;
+        let mut log = harness
+            .log_dir
+            .groups
+            .start_state(group(STUCK))
+            .expect("log")
+            .log;
         let mut chunks = 0;
         let mut interfere = |_| {
             chunks += 1;
@@ -126,7 +137,7 @@ fn writes_between_the_chunks_of_a_relocation_are_kept() {
                 };
                 log.stage(&write);
                 let appended = harness.log_dir.append(&[(group(STUCK), write)]);
-                appended.and(harness.log_dir.sync()).expect("append");
+                appended.and(harness.log_dir.log.sync()).expect("append");
             } else if chunks == at_chunk {
                 append_uncommitted(&harness);
             }
@@ -137,7 +148,12 @@ fn writes_between_the_chunks_of_a_relocation_are_kept() {
         assert!(chunks >= at_chunk);
         let harness = harness.crash(1).expect("reopen");
         assert_tail(&harness, if replaces { 10 } else { 21 });
-        let log = harness.log_dir.start_state(group(STUCK)).expect("log").log;
+        let log = harness
+            .log_dir
+            .groups
+            .start_state(group(STUCK))
+            .expect("log")
+            .log;
         assert_eq!(log.term(12).ok(), Some(1 + u64::from(replaces)));
     }
 }
@@ -152,9 +168,9 @@ fn unreadable_tail_is_salvaged_and_its_group_stays_offline() {
     let harness = with_tail(3);
     harness.disk.flip_bit("00000000000000000001.log", 4500, 0);
     produce(&harness, 60).expect("produce");
-    assert!(harness.log_dir.log_bytes() <= harness.log_dir.options().log_limit_bytes);
+    assert!(harness.log_dir.log.bytes() <= harness.log_dir.options().log_limit_bytes);
     let harness = harness.crash(1).expect("the corrupt segment is gone");
-    let error = harness.log_dir.corrupt_groups()[&group(STUCK)].to_string();
+    let error = harness.log_dir.groups.corrupt()[&group(STUCK)].to_string();
     assert!(error.contains("quarantined"), "{error}");
     assert!(harness.disk.contents(SALVAGED) == Some(batches(1..3)));
     harness.check_contiguous(HEALTHY, Offset(0), 1 << 20);
@@ -182,18 +198,22 @@ fn tails_are_relocated_only_if_the_disk_can_hold_all_of_them() {
     for id in [STUCK, OTHER].repeat(30) {
         let (_, write) = harness.stage(id, 1, 1000).expect("stage");
         harness.log_dir.append(&write).expect("append");
-        harness.log_dir.sync().expect("sync");
+        harness.log_dir.log.sync().expect("sync");
         harness.log_dir.cache_entries(&write);
     }
     harness.append(HEALTHY, 1, 3000).expect("append");
     harness.seal(&[HEALTHY]).expect("seal");
-    let tail = harness.log_dir.tail_bytes(group(STUCK)).expect("size");
+    let tail = harness
+        .log_dir
+        .groups
+        .tail_bytes(group(STUCK))
+        .expect("size");
     let relocate = |free_bytes: u64| {
         harness.disk.set_capacity(Some(1 << 30));
         let used = (1 << 30) - harness.disk.free_bytes().expect("free space");
         harness.disk.set_capacity(Some(used + free_bytes));
         let ids = [group(STUCK), group(OTHER)];
-        let report = harness.log_dir.relocate_tails(&ids, &mut |_| ());
+        let report = relocate::tails(&harness.log_dir, &ids, &mut |_| ());
         report.expect("relocate").groups
     };
     assert_eq!(relocate(tail * 7 / 4), 0);
@@ -208,10 +228,10 @@ fn rebuilt_replica_is_not_blamed_for_its_predecessors_corruption() {
         harness.append(HEALTHY, 1, 3000).expect("append");
     }
     harness.seal(&[HEALTHY]).expect("seal");
-    let report = harness.log_dir.relocate_tails(&[group(STUCK)], &mut |_| ());
+    let report = relocate::tails(&harness.log_dir, &[group(STUCK)], &mut |_| ());
     assert_eq!(report.expect("relocate").corrupt.len(), 1);
-    assert!(harness.log_dir.has_unreadable_tail(group(STUCK)));
+    assert!(harness.log_dir.groups.has_unreadable_tail(group(STUCK)));
     harness.log_dir.delete(group(STUCK)).expect("delete");
     harness.create(&[STUCK]);
-    assert!(!harness.log_dir.has_unreadable_tail(group(STUCK)));
+    assert!(!harness.log_dir.groups.has_unreadable_tail(group(STUCK)));
 }

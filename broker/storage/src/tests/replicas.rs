@@ -2,7 +2,8 @@
 //! staged snapshots, deleted and recreated groups, and imported records.
 
 use super::harness::{Harness, batch, group};
-use crate::import::ImportBatch;
+use crate::import::{self, ImportBatch};
+use crate::{export, retention, seal};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
@@ -53,12 +54,13 @@ fn hard_state(commit: u64) -> HardState {
 
 fn assert_consistent(harness: &Harness, id: u64) {
     assert!(
-        harness.log_dir.corrupt_groups().is_empty(),
+        harness.log_dir.groups.corrupt().is_empty(),
         "{:?}",
-        harness.log_dir.corrupt_groups()
+        harness.log_dir.groups.corrupt()
     );
     let start = harness
         .log_dir
+        .groups
         .start_state(group(id))
         .expect("the group exists");
     assert!(start.applied + 1 >= start.log.first_index());
@@ -94,14 +96,17 @@ fn orphans_of_a_crashed_seal_are_swept_after_retention() {
     assert!(harness.seal(&[1]).is_err());
     harness = harness.crash(1).expect("reopen");
     harness.log_start.insert(group(1), Offset(2));
-    harness
-        .log_dir
-        .expire(&harness.checkpoint(1))
-        .expect("expire");
+    retention::expire(&harness.log_dir, &harness.checkpoint(1)).expect("expire");
     harness.append(1, 1, 100).expect("append");
     harness.seal(&[1]).expect("seal again");
     assert_eq!(
-        harness.log_dir.sealed_runs(group(1)).expect("runs").0.len(),
+        harness
+            .log_dir
+            .groups
+            .sealed_runs(group(1))
+            .expect("runs")
+            .0
+            .len(),
         1
     );
     harness.check_contiguous(1, Offset(2), 1 << 20);
@@ -119,11 +124,12 @@ fn a_seal_between_staging_and_installing_a_snapshot_changes_nothing() {
     };
     harness
         .log_dir
+        .groups
         .start_state(group(1))
         .expect("start")
         .log
         .stage(&write);
-    harness.log_dir.seal(&[before]).expect("seal");
+    seal::committed(&harness.log_dir, &[before]).expect("seal");
     assert_consistent(&harness.crash(1).expect("reopen"), 1);
 }
 
@@ -138,7 +144,7 @@ fn checkpoint_of_a_deleted_replica_is_not_applied_to_its_successor() {
         .log_dir
         .create(&[(group(1), Vec::new())])
         .expect("create");
-    harness.log_dir.seal(&[old]).expect("seal");
+    seal::committed(&harness.log_dir, &[old]).expect("seal");
     assert_consistent(&harness.crash(1).expect("reopen"), 1);
 }
 
@@ -149,7 +155,12 @@ fn group_row_does_not_commit_unwritten_entries() {
     harness.append(1, 2, 100).expect("append");
     let checkpoint = harness.checkpoint(1);
     harness.append(1, 1, 100).expect("append");
-    let mut log = harness.log_dir.start_state(group(1)).expect("start").log;
+    let mut log = harness
+        .log_dir
+        .groups
+        .start_state(group(1))
+        .expect("start")
+        .log;
     let next = log.last_index() + 1;
     // A follower can learn that an entry is committed before it has written it.
     log.stage(&GroupWrite {
@@ -157,7 +168,7 @@ fn group_row_does_not_commit_unwritten_entries() {
         ..GroupWrite::default()
     });
     log.note_commit(&hard_state(next));
-    harness.log_dir.seal(&[checkpoint]).expect("seal");
+    seal::committed(&harness.log_dir, &[checkpoint]).expect("seal");
     assert_consistent(&harness.crash(1).expect("reopen"), 1);
 }
 
@@ -168,7 +179,12 @@ fn crash_between_entries_and_their_commit_is_not_corruption() {
         harness.create(&[1]);
         // The rest of the segment has space for the hard state, but not for the entry.
         harness.append(1, 1, 5000).expect("append");
-        let mut log = harness.log_dir.start_state(group(1)).expect("start").log;
+        let mut log = harness
+            .log_dir
+            .groups
+            .start_state(group(1))
+            .expect("start")
+            .log;
         let next = log.last_index() + 1;
         let write = GroupWrite {
             entries: vec![entry(next, Offset(1), 9000)],
@@ -194,6 +210,7 @@ fn snapshot_install_survives_losing_the_following_entries() {
         };
         harness
             .log_dir
+            .groups
             .start_state(group(1))
             .expect("start")
             .log
@@ -208,7 +225,12 @@ fn snapshot_install_survives_losing_the_following_entries() {
 fn snapshot_discards_earlier_entries_of_the_same_batch() {
     let harness = Harness::new();
     harness.create(&[1]);
-    let mut log = harness.log_dir.start_state(group(1)).expect("start").log;
+    let mut log = harness
+        .log_dir
+        .groups
+        .start_state(group(1))
+        .expect("start")
+        .log;
     let entries = (2..=4).map(|i| entry(i, Offset(i as i64 - 2), 0)).collect();
     let old = GroupWrite {
         entries,
@@ -223,7 +245,7 @@ fn snapshot_discards_earlier_entries_of_the_same_batch() {
     log.stage(&new);
     let batch = [(group(1), old), (group(1), new)];
     harness.log_dir.append(&batch).expect("append");
-    harness.log_dir.sync().expect("sync");
+    harness.log_dir.log.sync().expect("sync");
     let harness = harness.crash(1).expect("reopen");
     assert_consistent(&harness, 1);
     assert_eq!(
@@ -254,6 +276,7 @@ fn replaced_entries_are_kept_until_their_replacement_is_written() {
         }
         harness
             .log_dir
+            .groups
             .start_state(group(1))
             .expect("start")
             .log
@@ -323,13 +346,18 @@ fn partly_recycled_overwritten_entries_are_not_corruption() {
         }],
         ..GroupWrite::default()
     };
-    let mut log = harness.log_dir.start_state(group(1)).expect("start").log;
+    let mut log = harness
+        .log_dir
+        .groups
+        .start_state(group(1))
+        .expect("start")
+        .log;
     log.stage(&replacement);
     harness
         .log_dir
         .append(&[(group(1), replacement)])
         .expect("append");
-    harness.log_dir.sync().expect("sync");
+    harness.log_dir.log.sync().expect("sync");
     harness.create(&[2]);
     harness.append(2, 1, 0).expect("append");
     harness.seal(&[2]).expect("seal");
@@ -374,27 +402,19 @@ fn imported_records_are_readable_after_the_snapshot_and_not_reimported() {
         next_offset: Offset(8),
         log_start: Offset(0),
     };
-    let import_start = harness
-        .log_dir
-        .import_start_offset(group(1), &header)
-        .expect("query the import start");
+    let import_start =
+        import::start_offset(&harness.log_dir, group(1), &header).expect("query the import start");
     assert_eq!(import_start, Some(Offset(0)));
     for (expect_imported, import) in [
         (true, import(0, 5)),
         (false, import(1, 5)),
         (true, import(3, 8)),
     ] {
-        let done = harness
-            .log_dir
-            .import_run(group(1), import, None)
-            .expect("import");
+        let done = import::import_run(&harness.log_dir, group(1), import, None).expect("import");
         assert_eq!(done, expect_imported);
     }
     assert_eq!(
-        harness
-            .log_dir
-            .import_start_offset(group(1), &header)
-            .expect("query the import start"),
+        import::start_offset(&harness.log_dir, group(1), &header).expect("query the import start"),
         None
     );
     let write = GroupWrite {
@@ -403,6 +423,7 @@ fn imported_records_are_readable_after_the_snapshot_and_not_reimported() {
     };
     harness
         .log_dir
+        .groups
         .start_state(group(1))
         .expect("start")
         .log
@@ -425,15 +446,12 @@ fn imported_records_are_not_sealed_again() {
     for _ in 0..3 {
         harness.append(1, 1, 100).expect("append");
     }
-    harness
-        .log_dir
-        .import_run(group(1), import(0, 2), None)
-        .expect("import");
+    import::import_run(&harness.log_dir, group(1), import(0, 2), None).expect("import");
     let harness = harness.crash(1).expect("reopen");
     harness.append(1, 1, 100).expect("append");
     harness.seal(&[1]).expect("seal");
     harness.check_contiguous(1, Offset(0), 300);
-    let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("runs");
+    let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
     let ranges: Vec<_> = runs
         .iter()
         .map(|run| (run.base_offset.0, run.next_offset.0))
@@ -449,17 +467,9 @@ fn import_can_be_retried_after_a_crash() {
         harness
             .column_families
             .fail_after_ops(harness.column_families.ops() + ops);
-        assert!(
-            harness
-                .log_dir
-                .import_run(group(1), import(0, 5), None)
-                .is_err()
-        );
+        assert!(import::import_run(&harness.log_dir, group(1), import(0, 5), None).is_err());
         let harness = harness.crash(ops).expect("reopen");
-        harness
-            .log_dir
-            .import_run(group(1), import(0, 5), None)
-            .expect("import");
+        import::import_run(&harness.log_dir, group(1), import(0, 5), None).expect("import");
         harness.append(1, 1, 100).expect("append");
     }
 }
@@ -474,7 +484,7 @@ fn exported(
 ) -> Option<(Vec<i64>, Vec<Offset>)> {
     let (mut at, mut bounds, mut bases) = (Offset(from), Vec::new(), Vec::new());
     while at < upto {
-        let chunk = harness.log_dir.export(group(1), at, upto, max_bytes);
+        let chunk = export::entries(&harness.log_dir, group(1), at, upto, max_bytes);
         let chunk = chunk.expect("the read succeeds")?;
         assert!(chunk.base_offset <= at && at < chunk.next_offset && chunk.next_offset <= upto);
         let bytes: usize = chunk.entries.iter().map(|(_, data)| data.len()).sum();
@@ -498,7 +508,11 @@ fn export_returns_whole_entries_once_and_in_order() {
             harness.seal(&[1]).expect("seal");
         }
     }
-    let (runs, _) = harness.log_dir.sealed_runs(group(1)).expect("list runs");
+    let (runs, _) = harness
+        .log_dir
+        .groups
+        .sealed_runs(group(1))
+        .expect("list runs");
     assert!(runs.len() >= 4, "{runs:?}");
     let end = harness.log_end(1);
     for max_bytes in [1, 2_000, 5_000, 1 << 20] {
@@ -534,10 +548,7 @@ fn export_below_the_log_start_returns_none() {
     }
     harness.append(1, 1, 400).expect("append");
     harness.log_start.insert(group(1), Offset(5));
-    harness
-        .log_dir
-        .expire(&harness.checkpoint(1))
-        .expect("expire");
+    retention::expire(&harness.log_dir, &harness.checkpoint(1)).expect("expire");
     let end = harness.log_end(1);
     assert_eq!(exported(&harness, 4, end, 1 << 20), None);
     assert_eq!(
@@ -548,10 +559,7 @@ fn export_below_the_log_start_returns_none() {
     );
     harness.log_start.insert(group(1), end);
     harness.seal(&[1]).expect("seal");
-    harness
-        .log_dir
-        .expire(&harness.checkpoint(1))
-        .expect("expire");
+    retention::expire(&harness.log_dir, &harness.checkpoint(1)).expect("expire");
     assert_eq!(
         exported(&harness, 5, end, 1 << 20),
         None,
@@ -580,24 +588,17 @@ fn export_and_import_round_trip() {
             .log_dir
             .create(&[(group(1), Vec::new())])
             .expect("create");
-        while let Some(from) = target
-            .log_dir
-            .import_start_offset(group(1), &header)
+        while let Some(from) = import::start_offset(&target.log_dir, group(1), &header)
             .expect("query the import start")
         {
-            let chunk = source.log_dir.export(group(1), from, end, max_bytes);
+            let chunk = export::entries(&source.log_dir, group(1), from, end, max_bytes);
             let chunk = chunk.expect("the read succeeds").expect("the range exists");
-            assert!(
-                target
-                    .log_dir
-                    .import_run(group(1), chunk, None)
-                    .expect("import")
-            );
+            assert!(import::import_run(&target.log_dir, group(1), chunk, None).expect("import"));
         }
         let target = target.crash(7).expect("open");
         // Compare exports, because ordinary reads use the log until the snapshot is installed.
         let all = |harness: &Harness| {
-            let all = harness.log_dir.export(group(1), Offset(0), end, 1 << 20);
+            let all = export::entries(&harness.log_dir, group(1), Offset(0), end, 1 << 20);
             all.expect("the read succeeds")
                 .expect("the range exists")
                 .entries

@@ -83,7 +83,7 @@ struct Shared {
     /// Wakes the sync thread when a commit group has been written.
     written: Condvar,
     in_flight: Mutex<InFlight>,
-    /// Writes stall while [`LogDir::written_bytes`] exceeds this value. `u64::MAX` means no limit.
+    /// Writes stall while the log's `written_bytes` exceeds this value. `u64::MAX` means no limit.
     allowance: AtomicU64,
     /// The first write or sync error. Nothing is written after it.
     failure: OnceLock<Error>,
@@ -214,7 +214,8 @@ impl LogThread {
         wait.recv_timeout(timeout).is_ok()
     }
 
-    /// Sets the value of [`LogDir::written_bytes`] above which writes of records stall for sealing.
+    /// Sets the value of the log's `written_bytes` above which writes of records stall for
+    /// sealing.
     /// `None` removes the limit.
     pub fn set_write_allowance(&self, written_bytes: Option<u64>) {
         let allowance = written_bytes.unwrap_or(u64::MAX);
@@ -315,7 +316,7 @@ fn sync_written(shared: &Shared) {
 
 fn sync_end_marker(shared: &Shared) {
     if shared.failure.get().is_none()
-        && let Err(error) = shared.log_dir.sync_end_marker()
+        && let Err(error) = shared.log_dir.log.sync_end_marker()
     {
         shared.fail(&error);
     }
@@ -334,7 +335,7 @@ fn finish(shared: &Shared, group: CommitGroup) {
     shared.end();
     // Check after every group. A fast disk can fill up between periodic checks, and the cost is
     // negligible next to a sync.
-    shared.log_dir.refresh_free_space();
+    shared.log_dir.space.refresh();
     for (token, completion) in group.tokens {
         completion(token, result.clone());
     }
@@ -345,8 +346,8 @@ fn sync(log_dir: &LogDir) -> Result<(), Error> {
         return Ok(());
     }
     let started = Instant::now();
-    log_dir.sync()?;
-    log_dir.record_sync_time(started.elapsed());
+    log_dir.log.sync()?;
+    log_dir.counters.record_sync_time(started.elapsed());
     Ok(())
 }
 
@@ -403,7 +404,7 @@ fn next_group(shared: &Shared, linger: &mut Linger) -> Option<CommitGroup> {
             .wait_for(&mut queue, FREE_SPACE_CHECK_INTERVAL);
         if timeout.timed_out() && queue.batches.is_empty() {
             drop(queue);
-            shared.log_dir.refresh_free_space();
+            shared.log_dir.space.refresh();
             queue = shared.queue.lock();
         }
     }
@@ -434,8 +435,8 @@ fn write(shared: &Shared, writes: &[(GroupId, GroupWrite)]) -> Result<(), Error>
                 if shared.queue.lock().stopping {
                     return Err(Error::Log(error));
                 }
-                shared.log_dir.ensure_space_for_segment();
-                shared.log_dir.refresh_free_space();
+                shared.log_dir.space.ensure_for_segment();
+                shared.log_dir.space.refresh();
                 std::thread::sleep(DISK_FULL_RETRY_INTERVAL);
             }
             Err(error) => return Err(error),
@@ -449,9 +450,9 @@ fn stall(shared: &Shared, bytes: usize) {
     let log_dir = &shared.log_dir;
     // Writes without records, such as votes and term changes, are exempt from the allowance.
     let is_ahead =
-        || bytes > 0 && log_dir.written_bytes() > shared.allowance.load(Ordering::Relaxed);
+        || bytes > 0 && log_dir.log.written_bytes() > shared.allowance.load(Ordering::Relaxed);
     let must_wait =
-        || is_ahead() || log_dir.budgeted_log_bytes() > log_dir.options().log_limit_bytes;
+        || is_ahead() || log_dir.log.budgeted_bytes() > log_dir.options().log_limit_bytes;
     if !must_wait() {
         return;
     }

@@ -14,8 +14,9 @@ use millrace_partition::{
 use millrace_storage::column_families::fake::FakeColumnFamilies;
 use millrace_storage::disk::{FakeDisk, UnsyncedWrites};
 use millrace_storage::log_dir::{LogDir, LogDirOptions};
-use millrace_storage::read::ReadRange;
-use millrace_storage::seal::Checkpoint;
+use millrace_storage::read::{self, ReadRange};
+use millrace_storage::retention;
+use millrace_storage::seal::{self, Checkpoint};
 use millrace_wire::batch::split;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};
@@ -94,7 +95,11 @@ impl FakeReplica {
             self.term,
         )
         .expect("reopen");
-        let state = self.log_dir.start_state(GROUP).expect("the group exists");
+        let state = self
+            .log_dir
+            .groups
+            .start_state(GROUP)
+            .expect("the group exists");
         let config = self.config.clone();
         self.partition = if state.state_machine.is_empty() {
             Partition::new(config, MAX_ENTRY_BYTES)
@@ -134,12 +139,13 @@ impl FakeReplica {
     /// Seals one run, as the log's budget would.
     pub fn seal(&mut self) {
         let checkpoint = self.checkpoint();
-        self.log_dir.seal(&[checkpoint]).expect("seal");
+        seal::committed(&self.log_dir, &[checkpoint]).expect("seal");
     }
 
     pub fn run_retention(&mut self) {
         let positions = self.positions();
-        let start = self.log_dir.retention_start_offset(
+        let start = retention::start_offset(
+            &self.log_dir,
             GROUP,
             cleanup_plan::retention(&self.config),
             self.now_ms,
@@ -151,7 +157,7 @@ impl FakeReplica {
             self.delete_records(start);
         }
         let checkpoint = self.checkpoint();
-        self.log_dir.expire(&checkpoint).expect("expire");
+        retention::expire(&self.log_dir, &checkpoint).expect("expire");
     }
 
     /// Compacts until the cleaner would back off.
@@ -170,7 +176,12 @@ impl FakeReplica {
                 hash_key: [1, 2],
                 is_overdue: false,
             };
-            let mut seal_run = || log_dir.seal(&checkpoints).expect("seal").truncated > 0;
+            let mut seal_run = || {
+                seal::committed(log_dir, &checkpoints)
+                    .expect("seal")
+                    .truncated
+                    > 0
+            };
             params.is_overdue =
                 cleanup_plan::seal_tail_if_due(log_dir, GROUP, config, &params, &mut seal_run)
                     .expect("seal the tail");
@@ -201,9 +212,7 @@ impl FakeReplica {
     /// Returns the size that DescribeLogDirs reports.
     pub fn retained_bytes(&self) -> u64 {
         let log_start = self.positions().log_start;
-        self.log_dir
-            .group_bytes_from(GROUP, log_start)
-            .expect("size")
+        retention::group_bytes_from(&self.log_dir, GROUP, log_start).expect("size")
     }
 
     pub fn batches(&self) -> Vec<ReadBatch> {
@@ -215,7 +224,7 @@ impl FakeReplica {
         };
         let mut found = Vec::new();
         while range.from < range.upto {
-            let read = self.log_dir.read(GROUP, range).expect("read");
+            let read = read::records(&self.log_dir, GROUP, range).expect("read");
             assert!(!read.is_empty(), "a consumer cannot get past {range:?}");
             for batch in split(read).map(|batch| batch.expect("whole batches")) {
                 let header = batch.header();
@@ -275,7 +284,7 @@ impl FakeReplica {
         };
         log.stage(&write);
         self.log_dir.append(&[(GROUP, write)]).expect("append");
-        self.log_dir.sync().expect("sync");
+        self.log_dir.log.sync().expect("sync");
         log.note_commit(&HardState {
             term,
             vote: 1,
@@ -288,6 +297,7 @@ impl FakeReplica {
 
     fn log(&self) -> millrace_storage::GroupLog {
         self.log_dir
+            .groups
             .start_state(GROUP)
             .expect("the group exists")
             .log

@@ -8,6 +8,7 @@ use super::{is_full_test, seed};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use millrace_storage::Error;
+use millrace_storage::retention;
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Output};
@@ -46,7 +47,7 @@ fn script(harness: &Harness) -> Result<(), Error> {
             2 => {
                 harness.seal(&[(1, start(2))])?;
                 println!("\n!start 1 {}", start(2).0);
-                harness.log_dir.expire(&harness.checkpoint(1, start(2))?)?;
+                retention::expire(&harness.log_dir, &harness.checkpoint(1, start(2))?)?;
             }
             3 => {
                 println!("\n!deleting 3 0");
@@ -109,13 +110,13 @@ impl Acknowledged {
 
     fn check(&self, harness: &Harness) -> Result<(), Error> {
         assert!(
-            harness.log_dir.corrupt_groups().is_empty(),
+            harness.log_dir.groups.corrupt().is_empty(),
             "{:?}",
-            harness.log_dir.corrupt_groups()
+            harness.log_dir.groups.corrupt()
         );
         for (id, end) in &self.end {
             if *id == 3 && self.reported("deleting") {
-                if harness.log_dir.group(GroupId(3)).is_err() {
+                if harness.log_dir.groups.get(GroupId(3)).is_err() {
                     continue;
                 }
                 assert!(!self.reported("deleted"), "deleted group 3 reappeared");
@@ -137,7 +138,7 @@ impl Acknowledged {
 
     /// Checks that compaction was atomic: either the old run or the new one is present in full.
     fn check_halved(&self, offsets: &[i64], end: i64, harness: &Harness) -> Result<(), Error> {
-        let (_, cleaned_to) = harness.log_dir.sealed_runs(GroupId(2))?;
+        let (_, cleaned_to) = harness.log_dir.groups.sealed_runs(GroupId(2))?;
         assert!(
             cleaned_to > Offset(0) || !self.reported("halved"),
             "the uncompacted run reappeared"
@@ -227,7 +228,7 @@ fn check_crash(prepared: &Path, at: usize, torn: bool) -> Result<(), Error> {
     let mut acked = Acknowledged::parse(&output);
     let harness = Harness::open(dir.path(), &CrashInjector::default(), 3)?;
     acked.check(&harness)?;
-    if acked.reported("deleting") && harness.log_dir.group(GroupId(3)).is_ok() {
+    if acked.reported("deleting") && harness.log_dir.groups.get(GroupId(3)).is_ok() {
         harness.log_dir.delete(GroupId(3))?;
     }
     if acked.reported("deleting") {
@@ -235,7 +236,7 @@ fn check_crash(prepared: &Path, at: usize, torn: bool) -> Result<(), Error> {
     }
     // Leftovers of the crash must not block further work.
     for (id, end) in &mut acked.end {
-        if harness.log_dir.group(GroupId(*id)).is_ok() {
+        if harness.log_dir.groups.get(GroupId(*id)).is_ok() {
             let appended = harness.append(&[(*id, 100)])?;
             *end = appended[0].1.0 + RECORDS_PER_ENTRY;
         }
@@ -244,7 +245,7 @@ fn check_crash(prepared: &Path, at: usize, torn: bool) -> Result<(), Error> {
     for _ in 0..3 {
         harness.seal(&[(1, start), (2, Offset(0))])?;
     }
-    harness.log_dir.expire(&harness.checkpoint(1, start)?)?;
+    retention::expire(&harness.log_dir, &harness.checkpoint(1, start)?)?;
     acked.check(&harness)?;
     drop(harness);
     acked.check(&Harness::open(dir.path(), &CrashInjector::default(), 4)?)

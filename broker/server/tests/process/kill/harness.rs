@@ -8,11 +8,12 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
 use millrace_rocksdb::RocksColumnFamilies;
 use millrace_storage::Error;
+use millrace_storage::compact;
 use millrace_storage::disk::OsDisk;
 use millrace_storage::log::LogOptions;
 use millrace_storage::log_dir::{LogDir, LogDirOptions};
-use millrace_storage::read::ReadRange;
-use millrace_storage::seal::Checkpoint;
+use millrace_storage::read::{self, ReadRange};
+use millrace_storage::seal::{self, Checkpoint};
 use millrace_wire::batch::split;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};
@@ -78,7 +79,7 @@ impl Harness {
         let mut writes = Vec::new();
         let mut staged = Vec::new();
         for (id, value_bytes) in groups {
-            let mut log = self.log_dir.start_state(GroupId(*id))?.log;
+            let mut log = self.log_dir.groups.start_state(GroupId(*id))?.log;
             let base = log.log_end();
             let header = EntryHeader {
                 kind: EntryKind::Batches,
@@ -103,11 +104,12 @@ impl Harness {
             writes.push((GroupId(*id), write));
         }
         self.log_dir.append(&writes)?;
-        self.log_dir.sync()?;
+        self.log_dir.log.sync()?;
         self.log_dir.cache_entries(&writes);
         for (id, _, commit) in &staged {
             // A single voter commits its entries immediately. Update the hard state in memory.
             self.log_dir
+                .groups
                 .start_state(GroupId(*id))?
                 .log
                 .note_commit(&HardState {
@@ -121,7 +123,7 @@ impl Harness {
     }
 
     pub fn checkpoint(&self, id: u64, log_start: Offset) -> Result<Checkpoint, Error> {
-        let log = self.log_dir.start_state(GroupId(id))?.log;
+        let log = self.log_dir.groups.start_state(GroupId(id))?.log;
         let header = SnapshotHeader {
             next_offset: log.log_end(),
             log_start,
@@ -141,7 +143,7 @@ impl Harness {
             .iter()
             .map(|(id, start)| self.checkpoint(*id, *start))
             .collect();
-        let report = self.log_dir.seal(&checkpoints?)?;
+        let report = seal::committed(&self.log_dir, &checkpoints?)?;
         assert!(report.corrupt.is_empty(), "{:?}", report.corrupt);
         while self.log_dir.release_oldest_segment()? {}
         Ok(())
@@ -149,26 +151,26 @@ impl Harness {
 
     /// Compacts all sealed runs of a group, keeping every other entry.
     pub fn halve(&self, id: u64) -> Result<(), Error> {
-        let (runs, _) = self.log_dir.sealed_runs(GroupId(id))?;
+        let (runs, _) = self.log_dir.groups.sealed_runs(GroupId(id))?;
         let mut kept = Vec::new();
         for run in &runs {
-            self.log_dir.scan_run(GroupId(id), run, &mut |base, data| {
-                if is_kept(base) {
-                    kept.push((base, Bytes::copy_from_slice(data), base.0));
-                }
-                true
-            })?;
+            self.log_dir
+                .runs
+                .scan(GroupId(id), run, &mut |base, data| {
+                    if is_kept(base) {
+                        kept.push((base, Bytes::copy_from_slice(data), base.0));
+                    }
+                    true
+                })?;
         }
         let upto = runs.last().expect("something is sealed").next_offset;
-        let replaced = self
-            .log_dir
-            .replace_runs(GroupId(id), &runs, kept, upto, None)?;
+        let replaced = compact::replace_runs(&self.log_dir, GroupId(id), &runs, kept, upto, None)?;
         assert!(replaced, "the runs are not modified concurrently");
         Ok(())
     }
 
     pub fn log_end(&self, id: u64) -> Result<Offset, Error> {
-        Ok(self.log_dir.start_state(GroupId(id))?.log.log_end())
+        Ok(self.log_dir.groups.start_state(GroupId(id))?.log.log_end())
     }
 
     /// Returns the offsets of all records from `from` onward, and verifies each record's value.
@@ -182,7 +184,7 @@ impl Harness {
                 upto,
                 max_bytes: 3_000,
             };
-            let read = self.log_dir.read(GroupId(id), range)?;
+            let read = read::records(&self.log_dir, GroupId(id), range)?;
             if read.is_empty() {
                 // The caller checks whether records are missing.
                 break;

@@ -47,7 +47,7 @@ struct StoredReplicas<'a> {
 impl StoredReplicas<'_> {
     fn of(broker: &Broker) -> StoredReplicas<'_> {
         let mut groups: BTreeSet<GroupId> =
-            broker.running().log_dir.group_ids().into_iter().collect();
+            broker.running().log_dir.groups.ids().into_iter().collect();
         groups.remove(&GROUP);
         StoredReplicas { broker, groups }
     }
@@ -62,7 +62,7 @@ impl LocalReplicas for StoredReplicas<'_> {
         if let Some(running_peer) = self.broker.local_replicas.get(&group) {
             return *running_peer != peer;
         }
-        let Ok(start) = self.broker.running().log_dir.start_state(group) else {
+        let Ok(start) = self.broker.running().log_dir.groups.start_state(group) else {
             return false;
         };
         let members = start.log.conf_state();

@@ -5,6 +5,7 @@ mod model;
 use super::harness::group;
 use crate::column_families::{ColumnFamilies as _, ColumnFamily};
 use crate::keys;
+use crate::{export, import, read};
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use model::{DELAY_SECONDS, ErasureModel, FIRST_TIMESTAMP_MS};
@@ -168,7 +169,7 @@ fn age_grows_while_erasure_fails_or_does_not_run() {
         (model.unerased_seconds(), model.pending_seconds()),
         (None, 0)
     );
-    let status = model.host.harness.log_dir.erasure_status();
+    let status = model.host.harness.log_dir.erasure.status();
     assert!(!status.pending_age(3_600_000).is_zero());
 }
 
@@ -206,11 +207,8 @@ fn max_timestamp_ignores_records_below_the_log_start() {
         }
         model.advance_log_start(1, start);
         let log_dir = model.host.harness.log_dir.clone();
-        let largest = || {
-            log_dir
-                .max_timestamp(group(1), Offset(start), Offset(12))
-                .expect("read")
-        };
+        let largest =
+            || read::max_timestamp(&log_dir, group(1), Offset(start), Offset(12)).expect("read");
         let expected = (start < 12).then_some(FIRST_TIMESTAMP_MS - start);
         assert_eq!(largest(), expected, "in the log");
         model.host.harness.seal(&[1]).expect("seal");
@@ -225,17 +223,18 @@ fn replica_in_a_snapshot_transfer_is_reported() {
     let mut model = ErasureModel::new();
     model.append(1, 2, 10);
     let log_dir = &model.host.harness.log_dir;
-    let end = log_dir.group(group(1)).expect("a group").log.log_end();
-    let exported = log_dir.export(group(1), Offset(0), end, u64::MAX);
+    let end = log_dir.groups.get(group(1)).expect("a group").log.log_end();
+    let exported = export::entries(log_dir, group(1), Offset(0), end, u64::MAX);
     let batch = exported.expect("export").expect("the records exist");
-    log_dir.import_run(group(2), batch, None).expect("import");
+    import::import_run(log_dir, group(2), batch, None).expect("import");
     model.run_seconds(1);
     assert_eq!(
         model
             .host
             .harness
             .log_dir
-            .erasure_status()
+            .erasure
+            .status()
             .importing_replicas,
         1
     );

@@ -3,10 +3,12 @@
 
 use crate::Error;
 use crate::column_families::ColumnFamilies as _;
+use crate::compact;
 use crate::disk::Disk as _;
 use crate::erase::{Eraser, ErasureHost};
-use crate::read::ReadRange;
-use crate::seal::{Checkpoint, SealScope};
+use crate::log_dir::relocate;
+use crate::read::{self, ReadRange};
+use crate::seal::{self, Checkpoint, SealScope};
 use crate::tests::harness::{Harness, group, options};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
@@ -35,13 +37,13 @@ pub struct FakeHost {
 impl FakeHost {
     fn try_vacate(&self) -> Result<bool, Error> {
         let log_dir = &self.harness.log_dir;
-        let checkpoints = self.checkpoints(log_dir.groups_pinning_oldest_segment());
-        let sealed = log_dir.seal_throttled(&checkpoints, SealScope::OlderHalf, &mut |_| ())?;
+        let checkpoints = self.checkpoints(seal::groups_pinning_oldest_segment(log_dir));
+        let sealed = seal::throttled(log_dir, &checkpoints, SealScope::OlderHalf, &mut |_| ())?;
         let stuck = checkpoints
             .iter()
-            .filter(|checkpoint| log_dir.has_nothing_to_seal(checkpoint));
+            .filter(|checkpoint| log_dir.groups.has_nothing_to_seal(checkpoint));
         let stuck: Vec<GroupId> = stuck.map(|checkpoint| checkpoint.group).collect();
-        let relocated = log_dir.relocate_tails(&stuck, &mut |_| ())?;
+        let relocated = relocate::tails(log_dir, &stuck, &mut |_| ())?;
         while log_dir.release_oldest_segment()? {}
         Ok(sealed.truncated + relocated.groups > 0)
     }
@@ -49,7 +51,7 @@ impl FakeHost {
 
 impl ErasureHost for FakeHost {
     fn log_starts(&self) -> BTreeMap<GroupId, Offset> {
-        let ids = self.harness.log_dir.group_ids().into_iter();
+        let ids = self.harness.log_dir.groups.ids().into_iter();
         ids.filter(|id| !self.stopped.contains(id))
             .map(|id| (id, self.harness.checkpoint(id.0).log_start()))
             .collect()
@@ -58,7 +60,11 @@ impl ErasureHost for FakeHost {
     fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint> {
         let checkpoint = |id: GroupId| {
             if self.stopped.contains(&id) {
-                self.harness.log_dir.stored_checkpoint(id).expect("row")
+                self.harness
+                    .log_dir
+                    .groups
+                    .stored_checkpoint(id)
+                    .expect("row")
             } else {
                 self.harness.checkpoint(id.0)
             }
@@ -108,7 +114,7 @@ impl ErasureModel {
     }
 
     fn log(&self, id: u64) -> crate::GroupLog {
-        let start = self.host.harness.log_dir.start_state(group(id));
+        let start = self.host.harness.log_dir.groups.start_state(group(id));
         start.expect("the group exists").log
     }
 
@@ -116,7 +122,7 @@ impl ErasureModel {
         self.log(id).stage(&write);
         let log_dir = &self.host.harness.log_dir;
         log_dir.append(&[(group(id), write)]).expect("append");
-        log_dir.sync().expect("sync");
+        log_dir.log.sync().expect("sync");
     }
 
     /// Writes `entry` after the last committed one, in a new term.
@@ -229,9 +235,10 @@ impl ErasureModel {
     /// Compacts all records out of the newest run.
     pub fn compact(&mut self, id: u64) {
         let log_dir = self.host.harness.log_dir.clone();
-        let (runs, cleaned_to) = log_dir.sealed_runs(group(id)).expect("runs");
+        let (runs, cleaned_to) = log_dir.groups.sealed_runs(group(id)).expect("runs");
         if let Some(run) = runs.last() {
-            let replaced = log_dir.replace_runs(group(id), &[*run], Vec::new(), cleaned_to, None);
+            let replaced =
+                compact::replace_runs(&log_dir, group(id), &[*run], Vec::new(), cleaned_to, None);
             assert!(replaced.expect("replace"));
             self.remove(id, run.base_offset.0, run.next_offset.0);
         }
@@ -245,7 +252,7 @@ impl ErasureModel {
 
     pub fn crash(mut self, seed: u64) -> ErasureModel {
         self.host.harness = self.host.harness.crash(seed).expect("reopen");
-        assert!(self.host.harness.log_dir.corrupt_groups().is_empty());
+        assert!(self.host.harness.log_dir.groups.corrupt().is_empty());
         self.eraser = Eraser::new(&self.host.harness.log_dir, DELAY, self.now_ms);
         self
     }
@@ -260,7 +267,7 @@ impl ErasureModel {
     }
 
     pub fn pending_seconds(&self) -> u64 {
-        let status = self.host.harness.log_dir.erasure_status();
+        let status = self.host.harness.log_dir.erasure.status();
         status.pending_age(self.now_ms).as_secs()
     }
 
@@ -292,14 +299,14 @@ impl ErasureModel {
     pub fn check_kept(&self) {
         let harness = &self.host.harness;
         let mut found = BTreeMap::new();
-        for id in harness.log_dir.group_ids() {
+        for id in harness.log_dir.groups.ids() {
             let mut range = ReadRange {
                 from: harness.checkpoint(id.0).log_start(),
                 upto: harness.log_end(id.0),
                 max_bytes: 1 << 20,
             };
             loop {
-                let read = harness.log_dir.read(id, range).expect("read");
+                let read = read::records(&harness.log_dir, id, range).expect("read");
                 if read.is_empty() {
                     break;
                 }

@@ -9,6 +9,7 @@ use crate::recover::OfflineLogDirs;
 use millrace_common::ports::{GroupId, StateMachine as _};
 use millrace_metadata::{GROUP, MetadataImage, RewindMode};
 use millrace_process::clock;
+use millrace_storage::log_dir::rewrite;
 use raft::eraftpb::ConfState;
 use std::collections::BTreeSet;
 
@@ -35,8 +36,8 @@ pub fn restore(
     }
     let mut state_machine = backup.state_machine()?;
     let local = log_dirs.dirs.iter().flat_map(|(_, log_dir)| {
-        let corrupt = log_dir.corrupt_groups().into_keys();
-        log_dir.group_ids().into_iter().chain(corrupt)
+        let corrupt = log_dir.groups.corrupt().into_keys();
+        log_dir.groups.ids().into_iter().chain(corrupt)
     });
     let local: BTreeSet<GroupId> = local.filter(|group| *group != GROUP).collect();
     if mode == RewindMode::RecreateEmpty && !local.is_empty() {
@@ -66,7 +67,7 @@ pub fn restore(
         let deleted = first.delete(GROUP);
         deleted.map_err(|error| format!("{}: {error}", path.display()))?;
     }
-    let created = first.create_at(GROUP, last_entry, single_voter, snapshot);
+    let created = rewrite::create_at(first, GROUP, last_entry, single_voter, snapshot);
     created.map_err(|error| format!("{}: {error}", path.display()))?;
     Ok(format!(
         "Restored the metadata of cluster {} as of entry {} to {}: {} topics with {} partitions. \

@@ -13,6 +13,7 @@ use millrace_config::BrokerConfig;
 use millrace_metadata::GROUP;
 use millrace_process::clock;
 use millrace_server::recovery::{LOSS_PENDING_FILE, has_pending_loss};
+use millrace_storage::log_dir::rewrite;
 use millrace_storage::log_dir::{GroupRewrite, LogDir, ReplicaLabel};
 use millrace_wire::meta_properties::{MetaProperties, random_replica_id};
 use std::collections::BTreeSet;
@@ -107,17 +108,20 @@ fn rewind_single_node(log_dirs: &OfflineLogDirs) -> Result<(), String> {
         state_machine,
         discard_entries: true,
     };
-    first
-        .rewrite(&[rewrite])
-        .map_err(|error| failed(path, error))
+    rewrite::reconfigure(first, &[rewrite]).map_err(|error| failed(path, error))
 }
 
 /// Marks every partition replica. Even a sole voter may have gained peers in the discarded entries.
 fn mark_strays(path: &Path, log_dir: &LogDir) -> Result<(), String> {
-    let corrupt = log_dir.corrupt_groups().into_keys();
-    let groups = log_dir.group_ids().into_iter().chain(corrupt);
+    let corrupt = log_dir.groups.corrupt().into_keys();
+    let groups = log_dir.groups.ids().into_iter().chain(corrupt);
     let labels = groups.filter(|group| *group != GROUP).map(|group| {
-        let mut label = log_dir.label(group).as_deref().cloned().unwrap_or_default();
+        let mut label = log_dir
+            .groups
+            .label(group)
+            .as_deref()
+            .cloned()
+            .unwrap_or_default();
         label.peer |= ReplicaLabel::RETIRED_PEER;
         label.assigned_at = None;
         (group, label)
@@ -158,7 +162,7 @@ fn back_up_metadata(log_dirs: &OfflineLogDirs) -> Result<(), String> {
 
 fn replace_metadata_replica(log_dirs: &OfflineLogDirs) -> Result<(), String> {
     let (path, first) = log_dirs.first()?;
-    first.reset(GROUP).map_err(|error| failed(path, error))?;
+    rewrite::reset(first, GROUP).map_err(|error| failed(path, error))?;
     let mut meta = log_dirs.meta.clone();
     meta.metadata_replica = random_replica_id();
     meta.write(path).map_err(|error| error.to_string())?;

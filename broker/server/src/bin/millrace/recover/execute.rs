@@ -17,6 +17,7 @@ use millrace_metadata::{self as metadata, MetadataStateMachine, Rewind, RewindMo
 use millrace_partition::{Partition, TopicConfig};
 use millrace_process::clock;
 use millrace_server::recovery::{Recovery, RecoveryAction, RecoveryStage, RecoveryStep};
+use millrace_storage::log_dir::rewrite;
 use millrace_storage::log_dir::{GroupRewrite, GroupStartState};
 use raft::Storage as _;
 use raft::eraftpb::{ConfState, EntryType};
@@ -45,7 +46,7 @@ pub fn execute(
         }
     }
     for ((path, log_dir), rewrites) in log_dirs.dirs.iter().zip(rewrites) {
-        let rewritten = log_dir.rewrite(&rewrites);
+        let rewritten = rewrite::reconfigure(log_dir, &rewrites);
         rewritten.map_err(|error| format!("{}: {error}", path.display()))?;
     }
     for order in &recovery.steps {
@@ -57,7 +58,7 @@ pub fn execute(
         let result = match order.action {
             RecoveryAction::ForceSoleVoter { .. } => Ok(()),
             RecoveryAction::Delete => log_dir.delete(group),
-            RecoveryAction::Rejoin { .. } => log_dir.reset(group),
+            RecoveryAction::Rejoin { .. } => rewrite::reset(log_dir, group),
         };
         result.map_err(|error| format!("{}: {}: {error}", path.display(), order.name))?;
     }

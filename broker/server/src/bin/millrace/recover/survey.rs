@@ -122,8 +122,8 @@ impl OfflineLogDirs {
     pub fn find(&self, group: GroupId) -> Option<(usize, GroupStartState)> {
         let mut dirs = self.dirs.iter().enumerate();
         dirs.find_map(|(index, (_, log_dir))| {
-            let start =
-                (!self.ignored.contains(&(index, group))).then(|| log_dir.start_state(group));
+            let start = (!self.ignored.contains(&(index, group)))
+                .then(|| log_dir.groups.start_state(group));
             Some((index, start?.ok()?))
         })
     }
@@ -161,7 +161,7 @@ impl OfflineLogDirs {
             damaged: Vec::new(),
         };
         for (path, log_dir) in &self.dirs {
-            for (group, error) in log_dir.corrupt_groups() {
+            for (group, error) in log_dir.groups.corrupt() {
                 let path = path.display();
                 report
                     .damaged
@@ -198,7 +198,7 @@ impl OfflineLogDirs {
             {
                 // A stray is neither chosen nor deleted.
                 let group = GroupId(partition.group);
-                if let (Some(image), Some(label)) = (&image, self.dirs[index].1.label(group))
+                if let (Some(image), Some(label)) = (&image, self.dirs[index].1.groups.label(group))
                     && !evidence::is_assigned(image, report.broker, group, &label)
                 {
                     continue;

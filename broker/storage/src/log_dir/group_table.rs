@@ -1,0 +1,222 @@
+//! The in-memory index of a log directory's groups, and queries about a group by its ID.
+//!
+//! Nothing here reads or writes the disk. Callers change the table once the matching rows are
+//! durable.
+
+use super::{GroupStartState, GroupStorage, ReplicaLabel};
+use crate::error::Error;
+use crate::moving::{CopyProgress, IncomingCopy};
+use crate::rows::SealedRun;
+use crate::seal::Checkpoint;
+use millrace_common::ids::Offset;
+use millrace_common::ports::{GroupId, GroupWrite};
+use parking_lot::{Mutex, RwLock};
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+/// The groups that a log directory stores or is receiving.
+pub struct GroupTable {
+    online: RwLock<BTreeMap<GroupId, Arc<GroupStorage>>>,
+    /// Groups whose rows or entries are corrupt, with the error.
+    corrupt: Mutex<BTreeMap<GroupId, Error>>,
+    /// Groups being copied from other directories.
+    incoming: Mutex<BTreeMap<GroupId, IncomingCopy>>,
+    labels: RwLock<BTreeMap<GroupId, Arc<ReplicaLabel>>>,
+}
+
+impl GroupTable {
+    pub(super) fn new(
+        online: BTreeMap<GroupId, Arc<GroupStorage>>,
+        corrupt: BTreeMap<GroupId, Error>,
+        labels: BTreeMap<GroupId, Arc<ReplicaLabel>>,
+    ) -> Self {
+        GroupTable {
+            online: RwLock::new(online),
+            corrupt: Mutex::new(corrupt),
+            incoming: Mutex::default(),
+            labels: RwLock::new(labels),
+        }
+    }
+
+    pub(crate) fn extend(&self, groups: impl IntoIterator<Item = (GroupId, Arc<GroupStorage>)>) {
+        self.online.write().extend(groups);
+    }
+
+    pub(super) fn remove(&self, id: GroupId) -> Option<Arc<GroupStorage>> {
+        self.online.write().remove(&id)
+    }
+
+    pub(super) fn remove_all(&self, ids: &BTreeSet<GroupId>) {
+        self.online.write().retain(|id, _| !ids.contains(id));
+    }
+
+    pub(super) fn remove_corrupt(&self, id: GroupId) {
+        self.corrupt.lock().remove(&id);
+    }
+
+    pub(crate) fn insert_incoming(&self, id: GroupId, copy: IncomingCopy) {
+        self.incoming.lock().insert(id, copy);
+    }
+
+    pub(crate) fn remove_incoming(&self, id: GroupId) {
+        self.incoming.lock().remove(&id);
+    }
+
+    /// Returns true if the directory stores the group, even if the group is corrupt.
+    pub(crate) fn exists(&self, id: GroupId) -> bool {
+        self.online.read().contains_key(&id) || self.is_corrupt(id)
+    }
+
+    pub fn get(&self, id: GroupId) -> Result<Arc<GroupStorage>, Error> {
+        self.online
+            .read()
+            .get(&id)
+            .cloned()
+            .ok_or(Error::UnknownGroup(id))
+    }
+
+    pub fn ids(&self) -> Vec<GroupId> {
+        self.online.read().keys().copied().collect()
+    }
+
+    pub(crate) fn all(&self) -> Vec<Arc<GroupStorage>> {
+        self.online.read().values().cloned().collect()
+    }
+
+    /// Looks up the group of each write. A deleted group gives `None`.
+    pub(crate) fn of_writes(
+        &self,
+        batch: &[(GroupId, GroupWrite)],
+    ) -> Vec<Option<Arc<GroupStorage>>> {
+        let groups = self.online.read();
+        batch
+            .iter()
+            .map(|(id, _)| groups.get(id).cloned())
+            .collect()
+    }
+
+    /// Returns the groups that were found corrupt at startup and must stay offline, with the error.
+    pub fn corrupt(&self) -> BTreeMap<GroupId, Error> {
+        self.corrupt.lock().clone()
+    }
+
+    pub(crate) fn is_corrupt(&self, id: GroupId) -> bool {
+        self.corrupt.lock().contains_key(&id)
+    }
+
+    /// Returns true if the group exists here or is being copied in. A caller that holds a deleted
+    /// group with the same ID must not touch its data.
+    pub(crate) fn has_group_or_copy(&self, id: GroupId) -> bool {
+        // Check the incoming copies first. A completed move adds the group before it removes the
+        // copy, so this order cannot miss it.
+        let is_arriving = self.incoming.lock().contains_key(&id);
+        is_arriving || self.online.read().contains_key(&id)
+    }
+
+    /// Returns a group's label. Never waits for the disk.
+    pub fn label(&self, id: GroupId) -> Option<Arc<ReplicaLabel>> {
+        self.labels.read().get(&id).cloned()
+    }
+
+    /// Returns [`ReplicaLabel::origin`], which is zero for a group without a label.
+    pub fn origin(&self, id: GroupId) -> (u64, u64) {
+        self.label(id).unwrap_or_default().origin()
+    }
+
+    /// Updates the in-memory copy of a label whose row has changed.
+    pub(crate) fn cache_label(&self, id: GroupId, label: Option<Arc<ReplicaLabel>>) {
+        let mut labels = self.labels.write();
+        match label {
+            Some(label) => labels.insert(id, label),
+            None => labels.remove(&id),
+        };
+    }
+
+    pub(crate) fn with_incoming<T>(
+        &self,
+        id: GroupId,
+        access: impl FnOnce(&mut IncomingCopy) -> T,
+    ) -> Result<T, Error> {
+        let mut incoming = self.incoming.lock();
+        let arrival = incoming.get_mut(&id).ok_or(Error::UnknownGroup(id))?;
+        Ok(access(arrival))
+    }
+
+    /// Returns the progress of a group's incoming copy, or `None` if there is none.
+    pub fn copy_progress(&self, id: GroupId) -> Option<CopyProgress> {
+        let incoming = self.incoming.lock();
+        incoming.get(&id).map(|arrival| CopyProgress {
+            bytes: arrival.runs.iter().map(|run| run.bytes).sum(),
+            next_offset: arrival.runs.last().map_or(Offset(0), |run| run.next_offset),
+        })
+    }
+
+    pub(crate) fn incoming_groups(&self) -> Vec<Arc<GroupStorage>> {
+        let incoming = self.incoming.lock();
+        let groups = incoming
+            .values()
+            .filter_map(|arrival| arrival.group.clone());
+        groups.collect()
+    }
+
+    pub fn start_state(&self, id: GroupId) -> Result<GroupStartState, Error> {
+        let group = self.get(id)?;
+        let sealed = group.sealed.lock();
+        Ok(GroupStartState {
+            log: group.log.clone(),
+            applied: sealed.row.applied,
+            state_machine: sealed.row.state_machine.clone(),
+        })
+    }
+
+    /// Returns the checkpoint in a group's row. It stands in for a replica that is not running.
+    /// Before sealing records with it, the caller must fill in [`Checkpoint::aborted`].
+    pub fn stored_checkpoint(&self, id: GroupId) -> Option<Checkpoint> {
+        Some(self.get(id).ok()?.stored_checkpoint())
+    }
+
+    /// Returns a group's sealed runs, oldest first, and the offset up to which they are compacted.
+    pub fn sealed_runs(&self, group: GroupId) -> Result<(Vec<SealedRun>, Offset), Error> {
+        let group = self.get(group)?;
+        let sealed = group.sealed.lock();
+        Ok((sealed.runs.clone(), sealed.row.cleaned_to))
+    }
+
+    /// Returns the offset after the group's last sealed run.
+    pub fn sealed_end_offset(&self, id: GroupId) -> Result<Offset, Error> {
+        let group = self.get(id)?;
+        let sealed = group.sealed.lock();
+        Ok(sealed.sealed_end_offset())
+    }
+
+    /// Returns the approximate size of a group's unsealed records.
+    pub fn tail_bytes(&self, id: GroupId) -> Result<u64, Error> {
+        let spans = self.get(id)?.log.tail_spans();
+        Ok(spans.iter().map(|(_, bytes, _)| bytes).sum())
+    }
+
+    /// Returns true if `checkpoint` covers no entry that is still in the log.
+    pub fn has_nothing_to_seal(&self, checkpoint: &Checkpoint) -> bool {
+        let group = self.get(checkpoint.group);
+        group.is_ok_and(|group| group.log.first_index() > checkpoint.applied)
+    }
+
+    /// Returns true if an earlier relocation found an unreadable entry in this group. A replica
+    /// that has since been deleted or rebuilt has none.
+    pub fn has_unreadable_tail(&self, id: GroupId) -> bool {
+        let group = self.get(id);
+        group.is_ok_and(|group| group.sealed.lock().unreadable.is_some())
+    }
+
+    /// Returns true if the group has a run entirely below `log_start`.
+    pub fn has_expired_runs(&self, group: GroupId, log_start: Offset) -> bool {
+        self.get(group).is_ok_and(|group| {
+            group
+                .sealed
+                .lock()
+                .runs
+                .first()
+                .is_some_and(|run| run.next_offset <= log_start)
+        })
+    }
+}

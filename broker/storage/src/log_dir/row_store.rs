@@ -1,0 +1,135 @@
+//! Access to the metadata rows of a log directory. [`crate::rows`] defines their encoding.
+//!
+//! One lock orders the updates. Its holder changes the rows and then the matching state in memory,
+//! so the next holder finds the two in agreement.
+
+use super::DiskSpace;
+use crate::column_families::{self, ColumnFamilies, ColumnFamily, RowChange};
+use crate::erase::ErasureSignals;
+use crate::error::Error;
+use crate::keys;
+use bytes::Bytes;
+use millrace_common::ports::GroupId;
+use parking_lot::{Mutex, MutexGuard};
+use std::sync::Arc;
+
+/// The column family of metadata rows.
+pub(crate) struct RowStore {
+    column_families: Arc<dyn ColumnFamilies>,
+    /// The previous values of a failed update, until they are restored.
+    pending_rollback: Mutex<Vec<RowChange>>,
+    space: Arc<DiskSpace>,
+    erasure: Arc<ErasureSignals>,
+}
+
+/// The lock on a [`RowStore`].
+pub(crate) struct RowsGuard<'a> {
+    store: &'a RowStore,
+    pending_rollback: MutexGuard<'a, Vec<RowChange>>,
+}
+
+impl RowStore {
+    pub(super) fn new(
+        column_families: Arc<dyn ColumnFamilies>,
+        space: Arc<DiskSpace>,
+        erasure: Arc<ErasureSignals>,
+    ) -> Self {
+        RowStore {
+            column_families,
+            pending_rollback: Mutex::default(),
+            space,
+            erasure,
+        }
+    }
+
+    pub(crate) fn get(&self, key: &[u8]) -> Result<Option<Bytes>, column_families::Error> {
+        self.column_families.get(ColumnFamily::Rows, key)
+    }
+
+    /// Visits the rows with `from <= key < to`, until `visit` returns false.
+    pub(crate) fn scan(
+        &self,
+        from: &[u8],
+        to: &[u8],
+        visit: &mut dyn FnMut(&[u8], &[u8]) -> bool,
+    ) -> Result<(), column_families::Error> {
+        self.column_families
+            .scan(ColumnFamily::Rows, from, to, 0, visit)
+    }
+
+    /// Changes rows without the flush and the rollback of [`RowsGuard::commit`].
+    pub(crate) fn put(&self, changes: &[RowChange]) -> Result<(), column_families::Error> {
+        self.column_families.put(changes)
+    }
+
+    pub(crate) fn flush(&self) -> Result<(), column_families::Error> {
+        self.column_families.flush()
+    }
+
+    /// Locks the metadata rows and completes any pending rollback. Hold the guard while changing
+    /// rows or inspecting the data that they refer to.
+    pub(crate) fn lock(&self) -> Result<RowsGuard<'_>, Error> {
+        let mut pending_rollback = self.pending_rollback.lock();
+        self.space.ensure_for_rows();
+        self.roll_back(&mut pending_rollback)?;
+        Ok(RowsGuard {
+            store: self,
+            pending_rollback,
+        })
+    }
+
+    fn roll_back(&self, pending_rollback: &mut Vec<RowChange>) -> Result<(), Error> {
+        if !pending_rollback.is_empty() {
+            self.put(pending_rollback)?;
+            pending_rollback.clear();
+        }
+        Ok(())
+    }
+
+    /// Returns the changes that delete all rows in a key range.
+    pub(crate) fn removals(&self, (from, to): (Vec<u8>, Vec<u8>)) -> Result<Vec<RowChange>, Error> {
+        let mut changes = Vec::new();
+        self.scan(&from, &to, &mut |key, _| {
+            changes.push((key.to_vec(), None));
+            true
+        })?;
+        Ok(changes)
+    }
+
+    pub(crate) fn run_removals(&self, id: GroupId) -> Result<Vec<RowChange>, Error> {
+        let mut changes = self.removals(keys::runs_of(id))?;
+        changes.extend(self.removals(keys::aborted_of(id))?);
+        Ok(changes)
+    }
+
+    pub(crate) fn first_group_in(&self, from: &[u8], to: &[u8]) -> Result<Option<GroupId>, Error> {
+        let mut first = None;
+        self.scan(from, to, &mut |key, _| {
+            first = keys::parse_group(key);
+            first.is_none()
+        })?;
+        Ok(first)
+    }
+}
+
+impl RowsGuard<'_> {
+    /// Writes and flushes `changes` atomically. If the flush fails, rolls them back. Otherwise a
+    /// later flush could make them durable after their records had been swept as orphans.
+    pub(crate) fn commit(&mut self, changes: &[RowChange]) -> Result<(), Error> {
+        let before = changes.iter().filter_map(|(key, _)| {
+            // A row that cannot be read cannot be restored.
+            let value = self.store.get(key).ok()?;
+            Some((key.clone(), value.map(Vec::from)))
+        });
+        let before: Vec<RowChange> = before.collect();
+        self.store.put(changes)?;
+        let flushed = self.store.flush();
+        self.store.erasure.note_row_changes(changes);
+        flushed.map_err(|error| {
+            *self.pending_rollback = before;
+            // If this fails, the next caller of `lock` retries the rollback.
+            let _ = self.store.roll_back(&mut self.pending_rollback);
+            error.into()
+        })
+    }
+}

@@ -1,0 +1,311 @@
+//! The records of sealed runs: their placement in column families, their ingestion and removal, and
+//! the removal of orphans, which are records that no run row refers to.
+//!
+//! A small run can be stored in any packed column family, and any run in its group's record column
+//! family, so corruption in one leaves an alternative. A packed column family in which corruption
+//! was found is quarantined and gets no new runs. It is reset once retention, deletion and log
+//! compaction have removed its last run.
+
+use super::LogDirOptions;
+use crate::column_families::{ColumnFamilies, ColumnFamily, PACKED_FAMILIES};
+use crate::error::Error;
+use crate::keys;
+use crate::rows::SealedRun;
+use crate::stats::Counters;
+use bytes::Bytes;
+use millrace_common::ids::Offset;
+use millrace_common::ports::GroupId;
+use parking_lot::{RwLock, RwLockReadGuard};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+/// An entry's key and record batches.
+pub(crate) type Row = (Vec<u8>, Bytes);
+
+/// The records of small runs that will share files.
+pub(crate) type PackedRows = BTreeMap<ColumnFamily, Vec<Row>>;
+
+/// The column families that hold records.
+pub struct RunStore {
+    column_families: Arc<dyn ColumnFamilies>,
+    /// Write-locked while a column family is reset.
+    placement_lock: RwLock<()>,
+    packed_below_bytes: u64,
+    counters: Arc<Counters>,
+}
+
+impl RunStore {
+    pub(super) fn new(
+        column_families: Arc<dyn ColumnFamilies>,
+        options: &LogDirOptions,
+        counters: Arc<Counters>,
+    ) -> Self {
+        RunStore {
+            column_families,
+            placement_lock: RwLock::new(()),
+            packed_below_bytes: options.packed_below_bytes,
+            counters,
+        }
+    }
+
+    /// Keeps column families from being reset. Hold it from placing a run until its row is written.
+    pub(crate) fn lock_placement(&self) -> RwLockReadGuard<'_, ()> {
+        self.placement_lock.read()
+    }
+
+    /// Chooses where to store a run of `bytes` bytes. Returns the number of a packed column family,
+    /// or `None` for a dedicated file.
+    pub(crate) fn choose_placement(
+        &self,
+        id: GroupId,
+        bytes: u64,
+        excluded: &[ColumnFamily],
+    ) -> Result<Option<u8>, Error> {
+        let usable = |family: &ColumnFamily| !excluded.contains(family);
+        let dedicated = usable(&keys::record_family(id)).then_some(None);
+        let packed = |accepts_runs: bool| {
+            keys::packed_families(id).map(Some).find(|n| {
+                let family = n.map_or(ColumnFamily::Rows, ColumnFamily::Packed);
+                usable(&family) && self.column_families.accepts_runs(family) == accepts_runs
+            })
+        };
+        let choose_placement = match bytes < self.packed_below_bytes {
+            true => packed(true).or(dedicated),
+            false => dedicated.or_else(|| packed(true)),
+        };
+        choose_placement
+            .or_else(|| packed(false))
+            .ok_or_else(|| Error::Group {
+                group: id,
+                reason: "every column family that could hold its runs is corrupt".to_owned(),
+            })
+    }
+
+    /// Ingests `rows` as one file. Calls `throttle` with the size of each row before writing it.
+    pub(crate) fn ingest(
+        &self,
+        family: ColumnFamily,
+        rows: impl IntoIterator<Item = Row>,
+        throttle: &mut dyn FnMut(u64),
+    ) -> Result<(), Error> {
+        let rows = rows.into_iter();
+        let mut rows = rows.inspect(|(_, data)| throttle(data.len() as u64));
+        let bytes = self.column_families.ingest(family, &mut rows)?;
+        self.counters.ingested(bytes);
+        Ok(())
+    }
+
+    /// Ingests one file per column family.
+    pub(crate) fn ingest_packed(
+        &self,
+        packed: PackedRows,
+        throttle: &mut dyn FnMut(u64),
+    ) -> Result<(), Error> {
+        for (family, mut rows) in packed {
+            rows.sort_by(|a, b| a.0.cmp(&b.0));
+            self.ingest(family, rows, throttle)?;
+        }
+        Ok(())
+    }
+
+    /// Visits the entries of one run in order, until `visit` returns false.
+    pub fn scan(
+        &self,
+        group: GroupId,
+        run: &SealedRun,
+        visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
+    ) -> Result<(), Error> {
+        self.scan_from(group, run, run.base_offset, 1 << 20, visit)
+    }
+
+    /// Like [`RunStore::scan`], but starts with the last entry that begins at or before `from`.
+    pub(crate) fn scan_from(
+        &self,
+        id: GroupId,
+        run: &SealedRun,
+        from: Offset,
+        readahead_bytes: usize,
+        visit: &mut dyn FnMut(Offset, &[u8]) -> bool,
+    ) -> Result<(), Error> {
+        let (families, family) = (&self.column_families, keys::column_family(id, run));
+        let (mut start, end) = keys::record_range(id, run);
+        if from > run.base_offset {
+            let at = keys::record(id, run.generation, from);
+            let entry = families.last_at_or_before(family, &start, &at)?;
+            start = entry.map_or(at, |(key, _)| key);
+        }
+        families.scan(family, &start, &end, readahead_bytes, &mut |key, value| {
+            keys::parse_record(key).is_none_or(|(_, _, base)| visit(base, value))
+        })?;
+        Ok(())
+    }
+
+    /// Drops all records of a group.
+    pub(crate) fn drop_all(&self, id: GroupId) -> Result<(), Error> {
+        let from = keys::record(id, 0, Offset(0));
+        let to = keys::record(GroupId(id.0 + 1), 0, Offset(0));
+        for family in keys::column_families(id) {
+            self.column_families.drop_range(family, &from, &to)?;
+        }
+        Ok(())
+    }
+
+    /// Drops the records of a deleted group, and then its deletion marker.
+    pub(crate) fn finish_deletion(&self, id: GroupId) -> Result<(), Error> {
+        self.drop_all(id)?;
+        Ok(self.column_families.put(&[(keys::deleting(id), None)])?)
+    }
+
+    /// Drops the records of a run whose row was deleted.
+    pub(crate) fn drop_run(&self, id: GroupId, run: &SealedRun) -> Result<(), Error> {
+        let (family, (from, to)) = (keys::column_family(id, run), keys::record_range(id, run));
+        Ok(self.column_families.drop_range(family, &from, &to)?)
+    }
+
+    /// Drops the files of runs whose rows were deleted, and all older files.
+    pub(crate) fn drop_runs(&self, id: GroupId, removed: &[SealedRun]) -> Result<(), Error> {
+        let mut ends: BTreeMap<(ColumnFamily, u32), Offset> = BTreeMap::new();
+        for run in removed {
+            let end = ends
+                .entry((keys::column_family(id, run), run.generation))
+                .or_insert(run.next_offset);
+            *end = run.next_offset.max(*end);
+        }
+        for ((family, generation), end) in ends {
+            // Start at the beginning of the generation, because a crash may have left older files
+            // without rows.
+            let from = keys::record(id, generation, Offset(0));
+            let to = keys::record(id, generation, end);
+            self.column_families.drop_range(family, &from, &to)?;
+        }
+        Ok(())
+    }
+
+    /// Drops a group's records that are not covered by `runs`. A crash leaves such records between
+    /// ingesting a file and writing its row, or between deleting a row and dropping its files. Only
+    /// one caller at a time seals or compacts a group, so no ingestion is in progress.
+    ///
+    /// Returns the column families that could not be checked because of corruption. No records of
+    /// this group may be added to them.
+    pub(crate) fn drop_orphans(
+        &self,
+        id: GroupId,
+        runs: &[SealedRun],
+    ) -> Result<Vec<ColumnFamily>, Error> {
+        let mut excluded = Vec::new();
+        for family in keys::column_families(id) {
+            match self.drop_orphans_in(family, id, runs) {
+                Ok(()) => {}
+                Err(error) if error.is_corruption() => {
+                    tracing::warn!(
+                        group = %id,
+                        ?family,
+                        %error,
+                        "corruption near the group's records; storing its new runs in another \
+                         column family"
+                    );
+                    excluded.push(family);
+                }
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(excluded)
+    }
+
+    pub(crate) fn drop_orphans_in(
+        &self,
+        family: ColumnFamily,
+        id: GroupId,
+        runs: &[SealedRun],
+    ) -> Result<(), Error> {
+        let end = keys::record(GroupId(id.0 + 1), 0, Offset(0));
+        let is_in_family = |run: &&SealedRun| keys::column_family(id, run) == family;
+        let mut referenced: Vec<&SealedRun> = runs.iter().filter(is_in_family).collect();
+        referenced.sort_by_key(|run| (run.generation, run.base_offset));
+        let referenced = referenced
+            .into_iter()
+            .map(|run| keys::record_range(id, run));
+        let mut from = keys::record(id, 0, Offset(0));
+        for (base, next) in referenced.chain([(end.clone(), end)]) {
+            if from < base && self.has_rows(family, &from, &base)? {
+                tracing::info!(
+                    group = %id,
+                    ?family,
+                    "removing orphaned sealed records left by a crash"
+                );
+                // Flush first, so that a crash cannot restore rolled-back rows that refer to these
+                // records.
+                self.column_families.flush()?;
+                self.column_families.drop_range(family, &from, &base)?;
+            }
+            from = next;
+        }
+        Ok(())
+    }
+
+    pub(crate) fn drop_deleted_groups(
+        &self,
+        family: ColumnFamily,
+        from: &[u8],
+        to: &[u8],
+    ) -> Result<(), Error> {
+        if self.has_rows(family, from, to)? {
+            tracing::info!(?family, "removing sealed records of deleted replicas");
+            // Flush first, so that a crash cannot restore rows that refer to these records.
+            self.column_families.flush()?;
+            self.column_families.drop_range(family, from, to)?;
+        }
+        Ok(())
+    }
+
+    fn has_rows(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Result<bool, Error> {
+        let mut found = false;
+        self.column_families
+            .scan(family, from, to, 0, &mut |_, _| {
+                found = true;
+                false
+            })?;
+        Ok(found)
+    }
+
+    /// Resets each quarantined packed column family that no longer holds any run.
+    pub fn reset_quarantined_families(&self) -> Result<(), Error> {
+        for n in 0..PACKED_FAMILIES {
+            let family = ColumnFamily::Packed(n);
+            if self.column_families.accepts_runs(family) {
+                continue;
+            }
+            let _placement = self.placement_lock.write();
+            // Flush first, so that a crash cannot restore rows that refer to the removed data.
+            self.column_families.flush()?;
+            if !self.is_referenced(n)? {
+                self.column_families.reset(family)?;
+                tracing::info!(
+                    ?family,
+                    "reset a corrupt column family that no longer holds any run"
+                );
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns true if any run is stored in a packed column family. Scans the rows, because the
+    /// runs of corrupt groups are not in memory.
+    fn is_referenced(&self, packed: u8) -> Result<bool, Error> {
+        let (from, to) = keys::runs();
+        let mut referenced = false;
+        self.column_families
+            .scan(ColumnFamily::Rows, &from, &to, 0, &mut |_, row| {
+                // Assume that an undecodable row refers to this column family.
+                referenced =
+                    SealedRun::decode(row).map_or(true, |run| run.packed_family == Some(packed));
+                !referenced
+            })?;
+        Ok(referenced)
+    }
+
+    /// Returns the total size of the column family files.
+    pub fn disk_bytes(&self) -> Result<u64, Error> {
+        Ok(self.column_families.disk_bytes()?)
+    }
+}
