@@ -1,34 +1,26 @@
 //! `kafka-broker-api-versions`: lists the API versions each broker supports, and the version these
 //! tools would use.
 
-use crate::args::{ToolSpec, value};
+use crate::connect::Connection;
 use crate::failure::{Failure, describe_error};
-use crate::{Output, connect};
+use crate::{Output, args};
+use clap::Parser;
 use millrace_client::Versions;
 use millrace_client::wire::ApiKey;
 use std::fmt::Write as _;
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "List the protocol APIs and versions that each broker supports.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-    ],
-};
+/// List the protocol APIs and versions that each broker supports.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-broker-api-versions")]
+struct ApiVersionsArgs {
+    #[command(flatten)]
+    connection: Connection,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    args.require(&["bootstrap-server"])?;
-    let properties = connect::properties_file(&args, "command-config")?;
-    let client = connect::client(args.value("bootstrap-server")?, &properties, "admin")?;
+    let args: ApiVersionsArgs = args::parse(args)?;
+    let properties = args.connection.properties()?;
+    let client = args.connection.client(&properties, "admin")?;
     let cluster = client.describe_cluster(false).await?;
     let metadata = client
         .retry("metadata", || async {

@@ -1,83 +1,66 @@
 //! `kafka-client-metrics`: manages the subscriptions that select which clients push which metrics
 //! (KIP-714).
 
-use crate::args::{Args, ToolSpec, flag, value};
 use crate::configs::parse_pairs;
+use crate::connect::Connection;
 use crate::failure::{CommandError, Failure, describe_error, message};
-use crate::{Output, connect};
+use crate::{Output, args};
+use clap::{ArgGroup, Parser};
 use millrace_client::Client;
 use millrace_client::admin::{
     AlterConfig, ConfigEntry, ConfigResource, ConfigSource, ResourceType,
 };
 use millrace_client::uuid;
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Manage the subscriptions that tell clients which metrics to push (KIP-714).",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        flag("alter", "Create a subscription or change an existing one."),
-        flag("delete", "Remove the subscription given by --name."),
-        flag(
-            "describe",
-            "Show the settings of the subscription given by --name, or of every subscription.",
-        ),
-        flag("list", "Print the names of all subscriptions."),
-        value("name", "name", "The subscription to act on."),
-        flag(
-            "generate-name",
-            "With --alter: pick a random name for the new subscription.",
-        ),
-        value(
-            "interval",
-            "ms",
-            "How often clients push their metrics. An empty value restores the default.",
-        ),
-        value(
-            "match",
-            "key=regex,...",
-            "Limit the subscription to clients that match every pattern. Keys: client_id, \
-             client_instance_id, client_software_name, client_software_version, \
-             client_source_address, client_source_port.",
-        ),
-        value(
-            "metrics",
-            "prefix,...",
-            "Collect the metrics whose names start with one of these prefixes.",
-        ),
-    ],
-};
-
-/// Maps each option to the config it sets.
-const OPTION_CONFIGS: [(&str, &str); 3] = [
-    ("interval", "interval.ms"),
-    ("match", "match"),
-    ("metrics", "metrics"),
-];
+/// Manage the subscriptions that tell clients which metrics to push (KIP-714).
+#[derive(Debug, Parser)]
+#[command(name = "kafka-client-metrics")]
+#[command(group = ArgGroup::new("action").required(true))]
+#[command(group = ArgGroup::new("settings").multiple(true))]
+struct ClientMetricsArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// Create a subscription or change an existing one.
+    #[arg(long, group = "action", requires_all = ["subscription", "settings"])]
+    alter: bool,
+    /// Remove the subscription given by --name.
+    #[arg(long)]
+    #[arg(group = "action", requires = "name", conflicts_with = "generate_name")]
+    delete: bool,
+    /// Show the settings of the subscription given by --name, or of every subscription.
+    #[arg(long, group = "action")]
+    describe: bool,
+    /// Print the names of all subscriptions.
+    #[arg(long, group = "action", conflicts_with = "name")]
+    list: bool,
+    /// The subscription to act on.
+    #[arg(long, value_name = "name", group = "subscription")]
+    name: Option<String>,
+    /// With --alter: pick a random name for the new subscription.
+    #[arg(long, group = "subscription")]
+    generate_name: bool,
+    /// How often clients push their metrics. An empty value restores the default.
+    #[arg(long, value_name = "ms", group = "settings")]
+    interval: Option<String>,
+    /// Limit the subscription to clients that match every pattern. Keys: client_id,
+    /// client_instance_id, client_software_name, client_software_version, client_source_address,
+    /// client_source_port.
+    #[arg(long = "match", value_name = "key=regex,...", group = "settings")]
+    patterns: Option<String>,
+    /// Collect the metrics whose names start with one of these prefixes.
+    #[arg(long, value_name = "prefix,...", group = "settings")]
+    metrics: Option<String>,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    validate(&args)?;
-    let properties = connect::properties_file(&args, "command-config")?;
-    let client = connect::client(
-        args.value("bootstrap-server")?,
-        &properties,
-        "adminclient-1",
-    )?;
-    let result = if args.has("alter") {
+    let args: ClientMetricsArgs = args::parse(args)?;
+    let client = args.connection.admin_client()?;
+    let result = if args.alter {
         alter(&client, &args, out).await
-    } else if args.has("delete") {
-        delete(&client, args.value("name")?.unwrap_or_default(), out).await
-    } else if args.has("describe") {
-        describe_subscriptions(&client, args.value("name")?, out).await
+    } else if args.delete {
+        delete(&client, args.name.as_deref().unwrap_or_default(), out).await
+    } else if args.describe {
+        describe_subscriptions(&client, args.name.as_deref(), out).await
     } else {
         list(&client, out).await
     };
@@ -90,35 +73,6 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     })
 }
 
-fn validate(args: &Args) -> Result<(), Failure> {
-    let actions = ["alter", "delete", "describe", "list"];
-    if actions.iter().filter(|action| args.has(action)).count() != 1 {
-        return Err(args.usage("expected exactly one of --alter, --delete, --describe or --list"));
-    }
-    if !args.has("bootstrap-server") {
-        return Err(Failure::on_stderr(
-            "missing required option --bootstrap-server",
-        ));
-    }
-    if args.has("alter") && args.has("name") == args.has("generate-name") {
-        return Err(Failure::on_stderr(
-            "--alter needs either --name or --generate-name, but not both",
-        ));
-    }
-    let settings = OPTION_CONFIGS.map(|(option, _)| option);
-    if args.has("alter") && !settings.iter().any(|option| args.has(option)) {
-        return Err(Failure::on_stderr(
-            "--alter has nothing to change: add --interval, --match or --metrics",
-        ));
-    }
-    if args.has("delete") && !args.has("name") {
-        return Err(Failure::on_stderr(
-            "--delete needs the --name of a subscription",
-        ));
-    }
-    args.forbid("list", &["name"])
-}
-
 fn resource(name: &str) -> ConfigResource {
     ConfigResource {
         kind: ResourceType::ClientMetrics,
@@ -126,17 +80,25 @@ fn resource(name: &str) -> ConfigResource {
     }
 }
 
-async fn alter(client: &Client, args: &Args, out: &mut Output) -> Result<(), CommandError> {
-    let name = match args.value("name")? {
+async fn alter(
+    client: &Client,
+    args: &ClientMetricsArgs,
+    out: &mut Output,
+) -> Result<(), CommandError> {
+    let name = match args.name.as_deref() {
         Some(name) => name.to_owned(),
         None => uuid::to_text(uuid::random()),
     };
     let mut changes = Vec::new();
-    for (option, setting) in OPTION_CONFIGS {
-        match args.value(option)? {
+    for (setting, value) in [
+        ("interval.ms", &args.interval),
+        ("match", &args.patterns),
+        ("metrics", &args.metrics),
+    ] {
+        match value.as_deref() {
             Some("") => changes.push(AlterConfig::Delete(setting.to_owned())),
             Some(value) => {
-                if option == "match" {
+                if setting == "match" {
                     parse_pairs(value).map_err(Failure::on_stderr)?;
                 }
                 changes.push(AlterConfig::Set(setting.to_owned(), value.to_owned()));
@@ -210,11 +172,11 @@ async fn list(client: &Client, out: &mut Output) -> Result<(), CommandError> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::{parse_line, summary};
 
     fn validate_line(line: &str) -> Result<(), String> {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let result = SPEC.parse(&args).and_then(|args| validate(&args));
-        result.map_err(|f| f.stderr.lines().next().unwrap_or_default().to_owned())
+        let args: ClientMetricsArgs = parse_line(line).map_err(summary)?;
+        args.connection.admin_client().map(drop).map_err(summary)
     }
 
     #[test]
@@ -223,16 +185,18 @@ mod tests {
             |line: &str, expected: &str| assert_eq!(validate_line(line), Err(expected.to_owned()));
         assert_rejected(
             "--bootstrap-server h:1",
-            "expected exactly one of --alter, --delete, --describe or --list",
+            "the following required arguments were not provided: \
+             <--alter|--delete|--describe|--list>",
         );
         assert_rejected("--list", "missing required option --bootstrap-server");
         assert_rejected(
-            "--bootstrap-server h:1 --alter",
-            "--alter needs either --name or --generate-name, but not both",
+            "--bootstrap-server h:1 --alter --interval 1",
+            "the following required arguments were not provided: <--name \
+             <name>|--generate-name>",
         );
         assert_rejected(
             "--bootstrap-server h:1 --delete",
-            "--delete needs the --name of a subscription",
+            "the following required arguments were not provided: --name <name>",
         );
         assert_eq!(
             validate_line("--bootstrap-server h:1 --alter --name a --interval 100"),

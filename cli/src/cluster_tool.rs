@@ -1,81 +1,58 @@
 //! `kafka-cluster`: shows the cluster ID, lists broker endpoints and unregisters brokers.
 
-use crate::args::{ToolSpec, flag, value};
+use crate::connect::{self, BootstrapController, Connection};
 use crate::failure::{Failure, describe_error};
-use crate::{Output, connect};
+use crate::{Output, args};
+use clap::{Parser, Subcommand};
 use millrace_client::admin::DescribedBroker;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error};
+use std::path::PathBuf;
 
-const USAGE: &str = "usage: kafka-cluster [-h] {cluster-id,unregister,list-endpoints} \
-     ...\n\nInspect a cluster and manage its broker registrations.\n\nCommands:\n  \
-     cluster-id       Print the cluster ID.\n  unregister       Remove a broker from the cluster \
-     metadata.\n  list-endpoints   Print each broker's address, rack and state.\n\nRun a command \
-     with --help to see its options.";
+/// Inspect a cluster and manage its broker registrations.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-cluster", infer_long_args = true)]
+#[command(mut_arg("bootstrap_server", |arg| arg.short('b')))]
+#[command(mut_arg("bootstrap_controller", |arg| arg.short('C')))]
+#[command(mut_arg("command_config", |arg| arg.short('c')))]
+struct ClusterArgs {
+    #[command(flatten)]
+    connection: Connection<BootstrapController>,
+    /// Deprecated alias of --command-config.
+    #[arg(long, value_name = "file", global = true)]
+    config: Option<PathBuf>,
+    #[command(subcommand)]
+    command: ClusterCommand,
+}
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Inspect a cluster and manage its broker registrations.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas.",
-        ),
-        value(
-            "bootstrap-controller",
-            "host:port,...",
-            connect::BOOTSTRAP_CONTROLLER_HELP,
-        ),
-        value("config", "file", "Deprecated alias of --command-config."),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        value("id", "id", "With unregister: the broker to remove."),
-        flag(
-            "include-fenced-brokers",
-            "With list-endpoints: also show brokers that are fenced.",
-        ),
-    ],
-};
+#[derive(Debug, Subcommand)]
+enum ClusterCommand {
+    /// Print the cluster ID.
+    ClusterId,
+    /// Remove a broker from the cluster metadata.
+    Unregister {
+        /// The broker to remove.
+        #[arg(long, value_name = "id", short)]
+        id: i32,
+    },
+    /// Print each broker's address, rack and state.
+    ListEndpoints {
+        /// Also show brokers that are fenced.
+        #[arg(long)]
+        include_fenced_brokers: bool,
+    },
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let Some((command, rest)) = args.split_first() else {
-        return Err(Failure::on_stderr(format!(
-            "{}\nkafka-cluster: missing command",
-            usage_line()
-        )));
-    };
-    if matches!(command.as_str(), "-h" | "--help") {
-        return Err(Failure {
-            exit_code: 0,
-            ..Failure::on_stdout(USAGE)
-        });
-    }
-    if !matches!(
-        command.as_str(),
-        "cluster-id" | "unregister" | "list-endpoints"
-    ) {
-        return Err(Failure::on_stderr(format!(
-            "{}\nkafka-cluster: unknown command '{command}'; expected cluster-id, unregister or \
-             list-endpoints",
-            usage_line()
-        )));
-    }
-    let args = SPEC.parse(rest)?;
-    let bootstrap = connect::bootstrap(&args)?;
-    if bootstrap.is_none() {
-        return Err(Failure::on_stderr(format!(
-            "kafka-cluster {command}: missing required option --bootstrap-server (or \
-             --bootstrap-controller)"
-        )));
-    }
-    let mut properties = connect::properties_file(&args, "config")?;
-    properties.extend(connect::properties_file(&args, "command-config")?);
-    let client = connect::client(bootstrap, &properties, "adminclient-1")?;
-    match command.as_str() {
-        "cluster-id" => {
+    let args: ClusterArgs = args::parse(args)?;
+    let properties = args
+        .connection
+        .properties_with_alias("config", args.config.as_deref())?;
+    let client = args
+        .connection
+        .client(&properties, connect::ADMIN_CLIENT_ID)?;
+    match args.command {
+        ClusterCommand::ClusterId => {
             let cluster = client.describe_cluster(false).await?;
             match cluster.cluster_id.is_empty() {
                 false => writeln!(out, "Cluster ID: {}", cluster.cluster_id)?,
@@ -83,24 +60,15 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             }
             Ok(())
         }
-        "unregister" => {
-            let id = args.number("id")?;
-            let id = id.ok_or_else(|| {
-                Failure::on_stderr("kafka-cluster unregister: missing required option --id")
-            })?;
-            unregister(&client, id, out).await
-        }
-        _ => {
-            let with_fenced = args.has("include-fenced-brokers");
-            let cluster = client.describe_cluster(with_fenced).await?;
+        ClusterCommand::Unregister { id } => unregister(&client, id, out).await,
+        ClusterCommand::ListEndpoints {
+            include_fenced_brokers,
+        } => {
+            let cluster = client.describe_cluster(include_fenced_brokers).await?;
             write!(out, "{}", format_endpoints(&cluster.brokers))?;
             Ok(())
         }
     }
-}
-
-fn usage_line() -> &'static str {
-    USAGE.lines().next().unwrap_or_default()
 }
 
 async fn unregister(client: &Client, id: i32, out: &mut Output) -> Result<(), Failure> {

@@ -1,46 +1,32 @@
 //! `kafka-delete-records`: advances the log start offsets of the partitions listed in a JSON file.
 
-use crate::args::{ToolSpec, value};
+use crate::connect::Connection;
 use crate::failure::{Failure, describe_error};
-use crate::{Output, connect, json_file};
+use crate::{Output, args, json_file};
+use clap::Parser;
 use millrace_client::TopicPartition;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Delete all records below a given offset in each listed partition.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "offset-json-file",
-            "file",
-            "Partitions and their new start offsets; -1 deletes up to the high watermark. \
-             Required. Example:\n{\"version\": 1, \"partitions\": [{\"topic\": \"orders\", \
-             \"partition\": 0, \"offset\": 500}]}",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-    ],
-};
+/// Delete all records below a given offset in each listed partition.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-delete-records")]
+struct DeleteRecordsArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// Partitions and their new start offsets; -1 deletes up to the high watermark. Required.
+    /// Example: `{"version": 1, "partitions": [{"topic": "orders", "partition": 0, "offset":
+    /// 500}]}`
+    #[arg(long, value_name = "file")]
+    offset_json_file: PathBuf,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    args.require(&["bootstrap-server", "offset-json-file"])?;
-    let path = args.value("offset-json-file")?.unwrap_or_default();
+    let args: DeleteRecordsArgs = args::parse(args)?;
+    let path = &args.offset_json_file;
     let offsets = parse(&json_file::read(path)?).map_err(Failure::on_stderr)?;
-    let properties = connect::properties_file(&args, "command-config")?;
-    let client = connect::client(
-        args.value("bootstrap-server")?,
-        &properties,
-        "adminclient-1",
-    )?;
+    let client = args.connection.admin_client()?;
     writeln!(out, "Executing records delete operation")?;
     let deleted = client.delete_records(&offsets).await?;
     writeln!(out, "Records delete operation completed:")?;

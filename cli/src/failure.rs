@@ -31,6 +31,13 @@ impl Failure {
         }
     }
 
+    /// A usage error that clap cannot detect, in the same form as those that it can.
+    pub fn usage(message: impl std::fmt::Display) -> Failure {
+        Failure::on_stderr(format!(
+            "error: {message}\n\nFor more information, try '--help'."
+        ))
+    }
+
     /// Exits without printing anything, for errors that have already been reported.
     pub fn silent(exit_code: u8) -> Failure {
         Failure {

@@ -1,83 +1,49 @@
 //! `kafka-get-offsets`: prints one `topic:partition:offset` line for each partition.
 
-use crate::args::{Args, ToolSpec, flag, value};
+use crate::Output;
+use crate::args::{self, IdList};
+use crate::connect::{BrokerList, Connection};
 use crate::failure::{Failure, describe_error};
 use crate::pattern::{TopicPattern, is_internal};
-use crate::{Output, connect};
+use clap::Parser;
 use millrace_client::admin::OffsetSpec;
 use millrace_client::consumer::Isolation;
 use millrace_client::{Client, TopicPartition};
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Print an offset for each selected partition, as topic:partition:offset.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "broker-list",
-            "host:port,...",
-            "Obsolete alias of --bootstrap-server.",
-        ),
-        value(
-            "topic-partitions",
-            "regex[:range],...",
-            "Select partitions by topic pattern and optional range: 'orders:1' is one partition, \
-             'orders:0-3' is partitions 0 to 2, and 'orders:5-' and 'orders:-3' are open-ended. \
-             Replaces --topic and --partitions.",
-        ),
-        value(
-            "topic",
-            "regex",
-            "Select the topics that match this name or pattern. (default: all topics)",
-        ),
-        value(
-            "partitions",
-            "id,...",
-            "Select only these partitions of each topic. (default: all partitions)",
-        ),
-        value(
-            "time",
-            "time",
-            "Which offset to print: latest (-1), earliest (-2), max-timestamp (-3), earliest-local \
-             (-4), latest-tiered (-5), earliest-pending-upload (-6), or the first one at or after \
-             a Unix time in milliseconds. Partitions without such an offset are omitted. (default: \
-             latest)",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        flag(
-            "exclude-internal-topics",
-            "Skip internal topics such as __consumer_offsets.",
-        ),
-    ],
-};
+/// Print an offset for each selected partition, as topic:partition:offset.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-get-offsets")]
+struct GetOffsetsArgs {
+    #[command(flatten)]
+    connection: Connection<BrokerList>,
+    /// Select partitions by topic pattern and optional range: 'orders:1' is one partition,
+    /// 'orders:0-3' is partitions 0 to 2, and 'orders:5-' and 'orders:-3' are open-ended. Replaces
+    /// --topic and --partitions.
+    #[arg(long, value_name = "regex[:range],...")]
+    #[arg(value_delimiter = ',', value_parser = parse_filter)]
+    topic_partitions: Vec<PartitionFilter>,
+    /// Select the topics that match this name or pattern. (default: all topics)
+    #[arg(long, value_name = "regex", conflicts_with = "topic_partitions")]
+    topic: Option<TopicPattern>,
+    /// Select only these partitions of each topic. (default: all partitions)
+    #[arg(long, value_name = "id,...", conflicts_with = "topic_partitions")]
+    partitions: Option<IdList>,
+    /// Which offset to print: latest (-1), earliest (-2), max-timestamp (-3), earliest-local (-4),
+    /// latest-tiered (-5), earliest-pending-upload (-6), or the first one at or after a Unix time
+    /// in milliseconds. Partitions without such an offset are omitted.
+    #[arg(long, value_name = "time", default_value = "latest", value_parser = parse_time)]
+    time: OffsetSpec,
+    /// Skip internal topics such as __consumer_offsets.
+    #[arg(long)]
+    exclude_internal_topics: bool,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    if !args.has("bootstrap-server") && !args.has("broker-list") {
-        return Err(args.usage("missing required option --bootstrap-server"));
-    }
-    args.forbid("topic-partitions", &["topic", "partitions"])?;
-    let filters = filters_from_args(&args)?;
-    let spec = parse_time(args.value("time")?.unwrap_or("latest"))?;
-    let properties = connect::properties_file(&args, "command-config")?;
-    let bootstrap = match (args.value("bootstrap-server")?, args.value("broker-list")?) {
-        (Some(bootstrap), _) => bootstrap,
-        (None, old) => {
-            let old = old.unwrap_or(connect::DEFAULT_BOOTSTRAP);
-            connect::warn_obsolete("--broker-list", &format!("--bootstrap-server {old}"));
-            old
-        }
-    };
-    let client = connect::client(Some(bootstrap), &properties, "GetOffsetShell")?;
-    let partitions =
-        matching_partitions(&client, &filters, args.has("exclude-internal-topics")).await?;
+    let args: GetOffsetsArgs = args::parse(args)?;
+    let filters = filters_from_args(&args);
+    let properties = args.connection.properties()?;
+    let client = args.connection.client(&properties, "GetOffsetShell")?;
+    let partitions = matching_partitions(&client, &filters, args.exclude_internal_topics).await?;
     if partitions.is_empty() {
         return Err(Failure::on_stderr(
             "no partition matches the given topic and partition filters",
@@ -85,7 +51,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     }
     let queries: Vec<(TopicPartition, OffsetSpec)> = partitions
         .into_iter()
-        .map(|partition| (partition, spec))
+        .map(|partition| (partition, args.time))
         .collect();
     let found = client
         .list_offsets(&queries, Isolation::ReadUncommitted)
@@ -132,39 +98,25 @@ struct PartitionFilter {
     range: PartitionRange,
 }
 
-fn filters_from_args(args: &Args) -> Result<Vec<PartitionFilter>, Failure> {
-    if let Some(patterns) = args.value("topic-partitions")? {
-        return patterns.split(',').map(parse_filter).collect();
-    }
-    let topic = args.value("topic")?.map(TopicPattern::parse).transpose()?;
-    let Some(partitions) = args.value("partitions")? else {
-        return Ok(vec![PartitionFilter {
-            topic,
-            range: PartitionRange::All,
-        }]);
+fn filters_from_args(args: &GetOffsetsArgs) -> Vec<PartitionFilter> {
+    let filter = |range| PartitionFilter {
+        topic: args.topic.clone(),
+        range,
     };
-    let ids = partitions.split(',').filter(|id| !id.is_empty());
-    ids.map(|id| match id.trim().parse() {
-        Ok(id) => Ok(PartitionFilter {
-            topic: topic.clone(),
-            range: PartitionRange::One(id),
-        }),
-        Err(_) => Err(Failure::on_stderr(format!(
-            "invalid value '{partitions}' for --partitions: expected partition numbers, as in 0,1,2"
-        ))),
-    })
-    .collect()
+    match &args.partitions {
+        Some(IdList(ids)) => ids
+            .iter()
+            .map(|&id| filter(PartitionRange::One(id)))
+            .collect(),
+        None if args.topic_partitions.is_empty() => vec![filter(PartitionRange::All)],
+        None => args.topic_partitions.clone(),
+    }
 }
 
-fn parse_filter(pattern: &str) -> Result<PartitionFilter, Failure> {
-    let invalid = || {
-        Failure::on_stderr(format!(
-            "invalid pattern '{pattern}' in --topic-partitions: expected topic, topic:1 or \
-             topic:0-3"
-        ))
-    };
+fn parse_filter(pattern: &str) -> Result<PartitionFilter, String> {
+    let invalid = "expected topic, topic:1 or topic:0-3";
     let (topic, partitions) = pattern.split_once(':').unwrap_or((pattern, ""));
-    let number = |text: &str| text.parse::<i32>().map_err(|_| invalid());
+    let number = |text: &str| text.parse::<i32>().map_err(|_| invalid);
     let range = match partitions.split_once('-') {
         None if partitions.is_empty() => PartitionRange::All,
         None => PartitionRange::One(number(partitions)?),
@@ -177,13 +129,11 @@ fn parse_filter(pattern: &str) -> Result<PartitionFilter, Failure> {
             },
         },
     };
-    let topic = (!topic.is_empty())
-        .then(|| TopicPattern::parse(topic))
-        .transpose()?;
+    let topic = (!topic.is_empty()).then(|| topic.parse()).transpose()?;
     Ok(PartitionFilter { topic, range })
 }
 
-fn parse_time(text: &str) -> Result<OffsetSpec, Failure> {
+fn parse_time(text: &str) -> Result<OffsetSpec, &'static str> {
     Ok(match text {
         "earliest" | "-2" => OffsetSpec::Earliest,
         "latest" | "-1" => OffsetSpec::Latest,
@@ -192,11 +142,8 @@ fn parse_time(text: &str) -> Result<OffsetSpec, Failure> {
         "latest-tiered" | "-5" => OffsetSpec::LatestTiered,
         "earliest-pending-upload" | "-6" => OffsetSpec::EarliestPendingUpload,
         number => OffsetSpec::Timestamp(number.parse().map_err(|_| {
-            Failure::on_stderr(format!(
-                "invalid value '{text}' for --time: expected a Unix time in milliseconds, or \
-                 latest, earliest, max-timestamp, earliest-local, latest-tiered or \
-                 earliest-pending-upload"
-            ))
+            "expected a Unix time in milliseconds, or latest, earliest, max-timestamp, \
+             earliest-local, latest-tiered or earliest-pending-upload"
         })?),
     })
 }

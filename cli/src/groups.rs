@@ -1,60 +1,46 @@
 //! `kafka-groups`: lists groups of every type.
 
-use crate::args::{Args, ToolSpec, flag, value};
+use crate::connect::Connection;
 use crate::failure::Failure;
-use crate::{Output, connect};
+use crate::{Output, args};
+use clap::Parser;
 use millrace_client::admin::{GroupFilter, ListedGroup};
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "List the cluster's groups with their type and protocol.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        flag("list", "Print one row for each group. Required."),
-        value(
-            "group-type",
-            "type",
-            "Only groups of this type: classic, consumer, share or streams.",
-        ),
-        value(
-            "protocol",
-            "protocol",
-            "Only groups with this protocol type, such as consumer or connect.",
-        ),
-        flag(
-            "consumer",
-            "Only groups of consumers: those of type consumer, and classic groups whose protocol \
-             is consumer or empty.",
-        ),
-        flag("share", "Short for --group-type share."),
-        flag("streams", "Short for --group-type streams."),
-    ],
-};
+/// List the cluster's groups with their type and protocol.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-groups")]
+struct GroupsArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// Print one row for each group. Required.
+    #[arg(long = "list", required = true)]
+    _list: bool,
+    /// Only groups of this type.
+    #[arg(long, value_name = "type")]
+    #[arg(group = "kind", value_parser = GROUP_TYPES, ignore_case = true)]
+    group_type: Option<String>,
+    /// Only groups with this protocol type, such as consumer or connect.
+    #[arg(long, value_name = "protocol")]
+    protocol: Option<String>,
+    /// Only groups of consumers: those of type consumer, and classic groups whose protocol is
+    /// consumer or empty.
+    #[arg(long, group = "kind", conflicts_with = "protocol")]
+    consumer: bool,
+    /// Short for --group-type share.
+    #[arg(long, group = "kind", conflicts_with = "protocol")]
+    share: bool,
+    /// Short for --group-type streams.
+    #[arg(long, group = "kind", conflicts_with = "protocol")]
+    streams: bool,
+}
 
 const GROUP_TYPES: [&str; 4] = ["classic", "consumer", "share", "streams"];
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    let filter = ListFilter::from_args(&args)?;
-    let properties = connect::properties_file(&args, "command-config")?;
-    let client = connect::client(
-        args.value("bootstrap-server")?,
-        &properties,
-        "adminclient-1",
-    )?;
+    let args: GroupsArgs = args::parse(args)?;
+    let client = args.connection.admin_client()?;
     let groups = client.list_groups(&GroupFilter::default()).await?;
-    let groups: Vec<&ListedGroup> = groups
-        .iter()
-        .filter(|group| filter.matches(group))
-        .collect();
+    let groups: Vec<&ListedGroup> = groups.iter().filter(|group| args.matches(group)).collect();
     let width = groups.iter().map(|group| group.name.len()).max();
     let width = width.unwrap_or(0).max(20);
     let row = |name: &str, kind: &str, protocol: &str| {
@@ -81,62 +67,28 @@ fn capitalize(kind: &str) -> String {
     first.into_iter().chain(chars).collect()
 }
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-struct ListFilter {
-    kind: Option<String>,
-    protocol: Option<String>,
-    consumers_only: bool,
-}
-
-impl ListFilter {
-    fn from_args(args: &Args) -> Result<ListFilter, Failure> {
-        args.require(&["bootstrap-server"])?;
-        if !args.has("list") {
-            return Err(args.usage("missing required option --list"));
-        }
-        args.forbid("consumer", &["group-type", "protocol", "share", "streams"])?;
-        args.forbid("share", &["group-type", "protocol", "streams"])?;
-        args.forbid("streams", &["group-type", "protocol"])?;
-        let kind = args.value("group-type")?.map(str::to_ascii_lowercase);
-        if kind
-            .as_deref()
-            .is_some_and(|kind| !GROUP_TYPES.contains(&kind))
-        {
-            return Err(Failure::on_stderr(
-                "invalid value for --group-type: expected classic, consumer, share or streams",
-            ));
-        }
-        let shorthand = ["share", "streams"].into_iter().find(|kind| args.has(kind));
-        Ok(ListFilter {
-            kind: kind.or(shorthand.map(str::to_owned)),
-            protocol: args.value("protocol")?.map(str::to_owned),
-            consumers_only: args.has("consumer"),
-        })
-    }
-
+impl GroupsArgs {
     fn matches(&self, group: &ListedGroup) -> bool {
         let kind = group.kind.as_deref().unwrap_or("classic");
         let has_type = |expected: &str| kind.eq_ignore_ascii_case(expected);
         let protocol = group.protocol_type.as_str();
         let is_consumer_group =
             has_type("consumer") || has_type("classic") && matches!(protocol, "consumer" | "");
-        self.kind.as_deref().is_none_or(has_type)
+        self.group_type.as_deref().is_none_or(has_type)
+            && (!self.share || has_type("share"))
+            && (!self.streams || has_type("streams"))
             && self.protocol.as_deref().is_none_or(|p| p == protocol)
-            && (!self.consumers_only || is_consumer_group)
+            && (!self.consumer || is_consumer_group)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::{parse_line, summary};
 
-    fn parse_filter(line: &str) -> Result<ListFilter, String> {
-        let line = format!("--bootstrap-server h:1 {line}");
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let filter = SPEC
-            .parse(&args)
-            .and_then(|args| ListFilter::from_args(&args));
-        filter.map_err(|f| f.stderr.lines().next().unwrap_or_default().to_owned())
+    fn parse_filter(line: &str) -> Result<GroupsArgs, String> {
+        parse_line(line).map_err(summary)
     }
 
     #[test]
@@ -168,11 +120,15 @@ mod tests {
         assert!(!check("--list --protocol connect", "Classic", "consumer"));
         assert!(!check("--list --share", "Classic", "consumer"));
         let assert_rejected =
-            |line: &str, expected: &str| assert_eq!(parse_filter(line), Err(expected.to_owned()));
-        assert_rejected("", "missing required option --list");
+            |line: &str, expected: &str| assert_eq!(parse_filter(line).expect_err(line), expected);
+        assert_rejected(
+            "",
+            "the following required arguments were not provided: --list",
+        );
         assert_rejected(
             "--list --group-type foo",
-            "invalid value for --group-type: expected classic, consumer, share or streams",
+            "invalid value 'foo' for '--group-type <type>' [possible values: classic, \
+             consumer, share, streams]",
         );
     }
 }

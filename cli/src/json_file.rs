@@ -3,13 +3,15 @@
 use crate::failure::Failure;
 use millrace_client::TopicPartition;
 use serde_json::Value;
+use std::path::Path;
 
 /// Upper bound on the size of an input file, far above any real partition list.
 const MAX_FILE_BYTES: u64 = 64 << 20;
 
-pub fn read(path: &str) -> Result<String, Failure> {
-    let unreadable =
-        |error: std::io::Error| Failure::on_stderr(format!("cannot read {path}: {error}"));
+pub fn read(path: &Path) -> Result<String, Failure> {
+    let unreadable = |error: std::io::Error| {
+        Failure::on_stderr(format!("cannot read {}: {error}", path.display()))
+    };
     crate::text_file::read(path, MAX_FILE_BYTES).map_err(unreadable)
 }
 

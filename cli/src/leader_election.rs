@@ -1,69 +1,63 @@
 //! `kafka-leader-election`: triggers preferred or unclean leader elections.
 
-use crate::args::{Args, ToolSpec, flag, value};
+use crate::connect::{self, Connection};
 use crate::failure::{Failure, describe_error};
-use crate::{Output, connect, json_file};
+use crate::{Output, args, json_file};
+use clap::{ArgGroup, Parser};
 use millrace_client::TopicPartition;
 use millrace_client::admin::ElectionType;
 use millrace_client::wire::ErrorCode;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Trigger a leader election for one partition, a list of partitions, or all of them.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        value(
-            "admin.config",
-            "file",
-            "Deprecated alias of --command-config.",
-        ),
-        value(
-            "path-to-json-file",
-            "file",
-            "Hold elections for the partitions in this JSON file. Example:\n{\"partitions\": \
-             [{\"topic\": \"orders\", \"partition\": 0}]}",
-        ),
-        value(
-            "topic",
-            "name",
-            "Hold an election for one partition of this topic. Needs --partition.",
-        ),
-        value("partition", "id", "The partition of --topic."),
-        flag(
-            "all-topic-partitions",
-            "Hold an election wherever one is needed. Use exactly one of this option, --topic and \
-             --path-to-json-file.",
-        ),
-        value(
-            "election-type",
-            "type",
-            "'preferred' moves leadership to the first replica; 'unclean' continues partitions \
-             that have lost their majority from a surviving replica, which can lose records. \
-             Required.",
-        ),
-    ],
-};
+/// Trigger a leader election for one partition, a list of partitions, or all of them.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-leader-election")]
+#[command(group = ArgGroup::new("scope").required(true))]
+struct LeaderElectionArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// Deprecated alias of --command-config.
+    #[arg(long = "admin.config", value_name = "file")]
+    admin_config: Option<PathBuf>,
+    /// Hold elections for the partitions in this JSON file. Example: `{"partitions": [{"topic":
+    /// "orders", "partition": 0}]}`
+    #[arg(long, value_name = "file")]
+    #[arg(group = "scope", conflicts_with = "partition")]
+    path_to_json_file: Option<PathBuf>,
+    /// Hold an election for one partition of this topic. Needs --partition.
+    #[arg(long, value_name = "name", group = "scope", requires = "partition")]
+    topic: Option<String>,
+    /// The partition of --topic.
+    #[arg(long, value_name = "id")]
+    partition: Option<i32>,
+    /// Hold an election wherever one is needed. Use exactly one of this option, --topic and
+    /// --path-to-json-file.
+    #[arg(long, group = "scope", conflicts_with = "partition")]
+    all_topic_partitions: bool,
+    /// 'preferred' moves leadership to the first replica; 'unclean' continues partitions that have
+    /// lost their majority from a surviving replica, which can lose records. Required.
+    #[arg(long, value_name = "type", value_parser = parse_election_type)]
+    election_type: ElectionType,
+}
+
+fn parse_election_type(name: &str) -> Result<ElectionType, &'static str> {
+    match name.to_ascii_lowercase().as_str() {
+        "preferred" => Ok(ElectionType::Preferred),
+        "unclean" => Ok(ElectionType::Unclean),
+        _ => Err("expected preferred or unclean"),
+    }
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
+    let args: LeaderElectionArgs = args::parse(args)?;
     let (election, partitions) = request_from_args(&args)?;
-    connect::warn_if_deprecated(&args, "admin.config", "command-config");
-    let mut properties = connect::properties_file(&args, "admin.config")?;
-    properties.extend(connect::properties_file(&args, "command-config")?);
-    let client = connect::client(
-        args.value("bootstrap-server")?,
-        &properties,
-        "adminclient-1",
-    )?;
+    let properties = args
+        .connection
+        .properties_with_alias("admin.config", args.admin_config.as_deref())?;
+    let client = args
+        .connection
+        .client(&properties, connect::ADMIN_CLIENT_ID)?;
     let results = client.elect_leaders(election, partitions.as_deref()).await;
     let results = results.map_err(|error| Failure::on_stderr(describe_error(&error)))?;
     let (mut elected, mut not_needed, mut failed) = (Vec::new(), Vec::new(), Vec::new());
@@ -112,53 +106,13 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 /// The election type and its partitions (`None` for all partitions).
 type ElectionRequest = (ElectionType, Option<Vec<TopicPartition>>);
 
-fn request_from_args(args: &Args) -> Result<ElectionRequest, Failure> {
-    let required = ["bootstrap-server", "election-type"];
-    let missing: Vec<&str> = required.into_iter().filter(|n| !args.has(n)).collect();
-    if !missing.is_empty() {
-        let missing = missing.join(", --");
-        return Err(Failure::on_stderr(format!(
-            "missing required options: --{missing}"
-        )));
-    }
-    let selectors = ["topic", "all-topic-partitions", "path-to-json-file"];
-    if selectors
-        .iter()
-        .filter(|selector| args.has(selector))
-        .count()
-        != 1
-    {
-        let selectors = selectors.join(", --");
-        return Err(Failure::on_stderr(format!(
-            "expected exactly one of --{selectors}"
-        )));
-    }
-    match (args.has("topic"), args.has("partition")) {
-        (true, false) => {
-            return Err(Failure::on_stderr("--topic needs --partition"));
-        }
-        (false, true) => {
-            return Err(Failure::on_stderr("--partition needs --topic"));
-        }
-        _ => {}
-    }
-    let type_name = args.value("election-type")?.unwrap_or_default();
-    let election = match type_name.to_ascii_lowercase().as_str() {
-        "preferred" => ElectionType::Preferred,
-        "unclean" => ElectionType::Unclean,
-        _ => {
-            return Err(Failure::on_stderr(format!(
-                "invalid value '{type_name}' for --election-type: expected preferred or unclean"
-            )));
-        }
-    };
-    if let Some(path) = args.value("path-to-json-file")? {
+fn request_from_args(args: &LeaderElectionArgs) -> Result<ElectionRequest, Failure> {
+    let election = args.election_type;
+    if let Some(path) = args.path_to_json_file.as_deref() {
         let partitions = parse(&json_file::read(path)?).map_err(Failure::on_stderr)?;
         return Ok((election, Some(partitions)));
     }
-    let partition: Option<i32> = args.number("partition")?;
-    let topic = args.value("topic")?;
-    let one = topic.zip(partition);
+    let one = args.topic.as_deref().zip(args.partition);
     Ok((
         election,
         one.map(|(topic, id)| vec![TopicPartition::new(topic, id)]),
@@ -186,11 +140,11 @@ fn parse(text: &str) -> Result<Vec<TopicPartition>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::{parse_line, summary};
 
     fn check(line: &str) -> Result<ElectionRequest, String> {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let request = SPEC.parse(&args).and_then(|args| request_from_args(&args));
-        request.map_err(|failure| failure.stderr)
+        let request = parse_line(line).and_then(|args| request_from_args(&args));
+        request.map_err(summary)
     }
 
     #[test]
@@ -204,19 +158,20 @@ mod tests {
             |line: &str, message: &str| assert_eq!(check(line), Err(message.to_owned()));
         assert_rejected(
             "--topic a --partition 0",
-            "missing required options: --bootstrap-server, --election-type",
+            "the following required arguments were not provided: --election-type <type>",
         );
         assert_rejected(
             "--bootstrap-server h:1 --election-type preferred",
-            "expected exactly one of --topic, --all-topic-partitions, --path-to-json-file",
+            "the following required arguments were not provided: <--path-to-json-file \
+             <file>|--topic <name>|--all-topic-partitions>",
         );
         assert_rejected(
             "--bootstrap-server h:1 --election-type foo --all-topic-partitions",
-            "invalid value 'foo' for --election-type: expected preferred or unclean",
+            "invalid value 'foo' for '--election-type <type>': expected preferred or unclean",
         );
         assert_rejected(
             "--bootstrap-server h:1 --election-type preferred --topic a",
-            "--topic needs --partition",
+            "the following required arguments were not provided: --partition <id>",
         );
     }
 

@@ -1,68 +1,42 @@
 //! `kafka-log-dirs`: prints the replicas in each broker's log directories as one line of JSON.
 
-use crate::args::{ToolSpec, flag, value};
+use crate::Output;
+use crate::args::{self, IdList};
+use crate::connect::Connection;
 use crate::failure::{Failure, exception_for_code};
-use crate::{Output, connect};
+use clap::Parser;
 use millrace_client::admin::LogDir;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Report the size and lag of the replicas in each log directory, as JSON.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        flag("describe", "Print the report. Required."),
-        value(
-            "topic-list",
-            "topic,...",
-            "Report only on these topics. (default: all topics)",
-        ),
-        value(
-            "broker-list",
-            "id,...",
-            "Report only on these brokers. (default: all brokers)",
-        ),
-    ],
-};
+/// Report the size and lag of the replicas in each log directory, as JSON.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-log-dirs")]
+struct LogDirsArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// Print the report. Required.
+    #[arg(long = "describe", required = true)]
+    _describe: bool,
+    /// Report only on these topics. (default: all topics)
+    #[arg(long, value_name = "topic,...")]
+    topic_list: Option<String>,
+    /// Report only on these brokers. (default: all brokers)
+    #[arg(long, value_name = "id,...")]
+    broker_list: Option<IdList>,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    args.require(&["bootstrap-server", "describe"])?;
+    let args: LogDirsArgs = args::parse(args)?;
     let topics: BTreeSet<&str> = args
-        .value("topic-list")?
+        .topic_list
+        .as_deref()
         .unwrap_or_default()
         .split(',')
         .filter(|topic| !topic.is_empty())
         .collect();
-    let requested = args
-        .value("broker-list")?
-        .unwrap_or_default()
-        .split(',')
-        .filter(|id| !id.is_empty());
-    let requested: BTreeSet<i32> = requested
-        .map(|id| {
-            id.trim().parse().map_err(|_| {
-                Failure::on_stderr(format!(
-                    "invalid broker ID '{id}' in --broker-list: expected a number"
-                ))
-            })
-        })
-        .collect::<Result<_, _>>()?;
-    let properties = connect::properties_file(&args, "command-config")?;
-    let client = connect::client(
-        args.value("bootstrap-server")?,
-        &properties,
-        "adminclient-1",
-    )?;
+    let requested = BTreeSet::from_iter(args.broker_list.unwrap_or_default().0);
+    let client = args.connection.admin_client()?;
     let cluster = client.describe_cluster(false).await?;
     let known: BTreeSet<i32> = cluster.brokers.iter().map(|broker| broker.id).collect();
     let brokers = if requested.is_empty() {

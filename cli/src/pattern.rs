@@ -3,6 +3,7 @@
 
 use crate::failure::Failure;
 use regex::Regex;
+use std::str::FromStr;
 
 /// A pattern that must match the whole topic name.
 #[derive(Clone, Debug)]
@@ -23,6 +24,14 @@ impl TopicPattern {
 
     pub fn matches(&self, topic: &str) -> bool {
         self.0.is_match(topic)
+    }
+}
+
+impl FromStr for TopicPattern {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<TopicPattern, String> {
+        TopicPattern::parse(text).map_err(|failure| failure.stderr)
     }
 }
 

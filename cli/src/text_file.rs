@@ -2,10 +2,11 @@
 
 use std::fs::File;
 use std::io::{self, Read};
+use std::path::Path;
 
 /// Reads a whole UTF-8 file of at most `max_bytes`. The limit is enforced while reading, because a
 /// pipe has no known length.
-pub fn read(path: &str, max_bytes: u64) -> io::Result<String> {
+pub fn read(path: &Path, max_bytes: u64) -> io::Result<String> {
     let mut bytes = Vec::new();
     let count = File::open(path)?
         .take(max_bytes + 1)
@@ -22,7 +23,7 @@ pub fn read(path: &str, max_bytes: u64) -> io::Result<String> {
 mod tests {
     #[test]
     fn endless_file_is_rejected() {
-        let error = super::read("/dev/zero", 10).expect_err("over the limit");
+        let error = super::read("/dev/zero".as_ref(), 10).expect_err("over the limit");
         assert_eq!(error.to_string(), "the file is larger than 10 bytes");
     }
 }

@@ -5,11 +5,11 @@ mod selection;
 #[cfg(test)]
 mod tests;
 
-use crate::args::Args;
 use crate::failure::{CommandError, Failure, describe_error};
-use crate::{Output, connect};
+use crate::{Output, args};
 use millrace_client::Client;
 use millrace_client::admin::{AclBinding, AclEntry, AclFilter, ResourcePattern};
+use options::AclsArgs;
 use selection::AclsByResource;
 use std::collections::BTreeSet;
 use std::io::{self, BufRead, Read as _};
@@ -18,13 +18,12 @@ use std::io::{self, BufRead, Read as _};
 const MAX_REPLY_BYTES: u64 = 1024;
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = options::SPEC.parse(args)?;
+    let args: AclsArgs = args::parse(args)?;
     options::validate(&args)?;
-    let properties = connect::properties_file(&args, "command-config")?;
-    let client = connect::client(connect::bootstrap(&args)?, &properties, "adminclient-1")?;
-    let result = if args.has("add") {
+    let client = args.connection.admin_client()?;
+    let result = if args.add {
         add(&client, &args, out).await
-    } else if args.has("remove") {
+    } else if args.remove {
         remove(&client, &args, out).await
     } else {
         list(&client, &args, out).await
@@ -40,7 +39,7 @@ fn failure(message: &str) -> Failure {
     Failure::on_stdout(format!("Error while executing ACL command: {message}"))
 }
 
-async fn add(client: &Client, args: &Args, out: &mut Output) -> Result<(), CommandError> {
+async fn add(client: &Client, args: &AclsArgs, out: &mut Output) -> Result<(), CommandError> {
     for (pattern, entries) in selection::changes(args)? {
         let existing = client
             .describe_acls(&AclFilter::for_pattern(&pattern))
@@ -63,10 +62,10 @@ async fn add(client: &Client, args: &Args, out: &mut Output) -> Result<(), Comma
     Ok(())
 }
 
-async fn remove(client: &Client, args: &Args, out: &mut Output) -> Result<(), CommandError> {
+async fn remove(client: &Client, args: &AclsArgs, out: &mut Output) -> Result<(), CommandError> {
     for (pattern, entries) in selection::changes(args)? {
         let prompt = removal_prompt(&pattern, &entries);
-        if !args.has("force") && !confirm(&prompt, &mut io::stdin().lock(), out)? {
+        if !args.force && !confirm(&prompt, &mut io::stdin().lock(), out)? {
             continue;
         }
         let filters = match entries.is_empty() {
@@ -102,9 +101,9 @@ fn confirm(prompt: &str, input: &mut dyn BufRead, out: &mut Output) -> Result<bo
     }
 }
 
-async fn list(client: &Client, args: &Args, out: &mut Output) -> Result<(), CommandError> {
-    let principals = selection::principals(args, "principal")?;
-    let resources = selection::resources(args)?;
+async fn list(client: &Client, args: &AclsArgs, out: &mut Output) -> Result<(), CommandError> {
+    let principals = selection::principals(&args.principal, "principal")?;
+    let resources = selection::resources(args);
     let mut filters: Vec<AclFilter> = resources.iter().map(AclFilter::for_pattern).collect();
     if filters.is_empty() {
         filters.push(AclFilter::ANY);

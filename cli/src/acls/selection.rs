@@ -1,6 +1,6 @@
 //! Turns the options of `kafka-acls` into resources and ACL entries.
 
-use crate::args::Args;
+use super::options::AclsArgs;
 use crate::failure::Failure;
 use millrace_client::admin::{
     AclEntry, AclOperation, AclPermission, AclResourceType, PatternType, ResourcePattern,
@@ -9,27 +9,23 @@ use std::collections::{BTreeMap, BTreeSet};
 
 pub type AclsByResource = BTreeMap<ResourcePattern, BTreeSet<AclEntry>>;
 
-const RESOURCE_OPTIONS: [(&str, AclResourceType); 5] = [
-    ("topic", AclResourceType::Topic),
-    ("group", AclResourceType::Group),
-    ("transactional-id", AclResourceType::TransactionalId),
-    ("delegation-token", AclResourceType::DelegationToken),
-    ("user-principal", AclResourceType::User),
-];
-
 /// Returns the ACLs to add or remove. With `--remove`, a resource without entries stands for all of
 /// its ACLs.
-pub fn changes(args: &Args) -> Result<AclsByResource, Failure> {
-    let pattern_type = pattern_type(args)?;
-    if args.has("add") && matches!(pattern_type, PatternType::Any | PatternType::Match) {
-        return Err(args.usage("--add needs the --resource-pattern-type literal or prefixed"));
+pub fn changes(args: &AclsArgs) -> Result<AclsByResource, Failure> {
+    let pattern_type = args.resource_pattern_type;
+    if args.add && matches!(pattern_type, PatternType::Any | PatternType::Match) {
+        return Err(Failure::usage(
+            "--add needs the --resource-pattern-type literal or prefixed",
+        ));
     }
-    let mut resources = resources(args)?;
-    if args.has("idempotent") {
+    let mut resources = resources(args);
+    if args.idempotent {
         resources.insert(ResourcePattern::cluster());
     }
     if resources.is_empty() {
-        return Err(args.usage("no resource selected: use an option such as --topic or --cluster"));
+        return Err(Failure::usage(
+            "no resource selected: use an option such as --topic or --cluster",
+        ));
     }
     let mut changes = AclsByResource::new();
     for resource in resources {
@@ -38,19 +34,27 @@ pub fn changes(args: &Args) -> Result<AclsByResource, Failure> {
             continue;
         }
         let entries = entries(args, &operations)?;
-        if entries.is_empty() && args.has("add") {
-            return Err(args.usage("--add needs --allow-principal or --deny-principal"));
+        if entries.is_empty() && args.add {
+            return Err(Failure::usage(
+                "--add needs --allow-principal or --deny-principal",
+            ));
         }
         changes.insert(resource, entries);
     }
     Ok(changes)
 }
 
-pub fn resources(args: &Args) -> Result<BTreeSet<ResourcePattern>, Failure> {
-    let pattern_type = pattern_type(args)?;
+pub fn resources(args: &AclsArgs) -> BTreeSet<ResourcePattern> {
+    let pattern_type = args.resource_pattern_type;
     let mut resources = BTreeSet::new();
-    for (option, resource_type) in RESOURCE_OPTIONS {
-        resources.extend(args.values(option).map(|name| ResourcePattern {
+    for (names, resource_type) in [
+        (&args.topic, AclResourceType::Topic),
+        (&args.group, AclResourceType::Group),
+        (&args.transactional_id, AclResourceType::TransactionalId),
+        (&args.delegation_token, AclResourceType::DelegationToken),
+        (&args.user_principal, AclResourceType::User),
+    ] {
+        resources.extend(names.iter().map(|name| ResourcePattern {
             resource_type,
             // Kafka's tool trims every name except a transactional ID.
             name: match resource_type {
@@ -60,16 +64,16 @@ pub fn resources(args: &Args) -> Result<BTreeSet<ResourcePattern>, Failure> {
             pattern_type,
         }));
     }
-    match (args.has("cluster"), pattern_type) {
+    match (args.cluster, pattern_type) {
         (false, _) => {}
         (true, PatternType::Literal) => _ = resources.insert(ResourcePattern::cluster()),
         (true, _) => eprintln!("warning: ignoring --cluster, which needs the pattern type literal"),
     }
-    Ok(resources)
+    resources
 }
 
-pub fn principals<'a>(args: &'a Args, option: &str) -> Result<BTreeSet<&'a str>, Failure> {
-    let principals: BTreeSet<&str> = args.values(option).map(str::trim).collect();
+pub fn principals<'a>(names: &'a [String], option: &str) -> Result<BTreeSet<&'a str>, Failure> {
+    let principals: BTreeSet<&str> = names.iter().map(|name| name.trim()).collect();
     match principals.iter().find(|name| !name.contains(':')) {
         Some(name) => Err(super::failure(&format!(
             "invalid value '{name}' for --{option}: expected type:name, such as User:{name}"
@@ -78,46 +82,38 @@ pub fn principals<'a>(args: &'a Args, option: &str) -> Result<BTreeSet<&'a str>,
     }
 }
 
-fn pattern_type(args: &Args) -> Result<PatternType, Failure> {
-    let name = args.value("resource-pattern-type")?.unwrap_or("literal");
-    PatternType::from_name(name).ok_or_else(|| {
-        Failure::on_stderr(format!(
-            "invalid value '{name}' for --resource-pattern-type: expected literal, prefixed, any \
-             or match"
-        ))
-    })
-}
-
 /// Returns the selected operations for one type of resource. The list is empty if `--producer` or
 /// `--consumer` does not concern that type.
-fn operations(args: &Args, resource_type: AclResourceType) -> Result<Vec<AclOperation>, Failure> {
+fn operations(
+    args: &AclsArgs,
+    resource_type: AclResourceType,
+) -> Result<Vec<AclOperation>, Failure> {
     use AclOperation::{All, Create, Describe, IdempotentWrite, Read, Write};
     use AclResourceType::{Cluster, Group, Topic, TransactionalId};
-    if args.has("producer") || args.has("consumer") {
+    if args.producer || args.consumer {
         let roles: [(_, _, &[AclOperation]); 5] = [
-            ("producer", Topic, &[Write, Describe, Create]),
-            ("producer", TransactionalId, &[Write, Describe]),
-            ("idempotent", Cluster, &[IdempotentWrite]),
-            ("consumer", Topic, &[Read, Describe]),
-            ("consumer", Group, &[Read]),
+            (args.producer, Topic, &[Write, Describe, Create]),
+            (args.producer, TransactionalId, &[Write, Describe]),
+            (args.idempotent, Cluster, &[IdempotentWrite]),
+            (args.consumer, Topic, &[Read, Describe]),
+            (args.consumer, Group, &[Read]),
         ];
         let selected = roles
             .iter()
-            .filter(|(option, kind, _)| args.has(option) && *kind == resource_type);
+            .filter(|(is_given, kind, _)| *is_given && *kind == resource_type);
         return Ok(selected.flat_map(|role| role.2).copied().collect());
     }
-    if !args.has("operation") {
+    if args.operation.is_empty() {
         return Ok(vec![All]);
     }
     let supported = supported_operations(resource_type);
-    let operations = args.values("operation").map(|name| {
-        let operation = AclOperation::from_name(name.trim());
-        let operation = operation.filter(|found| *found == All || supported.contains(found));
-        operation.ok_or_else(|| {
+    let operations = args.operation.iter().map(|&operation| {
+        let is_supported = operation == All || supported.contains(&operation);
+        is_supported.then_some(operation).ok_or_else(|| {
             let names: Vec<String> = supported.iter().map(|known| format!("{known:?}")).collect();
-            args.usage(format!(
-                "invalid value '{name}' for --operation: a {resource_type} resource supports {} \
-                 and All",
+            Failure::usage(format!(
+                "invalid value '{operation:?}' for --operation: a {resource_type} resource \
+                 supports {} and All",
                 names.join(", ")
             ))
         })
@@ -156,17 +152,27 @@ fn supported_operations(resource_type: AclResourceType) -> &'static [AclOperatio
 }
 
 /// Returns every combination of the selected principals, their hosts and `operations`.
-fn entries(args: &Args, operations: &[AclOperation]) -> Result<BTreeSet<AclEntry>, Failure> {
+fn entries(args: &AclsArgs, operations: &[AclOperation]) -> Result<BTreeSet<AclEntry>, Failure> {
     let mut entries = BTreeSet::new();
-    for (permission, principal_option, host_option) in [
-        (AclPermission::Allow, "allow-principal", "allow-host"),
-        (AclPermission::Deny, "deny-principal", "deny-host"),
+    for (permission, option, names, hosts) in [
+        (
+            AclPermission::Allow,
+            "allow-principal",
+            &args.allow_principal,
+            &args.allow_host,
+        ),
+        (
+            AclPermission::Deny,
+            "deny-principal",
+            &args.deny_principal,
+            &args.deny_host,
+        ),
     ] {
-        let mut hosts: Vec<&str> = args.values(host_option).map(str::trim).collect();
+        let mut hosts: Vec<&str> = hosts.iter().map(|host| host.trim()).collect();
         if hosts.is_empty() {
             hosts.push("*");
         }
-        for principal in principals(args, principal_option)? {
+        for principal in principals(names, option)? {
             for host in &hosts {
                 entries.extend(operations.iter().map(|operation| AclEntry {
                     principal: principal.to_owned(),

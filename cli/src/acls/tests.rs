@@ -1,12 +1,11 @@
 //! Tests of the ACLs that the options of `kafka-acls` select, and of its output.
 
 use super::*;
+use crate::args::tests::{parse_line, summary};
 use expect_test::{Expect, expect};
 
 fn changes(line: &str) -> Result<AclsByResource, Failure> {
-    let line = format!("--bootstrap-server h:1 {line}");
-    let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-    let args = options::SPEC.parse(&args)?;
+    let args = parse_line(line)?;
     options::validate(&args)?;
     selection::changes(&args)
 }
@@ -87,12 +86,12 @@ fn role_removes_nothing_from_a_resource_that_it_does_not_use() {
 #[test]
 fn invalid_options_are_rejected() {
     for (line, expected) in [
-        ("--add --list", "expected exactly one of"),
+        ("--add --list", "'--add' cannot be used with '--list'"),
         ("--add --topic t", "--add needs --allow-principal"),
         ("--remove --allow-principal User:a", "no resource selected"),
         (
             "--remove --topic t --principal User:a",
-            "--principal needs --list",
+            "'--remove' cannot be used with '--principal",
         ),
         ("--remove --topic t --allow-principal a", "such as User:a"),
         (
@@ -104,16 +103,14 @@ fn invalid_options_are_rejected() {
             "--add --topic t --resource-pattern-type match",
             "literal or prefixed",
         ),
-        ("--add --consumer --topic t", "--consumer needs --group"),
+        ("--add --consumer --topic t", "not provided: --group"),
         (
             "--add --producer --topic t --operation Read",
-            "cannot be combined",
+            "'--producer' cannot be used with '--operation",
         ),
     ] {
-        let Failure { stdout, stderr, .. } = changes(line).expect_err(line);
-        let message = stdout + &stderr;
-        let first_line = message.lines().next().unwrap_or_default();
-        assert!(first_line.contains(expected), "{line}: {first_line}");
+        let message = summary(changes(line).expect_err(line));
+        assert!(message.contains(expected), "{line}: {message}");
     }
 }
 

@@ -3,85 +3,94 @@
 mod drain;
 mod format;
 
-use crate::args::{Args, ToolSpec, flag, value};
+use crate::connect::{self, Connection};
 use crate::failure::{self, CommandError, Failure};
-use crate::{Output, connect};
+use crate::{Output, args};
+use clap::{Args, Parser, Subcommand};
 use millrace_client::Client;
 use millrace_client::admin::{AlterConfig, BrokerState, ConfigResource, ResourceType};
+use std::collections::BTreeSet;
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Inspect and control the balancer, and drain or remove brokers.\n\
-        usage: millrace-balancer --bootstrap-server HOST:PORT COMMAND [options]\n\n\
-        status        Show each node's state and load.\n\
-        plan          Show the moves that the balancer would make, without making them.\n\
-        pause         Stop starting moves, except for draining brokers.\n\
-        resume        Balance again.\n\
-        cordon        Assign no new replicas to --brokers.\n\
-        drain         Move all replicas and metadata votes off --brokers.\n\
-        uncordon      Make --brokers active again. This cancels a drain.\n\
-        decommission  Drain --brokers and remove them for good. They then stop.\n\
-        pin           Keep the balancer from moving --topic, except off draining and dead brokers.\n\
-        unpin         Let the balancer move --topic.\n",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        value(
-            "brokers",
-            "id,...",
-            "The node IDs to act on, separated by commas.",
-        ),
-        value("topic", "name", "The topic to pin or unpin."),
-        flag(
-            "dry-run",
-            "With drain or decommission: only check that the brokers could be drained.",
-        ),
-        flag("no-wait", "With drain: return once the drain has started."),
-    ],
-};
+/// Inspect and control the balancer, and drain or remove brokers.
+#[derive(Debug, Parser)]
+#[command(name = "millrace-balancer")]
+struct BalancerArgs {
+    #[command(flatten)]
+    connection: Connection,
+    #[command(subcommand)]
+    command: BalancerCommand,
+}
 
-/// Each command, and the options that it takes.
-const COMMANDS: [(&str, &[&str]); 10] = [
-    ("status", &[]),
-    ("plan", &[]),
-    ("pause", &[]),
-    ("resume", &[]),
-    ("cordon", &["brokers"]),
-    ("drain", &["brokers", "dry-run", "no-wait"]),
-    ("uncordon", &["brokers"]),
-    ("decommission", &["brokers", "dry-run"]),
-    ("pin", &["topic"]),
-    ("unpin", &["topic"]),
-];
+#[derive(Debug, Subcommand)]
+enum BalancerCommand {
+    /// Show each node's state and load.
+    Status,
+    /// Show the moves that the balancer would make, without making them.
+    Plan,
+    /// Stop starting moves, except for draining brokers.
+    Pause,
+    /// Balance again.
+    Resume,
+    /// Assign no new replicas to --brokers.
+    Cordon(BrokerArgs),
+    /// Move all replicas and metadata votes off --brokers.
+    Drain {
+        #[command(flatten)]
+        args: DrainArgs,
+        /// Return once the drain has started.
+        #[arg(long)]
+        no_wait: bool,
+    },
+    /// Make --brokers active again. This cancels a drain.
+    Uncordon(BrokerArgs),
+    /// Drain --brokers and remove them for good. They then stop.
+    Decommission(DrainArgs),
+    /// Keep the balancer from moving --topic, except off draining and dead brokers.
+    Pin(PinArgs),
+    /// Let the balancer move --topic.
+    Unpin(PinArgs),
+}
+
+#[derive(Debug, Args)]
+struct BrokerArgs {
+    /// The node IDs to act on, separated by commas.
+    #[arg(long, value_name = "id,...")]
+    #[arg(required = true, value_delimiter = ',', value_parser = args::parse_id)]
+    brokers: Vec<i32>,
+}
+
+impl BrokerArgs {
+    /// Returns the IDs in order, without duplicates.
+    fn ids(&self) -> Vec<i32> {
+        Vec::from_iter(BTreeSet::from_iter(self.brokers.clone()))
+    }
+}
+
+#[derive(Debug, Args)]
+struct DrainArgs {
+    #[command(flatten)]
+    brokers: BrokerArgs,
+    /// Only check that the brokers could be drained.
+    #[arg(long)]
+    dry_run: bool,
+}
+
+#[derive(Debug, Args)]
+struct PinArgs {
+    /// The topic to pin or unpin.
+    #[arg(long, value_name = "name")]
+    topic: String,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let (command, args) = SPEC.parse_command(args, &COMMANDS.map(|(name, _)| name))?;
-    let Some((command, options)) = COMMANDS
-        .into_iter()
-        .find(|(name, _)| Some(*name) == command)
-    else {
-        return Err(args.usage(format!("missing command\n{}", SPEC.about)));
-    };
-    let mut specific = COMMANDS.iter().flat_map(|(_, options)| *options);
-    if let Some(option) = specific.find(|option| args.has(option) && !options.contains(option)) {
-        return Err(Failure::on_stderr(format!(
-            "{command} does not take --{option}"
-        )));
-    }
-    let settings = connect::properties_file(&args, "command-config")?;
+    let args: BalancerArgs = args::parse(args)?;
+    let settings = args.connection.properties()?;
     let client = connect::client(
-        args.value("bootstrap-server")?,
+        args.connection.bootstrap_server.as_deref(),
         &settings,
         "millrace-balancer",
     )?;
-    execute(&client, command, &args, out)
+    execute(&client, &args.command, out)
         .await
         .map_err(|error| match error {
             CommandError::Client(error) => {
@@ -93,47 +102,50 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 
 async fn execute(
     client: &Client,
-    command: &str,
-    args: &Args,
+    command: &BalancerCommand,
     out: &mut Output,
 ) -> Result<(), CommandError> {
+    use BalancerCommand::*;
     match command {
-        "status" => write!(
+        Status => write!(
             out,
             "{}",
             format::status(&client.describe_balancer(false).await?)
         )?,
-        "plan" => write!(
+        Plan => write!(
             out,
             "{}",
             format::plan(&client.describe_balancer(true).await?)
         )?,
-        "pause" | "resume" => {
+        Pause | Resume => {
             let all_brokers = ConfigResource {
                 kind: ResourceType::Broker,
                 name: String::new(),
             };
             let change = AlterConfig::Set(
                 "millrace.balancer.enabled".to_owned(),
-                (command == "resume").to_string(),
+                matches!(command, Resume).to_string(),
             );
             client.alter_configs(&all_brokers, &[change], false).await?;
             match command {
-                "pause" => writeln!(
+                Pause => writeln!(
                     out,
                     "The balancer is paused. Moves in progress and drains continue."
                 )?,
                 _ => writeln!(out, "The balancer is running.")?,
             }
         }
-        "pin" | "unpin" => {
-            let topic = required(args, command, "topic")?;
-            client.alter_topic_pin(topic, command == "pin").await?;
-            writeln!(out, "Topic {topic} is {command}ned.")?;
+        Pin(PinArgs { topic }) => {
+            client.alter_topic_pin(topic, true).await?;
+            writeln!(out, "Topic {topic} is pinned.")?;
         }
-        "cordon" | "uncordon" => {
-            let brokers = brokers(args, command)?;
-            let state = if command == "cordon" {
+        Unpin(PinArgs { topic }) => {
+            client.alter_topic_pin(topic, false).await?;
+            writeln!(out, "Topic {topic} is unpinned.")?;
+        }
+        Cordon(brokers) | Uncordon(brokers) => {
+            let brokers = brokers.ids();
+            let state = if matches!(command, Cordon(_)) {
                 BrokerState::Cordoned
             } else {
                 BrokerState::Active
@@ -146,18 +158,18 @@ async fn execute(
                 format::state(state)
             )?;
         }
-        _ => {
-            let brokers = brokers(args, command)?;
+        Drain { args, .. } | Decommission(args) => {
+            let brokers = args.brokers.ids();
             let subject = format::subject(&brokers);
             client
-                .alter_broker_states(&brokers, BrokerState::Draining, args.has("dry-run"))
+                .alter_broker_states(&brokers, BrokerState::Draining, args.dry_run)
                 .await?;
-            if args.has("dry-run") {
+            if args.dry_run {
                 writeln!(
                     out,
                     "The remaining brokers can take over. Nothing was changed."
                 )?;
-            } else if args.has("no-wait") {
+            } else if matches!(command, Drain { no_wait: true, .. }) {
                 writeln!(
                     out,
                     "{subject} draining. Follow the progress with the status command."
@@ -165,27 +177,11 @@ async fn execute(
             } else {
                 drain::wait(client, &brokers, out).await?;
                 writeln!(out, "{subject} drained.")?;
-                if command == "decommission" {
+                if matches!(command, Decommission(_)) {
                     drain::unregister(client, &brokers, out).await?;
                 }
             }
         }
     }
     Ok(())
-}
-
-fn required<'a>(args: &'a Args, command: &str, option: &str) -> Result<&'a str, Failure> {
-    args.value(option)?
-        .ok_or_else(|| Failure::on_stderr(format!("{command} needs --{option}")))
-}
-
-fn brokers(args: &Args, command: &str) -> Result<Vec<i32>, Failure> {
-    let text = required(args, command, "brokers")?;
-    let ids: Result<std::collections::BTreeSet<i32>, _> =
-        text.split(',').map(|id| id.trim().parse()).collect();
-    ids.map(Vec::from_iter).map_err(|_| {
-        Failure::on_stderr(format!(
-            "invalid value '{text}' for --brokers: expected node IDs such as 4,5"
-        ))
-    })
 }

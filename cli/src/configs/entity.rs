@@ -1,9 +1,10 @@
 //! Config entities: the topics, brokers, users and other objects that configs and quotas apply to.
 
-use crate::args::Args;
+use super::options::ConfigsArgs;
 use crate::failure::Failure;
+use clap::ValueEnum;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
 pub enum EntityType {
     Topics,
     Brokers,
@@ -16,17 +17,6 @@ pub enum EntityType {
 }
 
 impl EntityType {
-    const ALL: [EntityType; 8] = [
-        EntityType::Topics,
-        EntityType::Brokers,
-        EntityType::BrokerLoggers,
-        EntityType::Users,
-        EntityType::Clients,
-        EntityType::Ips,
-        EntityType::ClientMetrics,
-        EntityType::Groups,
-    ];
-
     /// Returns the name used by `--entity-type`.
     pub fn plural(self) -> &'static str {
         match self {
@@ -68,18 +58,6 @@ impl EntityType {
             EntityType::Users | EntityType::Clients | EntityType::Ips
         )
     }
-
-    fn parse(text: &str) -> Result<EntityType, Failure> {
-        let known = EntityType::ALL
-            .into_iter()
-            .find(|kind| kind.plural() == text);
-        known.ok_or_else(|| {
-            let names = EntityType::ALL.map(EntityType::plural).join(", ");
-            Failure::on_stderr(format!(
-                "invalid value '{text}' for --entity-type: expected one of {names}"
-            ))
-        })
-    }
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -91,30 +69,38 @@ pub struct Entity {
 
 impl Entity {
     /// Returns the selected entities: a single one, or a user followed by a client.
-    pub fn from_args(args: &Args) -> Result<Vec<Entity>, Failure> {
+    pub fn from_args(args: &ConfigsArgs) -> Result<Vec<Entity>, Failure> {
         let mut entities: Vec<Entity> = Vec::new();
-        let types: Vec<&str> = args.values("entity-type").collect();
         // Names are paired with types in order. `--entity-default` applies to the remaining types.
-        let mut names = args.values("entity-name");
-        for kind in types {
-            let name = names.next().map(str::to_owned);
-            let defaults = args.has("entity-default").then(String::new);
+        let mut names = args.entity_name.iter();
+        for &kind in &args.entity_type {
+            let name = names.next().cloned();
+            let defaults = args.entity_default.then(String::new);
             entities.push(Entity {
-                kind: EntityType::parse(kind)?,
+                kind,
                 name: name.or(defaults),
             });
         }
         if names.next().is_some() {
             return Err(args_error("each --entity-name needs its own --entity-type"));
         }
-        for kind in EntityType::ALL {
-            if let Some(name) = args.value(kind.singular())? {
+        for (kind, name, defaults) in [
+            (EntityType::Topics, &args.topic, false),
+            (EntityType::Brokers, &args.broker, args.broker_defaults),
+            (EntityType::BrokerLoggers, &args.broker_logger, false),
+            (EntityType::Users, &args.user, args.user_defaults),
+            (EntityType::Clients, &args.client, args.client_defaults),
+            (EntityType::Ips, &args.ip, args.ip_defaults),
+            (EntityType::ClientMetrics, &args.client_metrics, false),
+            (EntityType::Groups, &args.group, false),
+        ] {
+            if let Some(name) = name {
                 entities.push(Entity {
                     kind,
                     name: Some(name.to_owned()),
                 });
             }
-            if args.has(&format!("{}-defaults", kind.singular())) {
+            if defaults {
                 entities.push(Entity {
                     kind,
                     name: Some(String::new()),

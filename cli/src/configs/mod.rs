@@ -6,9 +6,8 @@ mod options;
 mod quotas;
 mod scram;
 
-use crate::args::Args;
 use crate::failure::{CommandError, Failure, describe_error};
-use crate::{Output, connect};
+use crate::{Output, args, connect};
 use entity::{Entity, EntityType};
 use millrace_client::Client;
 use millrace_client::admin::{
@@ -16,27 +15,15 @@ use millrace_client::admin::{
 };
 use millrace_client::properties::Properties;
 use millrace_client::wire::ErrorCode;
+use options::ConfigsArgs;
 pub use options::parse_pairs;
 use std::collections::BTreeSet;
-use std::path::Path;
 
 pub async fn run(raw_args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = options::SPEC.parse(raw_args)?;
+    let args: ConfigsArgs = args::parse(raw_args)?;
     let entities = options::validate(&args)?;
-    let properties = connect::properties_file(&args, "command-config")?;
-    let bootstrap = connect::bootstrap(&args)?;
-    let bootstrap = match bootstrap {
-        Some(bootstrap) => bootstrap,
-        None => {
-            connect::warn_obsolete(
-                "--zookeeper",
-                &format!("--bootstrap-server {}", connect::DEFAULT_BOOTSTRAP),
-            );
-            connect::DEFAULT_BOOTSTRAP
-        }
-    };
-    let client = connect::client(Some(bootstrap), &properties, "adminclient-1")?;
-    let result = match (&entities[..], args.has("alter")) {
+    let client = args.connection.admin_client()?;
+    let result = match (&entities[..], args.alter) {
         (entities, true) if entities[0].kind.has_quotas() => {
             alter_quotas_or_credentials(&client, &args, entities, out).await
         }
@@ -79,7 +66,7 @@ fn redacted_command_line(args: &[String]) -> String {
 
 async fn alter_quotas_or_credentials(
     client: &Client,
-    args: &Args,
+    args: &ConfigsArgs,
     entities: &[Entity],
     out: &mut Output,
 ) -> Result<(), CommandError> {
@@ -93,7 +80,7 @@ async fn alter_quotas_or_credentials(
 
 async fn alter(
     client: &Client,
-    args: &Args,
+    args: &ConfigsArgs,
     entity: &Entity,
     out: &mut Output,
 ) -> Result<(), CommandError> {
@@ -109,19 +96,14 @@ async fn alter(
 }
 
 /// Returns the configs to set and the names of the configs to delete.
-fn requested_changes(args: &Args) -> Result<(Properties, Vec<String>), Failure> {
-    let mut set = Properties::default();
-    if let Some(path) = args.value("add-config-file")? {
-        set.extend(Properties::read(Path::new(path))?);
-    }
-    if let Some(configs) = args.value("add-config")? {
+fn requested_changes(args: &ConfigsArgs) -> Result<(Properties, Vec<String>), Failure> {
+    let mut set = connect::read_properties(args.add_config_file.as_deref())?;
+    if let Some(configs) = args.add_config.as_deref() {
         for (name, value) in options::parse_pairs(configs).map_err(Failure::on_stderr)? {
             set.set(name, value);
         }
     }
-    let deleted = args
-        .values("delete-config")
-        .flat_map(|names| names.split(','));
+    let deleted = args.delete_config.iter().flat_map(|names| names.split(','));
     let deleted: Vec<String> = deleted
         .map(|name| name.trim().to_owned())
         .filter(|name| !name.is_empty())
@@ -174,11 +156,11 @@ fn resource(entity: &Entity) -> Result<ConfigResource, Failure> {
 
 async fn describe_all(
     client: &Client,
-    args: &Args,
+    args: &ConfigsArgs,
     entity: &Entity,
     out: &mut Output,
 ) -> Result<(), CommandError> {
-    let show_all = args.has("all");
+    let show_all = args.all;
     if let Some(name) = &entity.name {
         if entity.kind == EntityType::Groups
             && !show_all

@@ -1,109 +1,94 @@
 //! The options of `kafka-configs`.
 
-use super::entity::Entity;
-use crate::args::{Args, ToolSpec, flag, value};
-use crate::connect;
+use super::entity::{Entity, EntityType};
+use crate::connect::{Connection, ControllerOrZooKeeper};
 use crate::failure::Failure;
+use clap::{ArgGroup, Parser};
+use std::path::PathBuf;
 
-pub const SPEC: ToolSpec = ToolSpec {
-    about: "Show or change dynamic configs, client quotas and SCRAM credentials.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas.",
-        ),
-        value(
-            "bootstrap-controller",
-            "host:port,...",
-            connect::BOOTSTRAP_CONTROLLER_HELP,
-        ),
-        value(
-            "zookeeper",
-            "host:port,...",
-            "Obsolete; use --bootstrap-server. The value is ignored and localhost:9092 is used.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        flag("alter", "Set or remove configs of the selected entity."),
-        flag("describe", "Show the configs set on the selected entities."),
-        flag(
-            "all",
-            "With --describe: also show inherited, static and default values.",
-        ),
-        value(
-            "entity-type",
-            "type",
-            "One of topics, brokers, broker-loggers, groups, client-metrics, users, clients or \
-             ips. Give both users and clients to select a user's client.",
-        ),
-        value(
-            "entity-name",
-            "name",
-            "The entity to act on. Names are paired with --entity-type options in order.",
-        ),
-        flag(
-            "entity-default",
-            "Act on the defaults for the entity type (brokers, users, clients or ips) instead of a \
-             named entity.",
-        ),
-        value(
-            "add-config",
-            "key=value,...",
-            "With --alter: configs to set. Put brackets around a list value, as in \
-             cleanup.policy=[compact,delete]. A user's SCRAM credential is written as \
-             SCRAM-SHA-256=[iterations=8192,password=secret].",
-        ),
-        value(
-            "add-config-file",
-            "file",
-            "With --alter: set every config in this properties file.",
-        ),
-        value(
-            "delete-config",
-            "key,...",
-            "With --alter: configs to remove.",
-        ),
-        flag("force", "Ignored: this tool never prompts."),
-        value("topic", "name", "Select this topic."),
-        value("client", "id", "Select this client ID."),
-        flag("client-defaults", "Select the default client quotas."),
-        value("user", "principal", "Select this user."),
-        flag("user-defaults", "Select the default user quotas."),
-        value("broker", "id", "Select this broker."),
-        flag(
-            "broker-defaults",
-            "Select the cluster-wide broker defaults.",
-        ),
-        value("broker-logger", "id", "Select this broker's log levels."),
-        value("ip", "address", "Select this IP address."),
-        flag("ip-defaults", "Select the default IP address quotas."),
-        value("group", "id", "Select this group."),
-        value(
-            "client-metrics",
-            "name",
-            "Select this client metrics subscription.",
-        ),
-    ],
-};
+/// Show or change dynamic configs, client quotas and SCRAM credentials.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-configs")]
+#[command(group = ArgGroup::new("action").required(true))]
+#[command(group = ArgGroup::new("changes").multiple(true))]
+pub struct ConfigsArgs {
+    #[command(flatten)]
+    pub connection: Connection<ControllerOrZooKeeper>,
+    /// Set or remove configs of the selected entity.
+    #[arg(long, group = "action", requires = "changes")]
+    pub alter: bool,
+    /// Show the configs set on the selected entities.
+    #[arg(long, group = "action")]
+    pub describe: bool,
+    /// With --describe: also show inherited, static and default values.
+    #[arg(long)]
+    pub all: bool,
+    /// The type of entity to act on. Give both users and clients to select a user's client.
+    #[arg(long, value_name = "type")]
+    pub entity_type: Vec<EntityType>,
+    /// The entity to act on. Names are paired with --entity-type options in order.
+    #[arg(long, value_name = "name")]
+    pub entity_name: Vec<String>,
+    /// Act on the defaults for the entity type (brokers, users, clients or ips) instead of a named
+    /// entity.
+    #[arg(long)]
+    pub entity_default: bool,
+    /// With --alter: configs to set. Put brackets around a list value, as in
+    /// `cleanup.policy=[compact,delete]`. A user's SCRAM credential is written as
+    /// `SCRAM-SHA-256=[iterations=8192,password=secret]`.
+    #[arg(long, value_name = "key=value,...", group = "changes")]
+    pub add_config: Option<String>,
+    /// With --alter: set every config in this properties file.
+    #[arg(long, value_name = "file")]
+    #[arg(group = "changes", conflicts_with = "add_config")]
+    pub add_config_file: Option<PathBuf>,
+    /// With --alter: configs to remove.
+    #[arg(long, value_name = "key,...", group = "changes")]
+    pub delete_config: Vec<String>,
+    /// Ignored: this tool never prompts.
+    #[arg(long = "force")]
+    _force: bool,
+    /// Select this topic.
+    #[arg(long, value_name = "name")]
+    pub topic: Option<String>,
+    /// Select this client ID.
+    #[arg(long, value_name = "id")]
+    pub client: Option<String>,
+    /// Select the default client quotas.
+    #[arg(long)]
+    pub client_defaults: bool,
+    /// Select this user.
+    #[arg(long, value_name = "principal")]
+    pub user: Option<String>,
+    /// Select the default user quotas.
+    #[arg(long)]
+    pub user_defaults: bool,
+    /// Select this broker.
+    #[arg(long, value_name = "id")]
+    pub broker: Option<String>,
+    /// Select the cluster-wide broker defaults.
+    #[arg(long)]
+    pub broker_defaults: bool,
+    /// Select this broker's log levels.
+    #[arg(long, value_name = "id")]
+    pub broker_logger: Option<String>,
+    /// Select this IP address.
+    #[arg(long, value_name = "address")]
+    pub ip: Option<String>,
+    /// Select the default IP address quotas.
+    #[arg(long)]
+    pub ip_defaults: bool,
+    /// Select this group.
+    #[arg(long, value_name = "id")]
+    pub group: Option<String>,
+    /// Select this client metrics subscription.
+    #[arg(long, value_name = "name")]
+    pub client_metrics: Option<String>,
+}
 
-pub fn validate(args: &Args) -> Result<Vec<Entity>, Failure> {
-    if args.has("alter") == args.has("describe") {
-        return Err(args.usage("expected exactly one of --describe or --alter"));
-    }
-    if !["bootstrap-server", "bootstrap-controller", "zookeeper"]
-        .iter()
-        .any(|option| args.has(option))
-    {
-        return Err(Failure::on_stderr(
-            "missing required option --bootstrap-server (or --bootstrap-controller)",
-        ));
-    }
-    let names = args.values("entity-name").count();
-    if args.has("entity-default") && names > 0 && names >= args.values("entity-type").count() {
+pub fn validate(args: &ConfigsArgs) -> Result<Vec<Entity>, Failure> {
+    let names = args.entity_name.len();
+    if args.entity_default && names > 0 && names >= args.entity_type.len() {
         return Err(Failure::on_stderr(
             "--entity-name cannot be combined with --entity-default",
         ));
@@ -112,31 +97,19 @@ pub fn validate(args: &Args) -> Result<Vec<Entity>, Failure> {
     for entity in &entities {
         validate_name(args, entity)?;
     }
-    if args.has("alter") {
-        args.forbid("add-config", &["add-config-file"])?;
-        if !["add-config", "add-config-file", "delete-config"]
-            .iter()
-            .any(|option| args.has(option))
-        {
-            return Err(Failure::on_stderr(
-                "--alter has nothing to change: add --add-config, --add-config-file or \
-                 --delete-config",
-            ));
-        }
-    }
     Ok(entities)
 }
 
-fn validate_name(args: &Args, entity: &Entity) -> Result<(), Failure> {
+fn validate_name(args: &ConfigsArgs, entity: &Entity) -> Result<(), Failure> {
     let kinds = entity.kind.plural();
-    if args.has("describe") && args.has("entity-default") && !entity.kind.has_default() {
+    if args.describe && args.entity_default && !entity.kind.has_default() {
         return Err(Failure::on_stderr(format!(
             "{kinds} have no default entity to describe; remove --entity-default"
         )));
     }
     let is_named = entity.name.as_deref().is_some_and(|name| !name.is_empty());
     match entity.kind.has_default() {
-        _ if !args.has("alter") => Ok(()),
+        _ if !args.alter => Ok(()),
         true if entity.name.is_none() => Err(Failure::on_stderr(
             "--alter needs --entity-name or --entity-default for this entity type",
         )),
@@ -194,13 +167,12 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::configs::entity::EntityType;
+    use crate::args::tests::{parse_line, summary};
 
     fn validate_line(line: &str) -> Result<Entity, String> {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let entity = SPEC.parse(&args).and_then(|args| validate(&args));
+        let entity = parse_line(line).and_then(|args| validate(&args));
         let entity = entity.map(|mut entities| entities.remove(0));
-        entity.map_err(|failure| failure.stderr.lines().next().unwrap_or_default().to_owned())
+        entity.map_err(summary)
     }
 
     #[test]
@@ -241,11 +213,18 @@ mod tests {
         );
         assert_eq!(
             validate_line("--bootstrap-server h:1 --alter --topic t"),
-            Err("--alter has nothing to change: add --add-config, --add-config-file or --delete-config".to_owned())
+            Err(
+                "the following required arguments were not provided: <--add-config \
+             <key=value,...>|--add-config-file <file>|--delete-config <key,...>>"
+                    .to_owned()
+            )
         );
         assert_eq!(
             validate_line("--bootstrap-server h:1 --topic t"),
-            Err("expected exactly one of --describe or --alter".to_owned())
+            Err(
+                "the following required arguments were not provided: <--alter|--describe>"
+                    .to_owned()
+            )
         );
     }
 
@@ -283,8 +262,7 @@ mod tests {
     fn user_and_client_can_be_combined() {
         let entities_for = |line: &str| {
             let line = format!("--bootstrap-server h:1 --describe {line}");
-            let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            let entities = SPEC.parse(&args).and_then(|args| validate(&args));
+            let entities = parse_line(&line).and_then(|args| validate(&args));
             let entities = entities.map_err(|failure| failure.stderr)?;
             Ok(entities.into_iter().map(|e| (e.kind, e.name)).collect())
         };

@@ -125,11 +125,11 @@ pub async fn describe(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::configs::{options, requested_changes};
+    use crate::args::tests::parse_line;
+    use crate::configs::requested_changes;
 
     fn parse(line: &str) -> Result<Option<Vec<ScramChange>>, Failure> {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let args = options::SPEC.parse(&args)?;
+        let args = parse_line(&format!("--alter {line}"))?;
         let (set, deleted) = requested_changes(&args)?;
         let entities = Entity::from_args(&args)?;
         Ok(changes(&entities, &set, &deleted)?.map(|(_, changes)| changes))

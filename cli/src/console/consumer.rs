@@ -1,11 +1,13 @@
 //! `kafka-console-consumer`: prints records as lines on standard output.
 
 use super::formatter::Formatter;
-use crate::args::{Args, ToolSpec, flag, value};
+use crate::args::{self, Property};
+use crate::connect::{self, Connection, ZooKeeper};
 use crate::failure::{Failure, describe_error};
 use crate::pattern::TopicPattern;
 use crate::source::RecordSource;
-use crate::{Output, connect, log};
+use crate::{Output, log};
+use clap::{ArgGroup, Parser};
 use millrace_client::consumer::{
     Consumer, ConsumerConfig, GroupConfig, Isolation, StartPosition, TopicSubscription,
 };
@@ -13,167 +15,116 @@ use millrace_client::properties::Properties;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use millrace_process::Shutdown;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 const LOGGER_NAME: &str = "org.apache.kafka.tools.consumer.ConsoleConsumer";
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Consume records and print each one as a line on standard output.",
-    options: &[
-        value("topic", "name", "Read this topic."),
-        value(
-            "include",
-            "regex",
-            "Read every topic whose name matches this pattern.",
-        ),
-        value("whitelist", "regex", "Obsolete alias of --include."),
-        value(
-            "partition",
-            "id",
-            "Read only this partition of --topic, without a group.",
-        ),
-        value(
-            "offset",
-            "offset",
-            "With --partition: where to start. An offset, 'earliest' or 'latest'. (default: \
-             latest)",
-        ),
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "zookeeper",
-            "host:port,...",
-            "Obsolete; use --bootstrap-server. The value is ignored and localhost:9092 is used.",
-        ),
-        value(
-            "group",
-            "id",
-            "Join this consumer group. Without a group, all partitions are read and no offsets are \
-             committed.",
-        ),
-        flag(
-            "from-beginning",
-            "Start at the oldest record instead of waiting for new ones. A group's committed \
-             offsets take precedence.",
-        ),
-        value(
-            "max-messages",
-            "count",
-            "Exit after this many records. (default: no limit)",
-        ),
-        value(
-            "timeout-ms",
-            "ms",
-            "Exit when no record has arrived for this long. (default: wait forever)",
-        ),
-        value(
-            "isolation-level",
-            "level",
-            "read_committed hides records of open and aborted transactions; read_uncommitted shows \
-             them. (default: read_uncommitted)",
-        ),
-        flag(
-            "skip-message-on-error",
-            "Log records that cannot be deserialized and carry on, instead of exiting.",
-        ),
-        flag(
-            "enable-systest-events",
-            "Ignored; accepted for compatibility.",
-        ),
-        value(
-            "formatter",
-            "class",
-            "DefaultMessageFormatter prints records; NoOpMessageFormatter discards them. Other \
-             classes cannot be loaded. (default: DefaultMessageFormatter)",
-        ),
-        value(
-            "property",
-            "key=value",
-            "Deprecated alias of --formatter-property.",
-        ),
-        value(
-            "formatter-property",
-            "key=value",
-            "Adjust the output. Can be repeated. Switches (true or false): print.timestamp, \
-             print.key, print.offset, print.epoch, print.partition, print.headers, print.value. \
-             Text: key.separator, line.separator, headers.separator, null.literal. Classes: \
-             key.deserializer, value.deserializer, headers.deserializer.",
-        ),
-        value(
-            "formatter-config",
-            "file",
-            "Read formatter settings from this properties file. --formatter-property overrides \
-             them.",
-        ),
-        value(
-            "key-deserializer",
-            "class",
-            "Decode keys with one of Kafka's built-in deserializers, such as LongDeserializer.",
-        ),
-        value(
-            "value-deserializer",
-            "class",
-            "Decode values with one of Kafka's built-in deserializers, such as LongDeserializer.",
-        ),
-        value(
-            "consumer-property",
-            "key=value",
-            "Deprecated alias of --command-property.",
-        ),
-        value(
-            "command-property",
-            "key=value",
-            "Set one client setting, overriding --command-config. Can be repeated.",
-        ),
-        value(
-            "consumer.config",
-            "file",
-            "Deprecated alias of --command-config.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-    ],
-};
+/// Consume records and print each one as a line on standard output.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-console-consumer")]
+#[command(group = ArgGroup::new("topics").required(true))]
+struct ConsoleConsumerArgs {
+    #[command(flatten)]
+    connection: Connection<ZooKeeper>,
+    /// Read this topic.
+    #[arg(long, value_name = "name", group = "topics")]
+    topic: Option<String>,
+    /// Read every topic whose name matches this pattern.
+    #[arg(long, value_name = "regex")]
+    #[arg(group = "topics", visible_alias = "whitelist")]
+    include: Option<TopicPattern>,
+    /// Read only this partition of --topic, without a group.
+    #[arg(long, value_name = "id", conflicts_with = "include")]
+    partition: Option<i32>,
+    /// With --partition: where to start. An offset, 'earliest' or 'latest'. (default: latest)
+    #[arg(long, value_name = "offset", value_parser = parse_offset, requires = "partition")]
+    #[arg(conflicts_with_all = ["include", "from_beginning"])]
+    offset: Option<StartPosition>,
+    /// Join this consumer group. Without a group, all partitions are read and no offsets are
+    /// committed.
+    #[arg(long, value_name = "id")]
+    group: Option<String>,
+    /// Start at the oldest record instead of waiting for new ones. A group's committed offsets take
+    /// precedence.
+    #[arg(long)]
+    from_beginning: bool,
+    /// Exit after this many records. (default: no limit)
+    #[arg(long, value_name = "count")]
+    max_messages: Option<i64>,
+    /// Exit when no record has arrived for this long. (default: wait forever)
+    #[arg(long, value_name = "ms")]
+    timeout_ms: Option<i64>,
+    /// read_committed hides records of open and aborted transactions; read_uncommitted shows them.
+    /// (default: read_uncommitted)
+    #[arg(long, value_name = "level", value_parser = Isolation::parse)]
+    isolation_level: Option<Isolation>,
+    /// Log records that cannot be deserialized and carry on, instead of exiting.
+    #[arg(long)]
+    skip_message_on_error: bool,
+    /// Ignored; accepted for compatibility.
+    #[arg(long = "enable-systest-events")]
+    _enable_systest_events: bool,
+    /// DefaultMessageFormatter prints records; NoOpMessageFormatter discards them. Other classes
+    /// cannot be loaded. (default: DefaultMessageFormatter)
+    #[arg(long, value_name = "class")]
+    formatter: Option<String>,
+    /// Deprecated alias of --formatter-property.
+    #[arg(long, value_name = "key=value")]
+    property: Vec<Property>,
+    /// Adjust the output. Can be repeated. Switches (true or false): print.timestamp, print.key,
+    /// print.offset, print.epoch, print.partition, print.headers, print.value. Text: key.separator,
+    /// line.separator, headers.separator, null.literal. Classes: key.deserializer,
+    /// value.deserializer, headers.deserializer.
+    #[arg(long, value_name = "key=value")]
+    formatter_property: Vec<Property>,
+    /// Read formatter settings from this properties file. --formatter-property overrides them.
+    #[arg(long, value_name = "file")]
+    formatter_config: Option<PathBuf>,
+    /// Decode keys with one of Kafka's built-in deserializers, such as LongDeserializer.
+    #[arg(long, value_name = "class")]
+    key_deserializer: Option<String>,
+    /// Decode values with one of Kafka's built-in deserializers, such as LongDeserializer.
+    #[arg(long, value_name = "class")]
+    value_deserializer: Option<String>,
+    /// Deprecated alias of --command-property.
+    #[arg(long, value_name = "key=value")]
+    consumer_property: Vec<Property>,
+    /// Set one client setting, overriding --command-config. Can be repeated.
+    #[arg(long, value_name = "key=value")]
+    command_property: Vec<Property>,
+    /// Deprecated alias of --command-config.
+    #[arg(long = "consumer.config", value_name = "file")]
+    consumer_config: Option<PathBuf>,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    let target = ConsumeTarget::from_args(&args)?;
-    connect::warn_if_deprecated(&args, "property", "formatter-property");
-    connect::warn_if_deprecated(&args, "consumer-property", "command-property");
-    connect::warn_if_deprecated(&args, "consumer.config", "command-config");
-    let mut formatter_properties = connect::properties_file(&args, "formatter-config")?;
-    formatter_properties.extend(connect::property_pairs(&args, "property")?);
-    formatter_properties.extend(connect::property_pairs(&args, "formatter-property")?);
-    for (option, property) in [
-        ("key-deserializer", "key.deserializer"),
-        ("value-deserializer", "value.deserializer"),
+    let args: ConsoleConsumerArgs = args::parse(args)?;
+    let target = ConsumeTarget::from_args(&args);
+    connect::warn_if_deprecated(!args.property.is_empty(), "property", "formatter-property");
+    connect::warn_if_deprecated(
+        !args.consumer_property.is_empty(),
+        "consumer-property",
+        "command-property",
+    );
+    let mut formatter_properties = connect::read_properties(args.formatter_config.as_deref())?;
+    connect::set_all(&mut formatter_properties, &args.property);
+    connect::set_all(&mut formatter_properties, &args.formatter_property);
+    for (class, property) in [
+        (&args.key_deserializer, "key.deserializer"),
+        (&args.value_deserializer, "value.deserializer"),
     ] {
-        if let Some(class) = args.value(option)? {
+        if let Some(class) = class {
             formatter_properties.set(property, class);
         }
     }
-    let formatter = Formatter::new(args.value("formatter")?, &formatter_properties)?;
+    let formatter = Formatter::new(args.formatter.as_deref(), &formatter_properties)?;
     let properties = consumer_properties(&args)?;
-    let bootstrap = match args.value("bootstrap-server")? {
-        Some(bootstrap) => bootstrap,
-        None => {
-            connect::warn_obsolete(
-                "--zookeeper",
-                &format!("--bootstrap-server {}", connect::DEFAULT_BOOTSTRAP),
-            );
-            connect::DEFAULT_BOOTSTRAP
-        }
-    };
-    let client = connect::client(Some(bootstrap), &properties, "console-consumer")?;
+    let client = args.connection.client(&properties, "console-consumer")?;
     let mut config = ConsumerConfig::default();
     config.apply(&properties)?;
-    let group = args.value("group")?.or(properties.get("group.id"));
+    config.isolation = args.isolation_level.unwrap_or(config.isolation);
+    let group = args.group.as_deref().or(properties.get("group.id"));
     let consumer = match (target.subscription(), group) {
         (Some(subscription), Some(group)) => {
             let mut group_config = GroupConfig::new(group);
@@ -204,34 +155,13 @@ enum ConsumeTarget {
 }
 
 impl ConsumeTarget {
-    fn from_args(args: &Args) -> Result<ConsumeTarget, Failure> {
-        let include = args.value("include")?.or(args.value("whitelist")?);
-        if args.has("topic") == include.is_some() {
-            return Err(args.usage("expected exactly one of --topic or --include"));
-        }
-        if !args.has("bootstrap-server") && !args.has("zookeeper") {
-            return Err(args.usage("missing required option --bootstrap-server"));
-        }
-        if args.has("partition") {
-            if !args.has("topic") {
-                return Err(args.usage("--partition needs --topic"));
-            }
-            if args.has("from-beginning") && args.has("offset") {
-                return Err(args.usage("--from-beginning cannot be combined with --offset"));
-            }
-        } else if args.has("offset") {
-            return Err(args.usage("--offset needs --partition"));
-        }
-        let start = start_position(args)?;
-        match (args.value("topic")?, include, args.number("partition")?) {
-            (Some(topic), _, Some(partition)) => {
-                Ok(ConsumeTarget::Partition(topic.to_owned(), partition, start))
-            }
-            (Some(topic), _, None) => Ok(ConsumeTarget::Topic(topic.to_owned(), start)),
-            (None, include, _) => Ok(ConsumeTarget::Matching(
-                TopicPattern::parse(include.unwrap_or_default())?,
-                start,
-            )),
+    fn from_args(args: &ConsoleConsumerArgs) -> ConsumeTarget {
+        let start = start_position(args);
+        let topic = args.topic.clone().unwrap_or_default();
+        match (&args.include, args.partition) {
+            (Some(pattern), _) => ConsumeTarget::Matching(pattern.clone(), start),
+            (None, Some(partition)) => ConsumeTarget::Partition(topic, partition, start),
+            (None, None) => ConsumeTarget::Topic(topic, start),
         }
     }
 
@@ -283,60 +213,52 @@ impl ConsumeTarget {
     }
 }
 
-fn start_position(args: &Args) -> Result<StartPosition, Failure> {
-    let from_beginning = args.has("from-beginning");
-    let Some(offset) = args.value("offset")? else {
-        return Ok(if from_beginning {
-            StartPosition::Earliest
-        } else {
-            StartPosition::Latest
-        });
-    };
+fn start_position(args: &ConsoleConsumerArgs) -> StartPosition {
+    match args.offset {
+        Some(offset) => offset,
+        None if args.from_beginning => StartPosition::Earliest,
+        None => StartPosition::Latest,
+    }
+}
+
+fn parse_offset(offset: &str) -> Result<StartPosition, &'static str> {
     match offset.to_ascii_lowercase().as_str() {
         "earliest" => Ok(StartPosition::Earliest),
         "latest" => Ok(StartPosition::Latest),
         number => match number.parse::<i64>() {
             Ok(offset) if offset >= 0 => Ok(StartPosition::Offset(offset)),
-            _ => Err(args.usage(format!(
-                "invalid value '{offset}' for --offset: expected earliest, latest or a number from \
-                 0 up"
-            ))),
+            _ => Err("expected earliest, latest or a number from 0 up"),
         },
     }
 }
 
-fn consumer_properties(args: &Args) -> Result<Properties, Failure> {
-    let mut properties = connect::properties_file(args, "consumer.config")?;
-    properties.extend(connect::properties_file(args, "command-config")?);
-    properties.extend(connect::property_pairs(args, "consumer-property")?);
-    properties.extend(connect::property_pairs(args, "command-property")?);
+fn consumer_properties(args: &ConsoleConsumerArgs) -> Result<Properties, Failure> {
+    let mut properties = args
+        .connection
+        .properties_with_alias("consumer.config", args.consumer_config.as_deref())?;
+    connect::set_all(&mut properties, &args.consumer_property);
+    connect::set_all(&mut properties, &args.command_property);
     let reset = match properties.get("auto.offset.reset") {
         Some(reset) => reset.to_owned(),
-        None if args.has("from-beginning") => "earliest".to_owned(),
+        None if args.from_beginning => "earliest".to_owned(),
         None => "latest".to_owned(),
     };
     properties.set("auto.offset.reset", reset);
-    let level = args.value("isolation-level")?;
-    if let Some(level) = level.or(properties.get("isolation.level")) {
-        let level = level.to_owned();
-        Isolation::parse(&level)?;
-        properties.set("isolation.level", level);
-    }
     Ok(properties)
 }
 
 async fn consume(
-    args: &Args,
+    args: &ConsoleConsumerArgs,
     mut consumer: RecordSource,
     mut formatter: Formatter,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    let max_messages: Option<i64> = args.number("max-messages")?.filter(|&max| max >= 0);
+    let max_messages: Option<i64> = args.max_messages.filter(|&max| max >= 0);
     let timeout = args
-        .number::<i64>("timeout-ms")?
+        .timeout_ms
         .and_then(|ms| u64::try_from(ms).ok())
         .map(Duration::from_millis);
-    let skip_on_error = args.has("skip-message-on-error");
+    let skip_on_error = args.skip_message_on_error;
     let shutdown = Shutdown::listen()?;
     let mut processed: i64 = 0;
     let mut last_received = Instant::now();
@@ -417,28 +339,21 @@ async fn consume(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::{parse_line, summary};
     use millrace_client::consumer::OffsetReset;
 
     fn usage_error(line: &str) -> String {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let usage_error = SPEC
-            .parse(&args)
-            .and_then(|args| ConsumeTarget::from_args(&args).map(|_| ()))
-            .expect_err("invalid options");
-        usage_error
-            .stderr
-            .lines()
-            .next()
-            .unwrap_or_default()
-            .trim_end()
-            .to_owned()
+        let client =
+            parse_line::<ConsoleConsumerArgs>(line).and_then(|args| args.connection.admin_client());
+        summary(client.map(drop).expect_err(line))
     }
 
     #[test]
     fn invalid_option_combinations_are_rejected() {
         assert_eq!(
             usage_error("--bootstrap-server h:1"),
-            "expected exactly one of --topic or --include"
+            "the following required arguments were not provided: <--topic <name>|--include \
+             <regex>>"
         );
         assert_eq!(
             usage_error("--topic t"),
@@ -446,20 +361,22 @@ mod tests {
         );
         assert_eq!(
             usage_error("--bootstrap-server h:1 --topic t --offset 1"),
-            "--offset needs --partition"
+            "the following required arguments were not provided: --partition <id>"
         );
         assert_eq!(
             usage_error("--bootstrap-server h:1 --topic t --partition 0 --offset x"),
-            "invalid value 'x' for --offset: expected earliest, latest or a number from 0 up"
+            "invalid value 'x' for '--offset <offset>': expected earliest, latest or a number \
+             from 0 up"
         );
     }
 
     #[test]
     fn start_position_defaults_to_latest() {
         let check = |line: &str, expected: StartPosition| {
-            let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
             assert_eq!(
-                start_position(&SPEC.parse(&args).expect("options")).expect("a start"),
+                start_position(
+                    &parse_line(&format!("--topic t --partition 0 {line}")).expect("options")
+                ),
                 expected
             );
         };
@@ -471,9 +388,7 @@ mod tests {
 
     #[test]
     fn from_beginning_sets_offset_reset_to_earliest() {
-        let args = SPEC
-            .parse(&["--from-beginning".to_owned()])
-            .expect("options");
+        let args = parse_line("--topic t --from-beginning").expect("options");
         let mut config = ConsumerConfig::default();
         config
             .apply(&consumer_properties(&args).expect("settings"))

@@ -1,16 +1,17 @@
 //! `kafka-console-producer`: sends each line of standard input as a record.
 
 use super::reader::LineReader;
-use crate::Output;
-use crate::args::{Args, Arity, Opt, ToolSpec, flag, value};
-use crate::connect;
+use crate::args::{self, Property};
+use crate::connect::{self, BrokerList, Connection};
 use crate::failure::{Failure, describe_error};
-use crate::log;
-use millrace_client::producer::{Delivery, Producer, ProducerConfig};
+use crate::{Output, log};
+use clap::Parser;
+use millrace_client::producer::{Acks, Delivery, Producer, ProducerConfig};
 use millrace_client::properties::Properties;
 use millrace_client::{Client, Error};
 use millrace_process::Shutdown;
 use std::io::IsTerminal;
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::sync::mpsc;
@@ -24,165 +25,101 @@ const MAX_LINE_BYTES: usize = 256 << 20;
 /// limit.
 const MAX_PENDING_DELIVERIES: usize = 100_000;
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Send each line of standard input to a topic as a record.",
-    options: &[
-        value("topic", "name", "Write to this topic. Required."),
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "broker-list",
-            "host:port,...",
-            "Obsolete alias of --bootstrap-server.",
-        ),
-        flag(
-            "sync",
-            "Wait for each record to be acknowledged before reading the next line.",
-        ),
-        Opt {
-            name: "compression-codec",
-            arity: Arity::OptionalValue("codec"),
-            about: "Compress batches with none, gzip, snappy, lz4 or zstd. The option alone \
-                 selects gzip.",
-        },
-        value(
-            "batch-size",
-            "bytes",
-            "Send a partition's batch once it reaches this size. (default: 16384)",
-        ),
-        value(
-            "message-send-max-retries",
-            "count",
-            "How many times to retry a failed send. (default: 3)",
-        ),
-        value(
-            "retry-backoff-ms",
-            "ms",
-            "Delay before each retry. (default: 100)",
-        ),
-        value(
-            "timeout",
-            "ms",
-            "How long a record may wait for its batch to fill (linger.ms). (default: 1000)",
-        ),
-        value(
-            "request-required-acks",
-            "acks",
-            "Acknowledgments to wait for: 0, 1, or -1 for all. (default: -1)",
-        ),
-        value(
-            "request-timeout-ms",
-            "ms",
-            "How long to wait for a broker's response. (default: 1500)",
-        ),
-        value(
-            "metadata-expiry-ms",
-            "ms",
-            "Refresh cluster metadata at least this often. (default: 300000)",
-        ),
-        value(
-            "max-block-ms",
-            "ms",
-            "How long a send may wait for metadata or buffer space. (default: 60000)",
-        ),
-        value(
-            "max-memory-bytes",
-            "bytes",
-            "Size of the buffer for unsent records. (default: 33554432)",
-        ),
-        value(
-            "max-partition-memory-bytes",
-            "bytes",
-            "Deprecated alias of --batch-size.",
-        ),
-        value(
-            "line-reader",
-            "class",
-            "Only org.apache.kafka.tools.LineMessageReader, the default, is supported.",
-        ),
-        value(
-            "socket-buffer-size",
-            "bytes",
-            "Ignored: the operating system sizes socket buffers.",
-        ),
-        value(
-            "property",
-            "key=value",
-            "Deprecated alias of --reader-property.",
-        ),
-        value(
-            "reader-property",
-            "key=value",
-            "Adjust how lines are parsed. Can be repeated. Keys and defaults: parse.key=false, \
-             parse.headers=false, ignore.error=false, key.separator=\\t, headers.delimiter=\\t, \
-             headers.separator=',', headers.key.separator=':', null.marker (unset; a field equal \
-             to it becomes null).",
-        ),
-        value(
-            "reader-config",
-            "file",
-            "Read line-parsing settings from this properties file. --reader-property overrides \
-             them.",
-        ),
-        value(
-            "producer-property",
-            "key=value",
-            "Deprecated alias of --command-property.",
-        ),
-        value(
-            "command-property",
-            "key=value",
-            "Set one client setting, overriding --command-config. Can be repeated.",
-        ),
-        value(
-            "producer.config",
-            "file",
-            "Deprecated alias of --command-config.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-    ],
-};
+/// Send each line of standard input to a topic as a record.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-console-producer")]
+struct ConsoleProducerArgs {
+    #[command(flatten)]
+    connection: Connection<BrokerList>,
+    /// Write to this topic. Required.
+    #[arg(long, value_name = "name")]
+    topic: String,
+    /// Wait for each record to be acknowledged before reading the next line.
+    #[arg(long)]
+    sync: bool,
+    /// Compress batches with none, gzip, snappy, lz4 or zstd. The option alone selects gzip.
+    #[arg(long, value_name = "codec")]
+    #[arg(num_args = 0..=1, default_missing_value = "gzip")]
+    compression_codec: Option<String>,
+    /// Send a partition's batch once it reaches this size. (default: 16384)
+    #[arg(long, value_name = "bytes")]
+    batch_size: Option<i64>,
+    /// How many times to retry a failed send. (default: 3)
+    #[arg(long, value_name = "count")]
+    message_send_max_retries: Option<i64>,
+    /// Delay before each retry. (default: 100)
+    #[arg(long, value_name = "ms")]
+    retry_backoff_ms: Option<i64>,
+    /// How long a record may wait for its batch to fill (linger.ms). (default: 1000)
+    #[arg(long, value_name = "ms")]
+    timeout: Option<i64>,
+    /// Acknowledgments to wait for: 0, 1, or -1 for all. (default: -1)
+    #[arg(long, value_name = "acks", value_parser = Acks::parse)]
+    request_required_acks: Option<Acks>,
+    /// How long to wait for a broker's response. (default: 1500)
+    #[arg(long, value_name = "ms")]
+    request_timeout_ms: Option<i64>,
+    /// Refresh cluster metadata at least this often. (default: 300000)
+    #[arg(long, value_name = "ms")]
+    metadata_expiry_ms: Option<i64>,
+    /// How long a send may wait for metadata or buffer space. (default: 60000)
+    #[arg(long, value_name = "ms")]
+    max_block_ms: Option<i64>,
+    /// Size of the buffer for unsent records. (default: 33554432)
+    #[arg(long, value_name = "bytes")]
+    max_memory_bytes: Option<i64>,
+    /// Deprecated alias of --batch-size.
+    #[arg(long, value_name = "bytes")]
+    max_partition_memory_bytes: Option<i64>,
+    /// Only the default reader is supported.
+    #[arg(long = "line-reader", value_name = "class")]
+    #[arg(value_parser = ["org.apache.kafka.tools.LineMessageReader"])]
+    _line_reader: Option<String>,
+    /// Ignored: the operating system sizes socket buffers.
+    #[arg(long = "socket-buffer-size", value_name = "bytes")]
+    _socket_buffer_size: Option<String>,
+    /// Deprecated alias of --reader-property.
+    #[arg(long, value_name = "key=value")]
+    property: Vec<Property>,
+    /// Adjust how lines are parsed. Can be repeated. Keys and defaults: parse.key=false,
+    /// parse.headers=false, ignore.error=false, key.separator=\t, headers.delimiter=\t,
+    /// headers.separator=',', headers.key.separator=':', null.marker (unset; a field equal to it
+    /// becomes null).
+    #[arg(long, value_name = "key=value")]
+    reader_property: Vec<Property>,
+    /// Read line-parsing settings from this properties file. --reader-property overrides them.
+    #[arg(long, value_name = "file")]
+    reader_config: Option<PathBuf>,
+    /// Deprecated alias of --command-property.
+    #[arg(long, value_name = "key=value")]
+    producer_property: Vec<Property>,
+    /// Set one client setting, overriding --command-config. Can be repeated.
+    #[arg(long, value_name = "key=value")]
+    command_property: Vec<Property>,
+    /// Deprecated alias of --command-config.
+    #[arg(long = "producer.config", value_name = "file")]
+    producer_config: Option<PathBuf>,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    args.require(&["topic"])?;
-    if !args.has("bootstrap-server") && !args.has("broker-list") {
-        return Err(args.usage("missing required option --bootstrap-server"));
-    }
-    if args
-        .value("line-reader")?
-        .is_some_and(|class| class != "org.apache.kafka.tools.LineMessageReader")
-    {
-        return Err(Failure::on_stderr(
-            "unsupported --line-reader: only org.apache.kafka.tools.LineMessageReader is available",
-        ));
-    }
-    connect::warn_if_deprecated(&args, "property", "reader-property");
-    connect::warn_if_deprecated(&args, "producer-property", "command-property");
-    connect::warn_if_deprecated(&args, "producer.config", "command-config");
-    let mut reader_properties = connect::properties_file(&args, "reader-config")?;
-    reader_properties.extend(connect::property_pairs(&args, "property")?);
-    reader_properties.extend(connect::property_pairs(&args, "reader-property")?);
-    let reader = LineReader::new(args.value("topic")?.unwrap_or_default(), &reader_properties)?;
+    let args: ConsoleProducerArgs = args::parse(args)?;
+    connect::warn_if_deprecated(!args.property.is_empty(), "property", "reader-property");
+    connect::warn_if_deprecated(
+        !args.producer_property.is_empty(),
+        "producer-property",
+        "command-property",
+    );
+    connect::warn_if_deprecated(
+        args.producer_config.is_some(),
+        "producer.config",
+        "command-config",
+    );
+    let mut reader_properties = connect::read_properties(args.reader_config.as_deref())?;
+    connect::set_all(&mut reader_properties, &args.property);
+    connect::set_all(&mut reader_properties, &args.reader_property);
+    let reader = LineReader::new(&args.topic, &reader_properties)?;
     let properties = producer_properties(&args)?;
-    let bootstrap = match args.value("bootstrap-server")? {
-        Some(bootstrap) => bootstrap,
-        None => {
-            let old = args
-                .value("broker-list")?
-                .unwrap_or(connect::DEFAULT_BOOTSTRAP);
-            connect::warn_obsolete("--broker-list", &format!("--bootstrap-server {old}"));
-            old
-        }
-    };
-    let client = connect::client(Some(bootstrap), &properties, "console-producer")?;
+    let client = args.connection.client(&properties, "console-producer")?;
     let mut config = ProducerConfig::default();
     config.apply(&properties)?;
     produce(&args, client, config, reader, out).await
@@ -190,53 +127,50 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 
 /// Builds the producer properties. From lowest to highest precedence: option defaults, config
 /// files, `--command-property`, explicit options.
-fn producer_properties(args: &Args) -> Result<Properties, Failure> {
+fn producer_properties(args: &ConsoleProducerArgs) -> Result<Properties, Failure> {
     let mut properties = Properties::default();
+    let acks = args.request_required_acks.map(|acks| acks.code().into());
+    let batch_size = args.max_partition_memory_bytes.or(args.batch_size);
     let defaults = [
-        ("linger.ms", "timeout", "1000"),
-        ("retries", "message-send-max-retries", "3"),
-        ("retry.backoff.ms", "retry-backoff-ms", "100"),
-        ("acks", "request-required-acks", "-1"),
-        ("request.timeout.ms", "request-timeout-ms", "1500"),
-        ("metadata.max.age.ms", "metadata-expiry-ms", "300000"),
-        ("max.block.ms", "max-block-ms", "60000"),
-        ("buffer.memory", "max-memory-bytes", "33554432"),
-        ("batch.size", "batch-size", "16384"),
+        ("linger.ms", args.timeout, "1000"),
+        ("retries", args.message_send_max_retries, "3"),
+        ("retry.backoff.ms", args.retry_backoff_ms, "100"),
+        ("acks", acks, "-1"),
+        ("request.timeout.ms", args.request_timeout_ms, "1500"),
+        ("metadata.max.age.ms", args.metadata_expiry_ms, "300000"),
+        ("max.block.ms", args.max_block_ms, "60000"),
+        ("buffer.memory", args.max_memory_bytes, "33554432"),
+        ("batch.size", batch_size, "16384"),
     ];
     for (name, _, default) in defaults {
         properties.set(name, default);
     }
-    properties.extend(connect::properties_file(args, "producer.config")?);
-    properties.extend(connect::properties_file(args, "command-config")?);
-    properties.extend(connect::property_pairs(args, "producer-property")?);
-    properties.extend(connect::property_pairs(args, "command-property")?);
-    if args.has("compression-codec") {
-        let codec = args
-            .value("compression-codec")?
-            .filter(|codec| !codec.is_empty());
-        properties.set("compression.type", codec.unwrap_or("gzip"));
+    properties.extend(connect::read_properties(args.producer_config.as_deref())?);
+    properties.extend(args.connection.properties()?);
+    connect::set_all(&mut properties, &args.producer_property);
+    connect::set_all(&mut properties, &args.command_property);
+    if let Some(codec) = args.compression_codec.as_deref() {
+        let codec = if codec.is_empty() { "gzip" } else { codec };
+        properties.set("compression.type", codec);
     }
-    for (name, option, _) in defaults {
-        if let Some(value) = args.value(option)? {
-            properties.set(name, value);
+    for (name, value, _) in defaults {
+        if let Some(value) = value {
+            properties.set(name, value.to_string());
         }
-    }
-    if let Some(bytes) = args.value("max-partition-memory-bytes")? {
-        properties.set("batch.size", bytes);
     }
     Ok(properties)
 }
 
 async fn produce(
-    args: &Args,
+    args: &ConsoleProducerArgs,
     client: Client,
     config: ProducerConfig,
     mut reader: LineReader,
     out: &mut Output,
 ) -> Result<(), Failure> {
     let producer = Producer::new(client, config)?;
-    let is_sync = args.has("sync");
-    let topic = args.value("topic")?.unwrap_or_default().to_owned();
+    let is_sync = args.sync;
+    let topic = &args.topic;
     let (pending, deliveries) = mpsc::channel(MAX_PENDING_DELIVERIES);
     let watcher = tokio::spawn(watch_deliveries(deliveries));
     let show_prompt = std::io::stdin().is_terminal();
@@ -271,7 +205,7 @@ async fn produce(
             Ok(delivery) => drop(pending.send(delivery).await),
             // Otherwise every remaining line would cause another failed login.
             Err(error) if error.is_authentication_failure() => return Err(error.into()),
-            Err(error) => log_send_error(&topic, &error),
+            Err(error) => log_send_error(topic, &error),
         }
     }
     drop(pending);

@@ -1,16 +1,16 @@
 //! `--delete` and `--delete-offsets`.
 
+use super::options::ConsumerGroupsArgs;
 use super::{GroupCommandError, MISSING, plan, print_error, selected_groups};
 use crate::Output;
-use crate::args::Args;
-use crate::failure::describe_error;
+use crate::failure::{Failure, describe_error};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
 
 pub async fn groups(
     client: &Client,
-    args: &Args,
+    args: &ConsumerGroupsArgs,
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
     let mut deleted = Vec::new();
@@ -56,19 +56,21 @@ const NO_PARTITION: i32 = -1;
 
 pub async fn offsets(
     client: &Client,
-    args: &Args,
+    args: &ConsumerGroupsArgs,
     out: &mut Output,
 ) -> Result<(), GroupCommandError> {
-    let group = args.value("group")?.unwrap_or_default();
+    let [group] = &args.group[..] else {
+        return Err(Failure::usage("--delete-offsets takes only one --group").into());
+    };
     let mut results = PartitionResults::new();
     let mut partitions = BTreeSet::new();
     let mut topics = Vec::new();
-    for topic in args.values("topic") {
+    for topic in &args.topic {
         match topic.contains(':') {
             true => {
                 partitions.extend(plan::parse_partitions(topic).map_err(GroupCommandError::Usage)?)
             }
-            false => topics.push(topic),
+            false => topics.push(topic.as_str()),
         }
     }
     if !topics.is_empty() {

@@ -1,8 +1,8 @@
 //! `--describe`: shows a group's offsets, members or state.
 
+use super::options::ConsumerGroupsArgs;
 use super::{GroupCommandError, MISSING, print_error, selected_groups};
 use crate::Output;
-use crate::args::Args;
 use millrace_client::admin::{
     CommittedOffset, DescribedGroup, GroupMember, GroupState, OffsetSpec,
 };
@@ -10,8 +10,12 @@ use millrace_client::consumer::Isolation;
 use millrace_client::{Client, Error, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), GroupCommandError> {
-    let verbose = args.has("verbose");
+pub async fn run(
+    client: &Client,
+    args: &ConsumerGroupsArgs,
+    out: &mut Output,
+) -> Result<(), GroupCommandError> {
+    let verbose = args.verbose;
     let mut groups = Vec::new();
     for (name, described) in client
         .describe_groups(&selected_groups(client, args).await?)
@@ -20,10 +24,10 @@ pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), G
         groups.push(require_consumer_group(&name, described)?);
     }
     for group in &groups {
-        if args.has("members") {
+        if args.members {
             report_state(group, group.members.len(), out)?;
             write!(out, "{}", format_members(group, verbose))?;
-        } else if args.has("state") {
+        } else if args.state.is_some() {
             if report_state(group, 1, out)? {
                 write!(out, "{}", format_state(group, verbose))?;
             }

@@ -1,8 +1,8 @@
 //! `--list`: prints group names, with extra columns for `--state` and `--type`.
 
+use super::options::ConsumerGroupsArgs;
 use super::{GroupCommandError, options};
 use crate::Output;
-use crate::args::Args;
 use millrace_client::admin::{GroupFilter, GroupState, ListedGroup};
 use millrace_client::{Client, Error};
 
@@ -27,11 +27,17 @@ pub async fn consumer_groups(
     Ok(groups)
 }
 
-pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), GroupCommandError> {
-    let states = options::parse_states(args.value("state")?).map_err(GroupCommandError::Usage)?;
-    let types = options::parse_types(args.value("type")?).map_err(GroupCommandError::Usage)?;
+pub async fn run(
+    client: &Client,
+    args: &ConsumerGroupsArgs,
+    out: &mut Output,
+) -> Result<(), GroupCommandError> {
+    let states = options::parse_states(args.state.clone().flatten().as_deref())
+        .map_err(GroupCommandError::Usage)?;
+    let types = options::parse_types(args.group_type.clone().flatten().as_deref())
+        .map_err(GroupCommandError::Usage)?;
     let groups = consumer_groups(client, states, types).await?;
-    let (show_type, show_state) = (args.has("type"), args.has("state"));
+    let (show_type, show_state) = (args.group_type.is_some(), args.state.is_some());
     if !show_type && !show_state {
         for group in groups {
             writeln!(out, "{}", group.name)?;

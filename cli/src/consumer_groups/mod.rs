@@ -12,11 +12,10 @@ mod options;
 mod plan;
 mod reset;
 
-use crate::args::Args;
 use crate::failure::{self, Failure};
-use crate::{Output, connect};
+use crate::{Output, args, connect};
 use millrace_client::{Client, Error};
-use options::Action;
+use options::{Action, ConsumerGroupsArgs};
 use regex::Regex;
 use std::collections::BTreeSet;
 
@@ -24,22 +23,19 @@ use std::collections::BTreeSet;
 const MISSING: &str = "-";
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = options::SPEC.parse(args)?;
+    let args: ConsumerGroupsArgs = args::parse(args)?;
     let action = options::validate(&args)?;
     if action == Action::ValidateRegex {
         return Ok(validate_regex(
-            args.value("validate-regex")?.unwrap_or_default(),
+            args.validate_regex.as_deref().unwrap_or_default(),
             out,
         )?);
     }
-    let mut properties = connect::properties_file(&args, "command-config")?;
-    let timeout_ms: u64 = args.number("timeout")?.unwrap_or(30_000);
-    properties.set("default.api.timeout.ms", timeout_ms.to_string());
-    let client = connect::client(
-        args.value("bootstrap-server")?,
-        &properties,
-        "adminclient-1",
-    )?;
+    let mut properties = args.connection.properties()?;
+    properties.set("default.api.timeout.ms", args.timeout.to_string());
+    let client = args
+        .connection
+        .client(&properties, connect::ADMIN_CLIENT_ID)?;
     let result = match action {
         Action::List => list::run(&client, &args, out).await,
         Action::Describe => describe::run(&client, &args, out).await,
@@ -49,7 +45,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     };
     match result {
         Ok(()) => Ok(()),
-        Err(GroupCommandError::Usage(message)) => Err(args.usage(message)),
+        Err(GroupCommandError::Usage(message)) => Err(Failure::usage(message)),
         Err(GroupCommandError::Failure(failure)) => Err(failure),
         Err(GroupCommandError::Failed(message)) => Ok(print_error(
             out,
@@ -90,13 +86,16 @@ fn print_error(out: &mut Output, message: &str) -> std::io::Result<()> {
 
 /// Returns the `--group` names, sorted and deduplicated, or every consumer group with
 /// `--all-groups`.
-async fn selected_groups(client: &Client, args: &Args) -> Result<Vec<String>, GroupCommandError> {
-    if args.has("all-groups") {
+async fn selected_groups(
+    client: &Client,
+    args: &ConsumerGroupsArgs,
+) -> Result<Vec<String>, GroupCommandError> {
+    if args.all_groups {
         let groups = list::consumer_groups(client, Vec::new(), Vec::new()).await?;
         return Ok(groups.into_iter().map(|group| group.name).collect());
     }
-    let named: BTreeSet<&str> = args.values("group").collect();
-    Ok(named.into_iter().map(str::to_owned).collect())
+    let named: BTreeSet<&String> = args.group.iter().collect();
+    Ok(named.into_iter().cloned().collect())
 }
 
 fn validate_regex(pattern: &str, out: &mut Output) -> std::io::Result<()> {

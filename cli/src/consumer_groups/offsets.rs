@@ -4,11 +4,12 @@
 use super::GroupCommandError;
 use super::plan::{self, ResetPlan};
 use crate::Output;
-use crate::args::Args;
+use clap::Args;
 use millrace_client::admin::{CommittedOffset, OffsetSpec};
 use millrace_client::consumer::Isolation;
 use millrace_client::{Client, Error, TopicPartition};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
 use tracing::warn;
 
 /// Upper bound on the size of a `--from-file` plan.
@@ -16,25 +17,55 @@ const MAX_PLAN_BYTES: u64 = 64 << 20;
 
 pub type Offsets = BTreeMap<TopicPartition, i64>;
 
+/// The options that select the new position. Times are parsed when they are used, because
+/// `kafka-consumer-groups` reports an invalid time as a failed operation, with exit code 0.
+#[derive(Debug, Args)]
+#[group(id = "target", multiple = false)]
+pub struct ResetTarget {
+    /// Move to the start of each partition.
+    #[arg(long)]
+    to_earliest: bool,
+    /// Move to the end of each partition.
+    #[arg(long)]
+    to_latest: bool,
+    /// Move to this offset, or the nearest one that the partition has.
+    #[arg(long, value_name = "offset")]
+    to_offset: Option<i64>,
+    /// Move to the first record at or after this time, as in 2025-01-31T12:00:00.000. UTC unless an
+    /// offset is given.
+    #[arg(long, value_name = "time")]
+    to_datetime: Option<String>,
+    /// Move to the first record no older than this ISO 8601 duration, as in PT15M or P1DT12H.
+    #[arg(long, value_name = "duration")]
+    by_duration: Option<String>,
+    /// Move forward by this many offsets, or back if negative.
+    #[arg(long, value_name = "count")]
+    pub shift_by: Option<i64>,
+    /// Move to the offsets in this CSV file, which has rows of topic,partition,offset or is written
+    /// by kafka-consumer-groups --export.
+    #[arg(long, value_name = "file")]
+    pub from_file: Option<PathBuf>,
+}
+
 /// Resolves `--to-offset`, `--to-earliest`, `--to-latest`, `--to-datetime` or `--by-duration`.
 /// Returns `None` if none of these options was given.
 pub async fn absolute_offsets(
     client: &Client,
-    args: &Args,
+    args: &ResetTarget,
     partitions: &BTreeSet<TopicPartition>,
     out: &mut Output,
 ) -> Result<Option<Offsets>, GroupCommandError> {
-    let offsets = if let Some(offset) = args.number::<i64>("to-offset")? {
+    let offsets = if let Some(offset) = args.to_offset {
         let requested = partitions.iter().map(|tp| (tp.clone(), offset));
         clamp_to_log(client, requested.collect()).await?
-    } else if args.has("to-earliest") {
+    } else if args.to_earliest {
         fetch_offsets(client, partitions, OffsetSpec::Earliest).await?
-    } else if args.has("to-latest") {
+    } else if args.to_latest {
         fetch_offsets(client, partitions, OffsetSpec::Latest).await?
-    } else if let Some(text) = args.value("to-datetime")? {
+    } else if let Some(text) = args.to_datetime.as_deref() {
         let time = plan::parse_datetime_ms(text).map_err(GroupCommandError::Failed)?;
         offsets_for_time(client, partitions, time, out).await?
-    } else if let Some(text) = args.value("by-duration")? {
+    } else if let Some(text) = args.by_duration.as_deref() {
         let before = plan::parse_duration_ms(text).map_err(GroupCommandError::Failed)?;
         let now = jiff::Timestamp::now().as_millisecond();
         offsets_for_time(client, partitions, now.saturating_sub(before), out).await?
@@ -45,9 +76,10 @@ pub async fn absolute_offsets(
 }
 
 /// Reads a `--from-file` plan. If `only_group` is given, the group column is optional.
-pub fn read_plan(path: &str, only_group: Option<&str>) -> Result<ResetPlan, GroupCommandError> {
-    let unreadable =
-        |error: std::io::Error| GroupCommandError::Failed(format!("cannot read {path}: {error}"));
+pub fn read_plan(path: &Path, only_group: Option<&str>) -> Result<ResetPlan, GroupCommandError> {
+    let unreadable = |error: std::io::Error| {
+        GroupCommandError::Failed(format!("cannot read {}: {error}", path.display()))
+    };
     let text = crate::text_file::read(path, MAX_PLAN_BYTES).map_err(unreadable)?;
     plan::parse(&text, only_group).map_err(GroupCommandError::Failed)
 }

@@ -1,133 +1,100 @@
 //! The options of `kafka-consumer-groups` and their valid combinations.
 
-use crate::args::{Args, Arity, Opt, ToolSpec, flag, value};
+use super::offsets::ResetTarget;
+use crate::args;
+use crate::connect::Connection;
 use crate::failure::Failure;
+use clap::{ArgGroup, Parser};
 use millrace_client::admin::GroupState;
 
-pub const SPEC: ToolSpec = ToolSpec {
-    about: "Inspect and delete consumer groups, and manage their committed offsets.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required, except with \
-             --validate-regex.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        value(
-            "timeout",
-            "ms",
-            "Time limit for each request, including retries. (default: 30000)",
-        ),
-        flag("list", "Print the name of every consumer group."),
-        flag(
-            "describe",
-            "Show a group's offsets and lag, or its --members or --state.",
-        ),
-        flag(
-            "delete",
-            "Remove groups that have no members, along with their committed offsets.",
-        ),
-        flag(
-            "delete-offsets",
-            "Remove one group's committed offsets for each --topic.",
-        ),
-        flag(
-            "reset-offsets",
-            "Move the committed offsets of groups that have no members. Select partitions with \
-             --topic or --all-topics, and a position with --to-earliest, --to-latest, \
-             --to-current, --to-offset, --to-datetime, --by-duration or --shift-by; --from-file \
-             supplies both. Nothing changes without --execute.",
-        ),
-        value(
-            "validate-regex",
-            "regex",
-            "Check a subscription pattern for syntax errors, without contacting a broker.",
-        ),
-        value("group", "id", "The group to act on. Can be repeated."),
-        flag("all-groups", "Act on every consumer group."),
-        value(
-            "topic",
-            "topic[:id,...]",
-            "A topic whose offsets to reset or delete, optionally limited to some partitions, as \
-             in orders:0,1,2. Can be repeated.",
-        ),
-        flag(
-            "all-topics",
-            "With --reset-offsets: select every partition for which the group has a committed \
-             offset.",
-        ),
-        flag("members", "With --describe: show one row for each member."),
-        flag(
-            "offsets",
-            "With --describe: show each partition's committed offset, end offset and lag. This is \
-             the default view.",
-        ),
-        Opt {
-            name: "state",
-            arity: Arity::OptionalValue("state,..."),
-            about: "With --describe: show the group's state and coordinator. With --list: add a \
-                 state column, and optionally filter by it, as in --state stable,empty.",
-        },
-        Opt {
-            name: "type",
-            arity: Arity::OptionalValue("type,..."),
-            about: "With --list: add a type column, and optionally filter by it, as in --type \
-                 classic,consumer.",
-        },
-        flag(
-            "verbose",
-            "With --describe: add columns for epochs and assignments.",
-        ),
-        flag(
-            "dry-run",
-            "With --reset-offsets: preview the new offsets without committing them. This is the \
-             default.",
-        ),
-        flag("execute", "With --reset-offsets: commit the new offsets."),
-        flag(
-            "export",
-            "With --reset-offsets: print the new offsets as CSV for --from-file.",
-        ),
-        flag("to-earliest", "Move to the start of each partition."),
-        flag("to-latest", "Move to the end of each partition."),
-        flag(
-            "to-current",
-            "Keep the committed offset, or move to the end if there is none.",
-        ),
-        value(
-            "to-offset",
-            "offset",
-            "Move to this offset, or the nearest one that the partition has.",
-        ),
-        value(
-            "to-datetime",
-            "time",
-            "Move to the first record at or after this time, as in 2025-01-31T12:00:00.000. UTC \
-             unless an offset is given.",
-        ),
-        value(
-            "by-duration",
-            "duration",
-            "Move to the first record no older than this ISO 8601 duration, as in PT15M or \
-             P1DT12H.",
-        ),
-        value(
-            "shift-by",
-            "count",
-            "Move forward by this many offsets, or back if negative.",
-        ),
-        value(
-            "from-file",
-            "file",
-            "Move to the offsets in this CSV file, as written by --export.",
-        ),
-    ],
-};
+/// Inspect and delete consumer groups, and manage their committed offsets.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-consumer-groups")]
+#[command(group = ArgGroup::new("action").required(true))]
+#[command(group = ArgGroup::new("scope").multiple(true).args(["topic", "all_topics", "from_file"]))]
+pub struct ConsumerGroupsArgs {
+    #[command(flatten)]
+    pub connection: Connection,
+    /// Time limit for each request, including retries.
+    #[arg(long, value_name = "ms", default_value_t = 30_000)]
+    pub timeout: u64,
+    /// Print the name of every consumer group.
+    #[arg(long, group = "action")]
+    pub list: bool,
+    /// Show a group's offsets and lag, or its --members or --state.
+    #[arg(long, group = "action", requires = "groups")]
+    pub describe: bool,
+    /// Remove groups that have no members, along with their committed offsets.
+    #[arg(long, group = "action", requires = "groups")]
+    pub delete: bool,
+    /// Remove one group's committed offsets for each --topic.
+    #[arg(long, group = "action", requires_all = ["group", "topic"], conflicts_with = "all_groups")]
+    pub delete_offsets: bool,
+    /// Move the committed offsets of groups that have no members. Select partitions with --topic or
+    /// --all-topics, and a position with --to-earliest, --to-latest, --to-current, --to-offset,
+    /// --to-datetime, --by-duration or --shift-by; --from-file supplies both. Nothing changes
+    /// without --execute.
+    #[arg(long, group = "action", requires_all = ["groups", "scope", "target"])]
+    pub reset_offsets: bool,
+    /// Check a subscription pattern for syntax errors, without contacting a broker.
+    #[arg(long, value_name = "regex", group = "action")]
+    pub validate_regex: Option<String>,
+    /// The group to act on. Can be repeated.
+    #[arg(long, value_name = "id", group = "groups", conflicts_with = "list")]
+    pub group: Vec<String>,
+    /// Act on every consumer group.
+    #[arg(long, group = "groups")]
+    pub all_groups: bool,
+    /// A topic whose offsets to reset or delete, optionally limited to some partitions, as in
+    /// orders:0,1,2. Can be repeated.
+    #[arg(long, value_name = "topic[:id,...]", conflicts_with_all = ["list", "describe"])]
+    pub topic: Vec<String>,
+    /// With --reset-offsets: select every partition for which the group has a committed offset.
+    #[arg(long)]
+    pub all_topics: bool,
+    /// With --describe: show one row for each member.
+    #[arg(long, group = "view", conflicts_with_all = args::except(ACTIONS, &["describe"]))]
+    pub members: bool,
+    /// With --describe: show each partition's committed offset, end offset and lag. This is the
+    /// default view.
+    #[arg(long, group = "view", conflicts_with_all = args::except(ACTIONS, &["describe"]))]
+    pub offsets: bool,
+    /// With --describe: show the group's state and coordinator. With --list: add a state column,
+    /// and optionally filter by it, as in --state stable,empty.
+    #[arg(long, value_name = "state,...")]
+    #[arg(group = "view", conflicts_with_all = args::except(ACTIONS, &["describe", "list"]))]
+    pub state: Option<Option<String>>,
+    /// With --list: add a type column, and optionally filter by it, as in --type classic,consumer.
+    #[arg(long = "type", value_name = "type,...")]
+    #[arg(conflicts_with_all = args::except(ACTIONS, &["list"]))]
+    pub group_type: Option<Option<String>>,
+    /// With --describe: add columns for epochs and assignments.
+    #[arg(long, conflicts_with_all = args::except(ACTIONS, &["describe"]))]
+    pub verbose: bool,
+    /// With --reset-offsets: preview the new offsets without committing them. This is the default.
+    #[arg(long, conflicts_with = "execute")]
+    pub dry_run: bool,
+    /// With --reset-offsets: commit the new offsets.
+    #[arg(long)]
+    pub execute: bool,
+    /// With --reset-offsets: print the new offsets as CSV for --from-file.
+    #[arg(long)]
+    pub export: bool,
+    /// Keep the committed offset, or move to the end if there is none.
+    #[arg(long, group = "target")]
+    pub to_current: bool,
+    #[command(flatten)]
+    pub target: ResetTarget,
+}
+
+const ACTIONS: &[&str] = &[
+    "list",
+    "describe",
+    "delete",
+    "delete_offsets",
+    "reset_offsets",
+    "validate_regex",
+];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Action {
@@ -139,126 +106,35 @@ pub enum Action {
     ValidateRegex,
 }
 
-const ACTIONS: [(&str, Action); 6] = [
-    ("list", Action::List),
-    ("describe", Action::Describe),
-    ("delete", Action::Delete),
-    ("reset-offsets", Action::Reset),
-    ("delete-offsets", Action::DeleteOffsets),
-    ("validate-regex", Action::ValidateRegex),
-];
-
-pub const RESET_TARGETS: [&str; 8] = [
-    "to-offset",
-    "to-datetime",
-    "by-duration",
-    "to-earliest",
-    "to-latest",
-    "to-current",
-    "shift-by",
-    "from-file",
-];
-
-/// Options that are valid only together with one of the listed actions.
-const REQUIRED_ACTIONS: [(&str, &[&str]); 5] = [
-    ("members", &["describe"]),
-    ("offsets", &["describe"]),
-    ("verbose", &["describe"]),
-    ("state", &["describe", "list"]),
-    ("type", &["list"]),
-];
-
 const DRY_RUN_WARNING: &str = "WARN: this is a dry run and no offsets will change. Add --execute \
      to apply the reset, or --dry-run to silence this warning.";
 
-pub fn validate(args: &Args) -> Result<Action, Failure> {
-    for (option, with) in REQUIRED_ACTIONS {
-        if args.has(option) && !with.iter().any(|other| args.has(other)) {
-            return Err(Failure::on_stderr(format!(
-                "--{option} does not apply to this action; see --help"
-            )));
-        }
+/// Checks the combinations that clap cannot express, and returns the selected action.
+pub fn validate(args: &ConsumerGroupsArgs) -> Result<Action, Failure> {
+    if args.describe && matches!(args.state, Some(Some(_))) {
+        return Err(Failure::usage("--state takes a value only with --list"));
     }
-    let has_groups = args.has("group") || args.has("all-groups");
-    if args.has("describe") {
-        if !has_groups {
-            return Err(args.usage("--describe needs --group or --all-groups"));
-        }
-        let views = ["members", "offsets", "state"];
-        if views.iter().filter(|view| args.has(view)).count() > 1 {
-            return Err(args.usage(
-                "--describe shows one view at a time: choose --members, --offsets or --state",
-            ));
-        }
-        if args.value("state")?.is_some() {
-            return Err(args.usage("--state takes a value only with --list"));
-        }
+    if args.delete && !args.topic.is_empty() {
+        return Err(Failure::usage(
+            "--delete removes whole groups; use --delete-offsets with --topic",
+        ));
     }
-    if args.has("delete") {
-        if !has_groups {
-            return Err(args.usage("--delete needs --group or --all-groups"));
-        }
-        if args.has("topic") {
-            return Err(
-                args.usage("--delete removes whole groups; use --delete-offsets with --topic")
-            );
-        }
-    }
-    if args.has("delete-offsets") && !(args.has("group") && args.has("topic")) {
-        return Err(args.usage("--delete-offsets needs both --group and --topic"));
-    }
-    if args.has("reset-offsets") {
-        validate_reset(args, has_groups)?;
-    }
-    args.forbid("group", &["all-groups", "list"])?;
-    args.forbid("topic", &["list", "describe"])?;
-    let mut actions = ACTIONS.iter().filter(|(name, _)| args.has(name));
-    let action = match (actions.next(), actions.next()) {
-        (Some(&(_, action)), None) => action,
-        (None, _) | (Some(_), Some(_)) => {
-            return Err(args.usage(
-                "expected exactly one of --list, --describe, --delete, --reset-offsets, \
-                 --delete-offsets or --validate-regex",
-            ));
-        }
-    };
-    if action != Action::ValidateRegex {
-        args.require(&["bootstrap-server"])?;
-    }
-    Ok(action)
-}
-
-fn validate_reset(args: &Args, has_groups: bool) -> Result<(), Failure> {
-    if args.has("dry-run") && args.has("execute") {
-        return Err(args.usage("--dry-run cannot be combined with --execute"));
-    }
-    if !args.has("dry-run") && !args.has("execute") {
+    if args.reset_offsets && !args.dry_run && !args.execute {
         eprintln!("{DRY_RUN_WARNING}");
     }
-    if !has_groups {
-        return Err(args.usage("--reset-offsets needs --group or --all-groups"));
-    }
-    for target in RESET_TARGETS {
-        let others: Vec<&str> = RESET_TARGETS
-            .into_iter()
-            .filter(|&other| other != target)
-            .collect();
-        args.forbid(target, &others)?;
-    }
-    if !["all-topics", "topic", "from-file"]
-        .iter()
-        .any(|scope| args.has(scope))
-    {
-        return Err(args.usage("--reset-offsets needs --topic, --all-topics or --from-file"));
-    }
-    if !RESET_TARGETS.iter().any(|target| args.has(target)) {
-        let names = RESET_TARGETS.map(|name| format!("--{name}"));
-        return Err(args.usage(format!(
-            "--reset-offsets needs a target position: one of {}",
-            names.join(", ")
-        )));
-    }
-    Ok(())
+    Ok(if args.list {
+        Action::List
+    } else if args.describe {
+        Action::Describe
+    } else if args.delete {
+        Action::Delete
+    } else if args.delete_offsets {
+        Action::DeleteOffsets
+    } else if args.reset_offsets {
+        Action::Reset
+    } else {
+        Action::ValidateRegex
+    })
 }
 
 /// Parses the value of `--list --state a,b`. Returns an empty list if there is no value.
@@ -303,14 +179,12 @@ pub fn parse_types(text: Option<&str>) -> Result<Vec<String>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::{parse_line, summary};
 
     fn validate_line(line: &str) -> Result<Action, String> {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let first_line = |failure: Failure| {
-            let line = failure.stderr.lines().next().unwrap_or_default();
-            line.to_owned()
-        };
-        validate(&SPEC.parse(&args).map_err(first_line)?).map_err(first_line)
+        parse_line(line)
+            .and_then(|args| validate(&args))
+            .map_err(summary)
     }
 
     #[test]
@@ -347,10 +221,10 @@ mod tests {
         let check = |line: &str, expected: &str| {
             assert_eq!(validate_line(line), Err(expected.to_owned()), "{line}");
         };
-        check("--list", "missing required option --bootstrap-server");
+
         check(
             "--list --members",
-            "--members does not apply to this action; see --help",
+            "the argument '--list' cannot be used with '--members'",
         );
         check(
             "--describe --group g --state stable",
@@ -358,11 +232,12 @@ mod tests {
         );
         check(
             "--reset-offsets --group g --topic t --to-earliest --to-latest --dry-run",
-            "--to-earliest cannot be combined with --to-latest",
+            "the argument '--to-earliest' cannot be used with '--to-latest'",
         );
         check(
             "--reset-offsets --group g --to-latest --dry-run",
-            "--reset-offsets needs --topic, --all-topics or --from-file",
+            "the following required arguments were not provided: <--topic \
+             <topic[:id,...]>|--all-topics|--from-file <file>>",
         );
         check(
             "--delete --group g --topic t",

@@ -3,16 +3,20 @@
 use super::offsets::{
     Offsets, absolute_offsets, clamp_to_log, commit, fetch_offsets, message_only, read_plan,
 };
+use super::options::ConsumerGroupsArgs;
 use super::plan::{self, ResetPlan};
 use super::{GroupCommandError, describe, print_error, selected_groups};
 use crate::Output;
-use crate::args::Args;
 use millrace_client::admin::{GroupState, OffsetSpec};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
 
-pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), GroupCommandError> {
+pub async fn run(
+    client: &Client,
+    args: &ConsumerGroupsArgs,
+    out: &mut Output,
+) -> Result<(), GroupCommandError> {
     let mut plan = ResetPlan::new();
     for group in selected_groups(client, args).await? {
         let offsets = match check_inactive(client, &group).await? {
@@ -30,8 +34,8 @@ pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), G
         };
         plan.insert(group, offsets);
     }
-    if args.has("export") {
-        let only_group = args.values("group").count() == 1;
+    if args.export {
+        let only_group = args.group.len() == 1;
         writeln!(out, "{}", plan::to_csv(&plan, only_group))?;
     } else {
         write!(out, "{}", table(&plan))?;
@@ -60,12 +64,12 @@ async fn check_inactive(
 
 async fn reset(
     client: &Client,
-    args: &Args,
+    args: &ConsumerGroupsArgs,
     group: &str,
     out: &mut Output,
 ) -> Result<Offsets, GroupCommandError> {
     let offsets = new_offsets(client, args, group, out).await?;
-    if args.has("execute") {
+    if args.execute {
         commit(client, group, &offsets).await?;
     }
     Ok(offsets)
@@ -73,16 +77,16 @@ async fn reset(
 
 async fn new_offsets(
     client: &Client,
-    args: &Args,
+    args: &ConsumerGroupsArgs,
     group: &str,
     out: &mut Output,
 ) -> Result<Offsets, GroupCommandError> {
     let partitions = selected_partitions(client, args, group).await?;
     require_online(client, &partitions).await?;
-    if let Some(offsets) = absolute_offsets(client, args, &partitions, out).await? {
+    if let Some(offsets) = absolute_offsets(client, &args.target, &partitions, out).await? {
         return Ok(offsets);
     }
-    if let Some(shift) = args.number::<i64>("shift-by")? {
+    if let Some(shift) = args.target.shift_by {
         let committed = client.list_group_offsets(group, None).await?;
         let shifted = partitions.into_iter().map(|tp| match committed.get(&tp) {
             Some(current) => Ok((tp, current.offset.saturating_add(shift))),
@@ -92,8 +96,8 @@ async fn new_offsets(
         });
         return clamp_to_log(client, shifted.collect::<Result<_, _>>()?).await;
     }
-    if let Some(path) = args.value("from-file")? {
-        let only_group = (args.values("group").count() == 1).then_some(group);
+    if let Some(path) = args.target.from_file.as_deref() {
+        let only_group = (args.group.len() == 1).then_some(group);
         let plan = read_plan(path, only_group)?;
         return match plan.get(group) {
             Some(offsets) => clamp_to_log(client, offsets.clone()).await,
@@ -124,21 +128,21 @@ async fn new_offsets(
 /// own partitions.
 async fn selected_partitions(
     client: &Client,
-    args: &Args,
+    args: &ConsumerGroupsArgs,
     group: &str,
 ) -> Result<BTreeSet<TopicPartition>, GroupCommandError> {
-    if args.has("all-topics") {
+    if args.all_topics {
         let committed = client.list_group_offsets(group, None).await?;
         return Ok(committed.into_keys().collect());
     }
     let mut partitions = BTreeSet::new();
     let mut topics = Vec::new();
-    for topic in args.values("topic") {
+    for topic in &args.topic {
         match topic.contains(':') {
             true => {
                 partitions.extend(plan::parse_partitions(topic).map_err(GroupCommandError::Usage)?)
             }
-            false => topics.push(topic),
+            false => topics.push(topic.as_str()),
         }
     }
     if !topics.is_empty() {

@@ -2,94 +2,85 @@
 
 pub mod versions;
 
-use crate::args::{Args, ToolSpec, flag, value};
+use crate::connect::{self, BootstrapController, Connection};
 use crate::failure::{Failure, message};
-use crate::{Output, connect};
-use millrace_client::Client;
+use crate::{Output, args};
+use clap::{Parser, Subcommand};
 use millrace_client::admin::{Features, UpgradeType};
 use std::collections::BTreeMap;
+use std::fmt;
 use versions::METADATA_VERSION;
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Show or change the feature levels of a cluster.\nusage: kafka-features \
-         [--bootstrap-server HOST:PORT] \
-         {describe,upgrade,downgrade,disable,version-mapping,feature-dependencies} ...",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas.",
-        ),
-        value(
-            "bootstrap-controller",
-            "host:port,...",
-            connect::BOOTSTRAP_CONTROLLER_HELP,
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        value(
-            "feature",
-            "name[=level]",
-            "The feature to act on: name=level for upgrade, downgrade and feature-dependencies, or \
-             just the name for disable. Can be repeated.",
-        ),
-        value(
-            "release-version",
-            "release",
-            "Set every feature to its level in this Kafka release, such as 4.0. With \
-             version-mapping: show those levels.",
-        ),
-        value(
-            "metadata",
-            "version",
-            "Deprecated; use --release-version. Sets metadata.version only.",
-        ),
-        flag(
-            "unsafe",
-            "With downgrade or disable: proceed even if metadata would be lost.",
-        ),
-        flag(
-            "dry-run",
-            "Ask whether the change would succeed, without applying it.",
-        ),
-    ],
-};
+/// Show or change the feature levels of a cluster.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-features", infer_long_args = true)]
+struct FeaturesArgs {
+    #[command(flatten)]
+    connection: Connection<BootstrapController>,
+    /// The feature to act on: name=level for upgrade, downgrade and feature-dependencies, or just
+    /// the name for disable. Can be repeated.
+    #[arg(long, value_name = "name[=level]", global = true)]
+    feature: Vec<String>,
+    /// Set every feature to its level in this Kafka release, such as 4.0. With version-mapping:
+    /// show those levels.
+    #[arg(long, value_name = "release", global = true)]
+    release_version: Option<String>,
+    /// Deprecated; use --release-version. Sets metadata.version only.
+    #[arg(long, value_name = "version", global = true)]
+    metadata: Option<String>,
+    /// With downgrade or disable: proceed even if metadata would be lost.
+    #[arg(long = "unsafe", global = true)]
+    allow_unsafe: bool,
+    /// Ask whether the change would succeed, without applying it.
+    #[arg(long, global = true)]
+    dry_run: bool,
+    #[command(subcommand)]
+    command: FeaturesCommand,
+}
 
-const COMMANDS: [&str; 6] = [
-    "describe",
-    "upgrade",
-    "downgrade",
-    "disable",
-    "version-mapping",
-    "feature-dependencies",
-];
+#[derive(Debug, PartialEq, Eq, Subcommand)]
+enum FeaturesCommand {
+    /// Show the supported and finalized levels of each feature.
+    Describe,
+    #[command(flatten)]
+    Update(UpdateCommand),
+    /// Show the feature levels of a Kafka release.
+    VersionMapping,
+    /// Show the levels that each --feature depends on.
+    FeatureDependencies,
+}
 
-pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let (command, args) = SPEC.parse_command(args, &COMMANDS)?;
-    match command {
-        None => Err(Failure::on_stderr("missing command; see --help")),
-        Some("version-mapping") => version_mapping(&args, out),
-        Some("feature-dependencies") => dependencies(&args, out),
-        Some("describe") => {
-            let features = client(&args)?.describe_features().await?;
-            Ok(write!(out, "{}", format_features(&features))?)
-        }
-        Some(command) => update(command, &args, out).await,
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Subcommand)]
+enum UpdateCommand {
+    /// Raise feature levels.
+    Upgrade,
+    /// Lower feature levels.
+    Downgrade,
+    /// Set features to level 0.
+    Disable,
+}
+
+impl fmt::Display for UpdateCommand {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            UpdateCommand::Upgrade => "upgrade",
+            UpdateCommand::Downgrade => "downgrade",
+            UpdateCommand::Disable => "disable",
+        })
     }
 }
 
-fn client(args: &Args) -> Result<Client, Failure> {
-    let bootstrap = connect::bootstrap(args)?;
-    if bootstrap.is_none() {
-        return Err(Failure::on_stderr(
-            "missing required option --bootstrap-server (or --bootstrap-controller)",
-        ));
+pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
+    let args: FeaturesArgs = args::parse(args)?;
+    match args.command {
+        FeaturesCommand::VersionMapping => version_mapping(&args, out),
+        FeaturesCommand::FeatureDependencies => dependencies(&args, out),
+        FeaturesCommand::Describe => {
+            let features = args.connection.admin_client()?.describe_features().await?;
+            Ok(write!(out, "{}", format_features(&features))?)
+        }
+        FeaturesCommand::Update(command) => update(command, &args, out).await,
     }
-    let properties = connect::properties_file(args, "command-config")?;
-    connect::client(bootstrap, &properties, "adminclient-1")
 }
 
 fn format_features(features: &Features) -> String {
@@ -111,8 +102,8 @@ fn format_features(features: &Features) -> String {
     text
 }
 
-fn version_mapping(args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let (release, requested) = match args.value("release-version")? {
+fn version_mapping(args: &FeaturesArgs, out: &mut Output) -> Result<(), Failure> {
+    let (release, requested) = match args.release_version.as_deref() {
         Some(text) => (versions::parse(text).map_err(Failure::on_stderr)?, text),
         None => (versions::latest(), versions::latest().name),
     };
@@ -123,12 +114,11 @@ fn version_mapping(args: &Args, out: &mut Output) -> Result<(), Failure> {
     Ok(())
 }
 
-fn dependencies(args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let requested: Vec<&str> = args.values("feature").collect();
-    if requested.is_empty() {
-        return Err(args.usage("feature-dependencies needs --feature"));
+fn dependencies(args: &FeaturesArgs, out: &mut Output) -> Result<(), Failure> {
+    if args.feature.is_empty() {
+        return Err(Failure::usage("feature-dependencies needs --feature"));
     }
-    for text in requested {
+    for text in &args.feature {
         let (name, level) = parse_level(text)?;
         let label = match name == METADATA_VERSION {
             true => format!("{name}={level} ({})", versions::level_text(&name, level)),
@@ -153,12 +143,15 @@ pub fn parse_level(text: &str) -> Result<(String, i16), Failure> {
 }
 
 /// Returns the features to change and their target levels.
-fn target_levels(command: &str, args: &Args) -> Result<BTreeMap<String, i16>, Failure> {
+fn target_levels(
+    command: UpdateCommand,
+    args: &FeaturesArgs,
+) -> Result<BTreeMap<String, i16>, Failure> {
     let mut levels = BTreeMap::new();
-    if command == "disable" {
-        levels.extend(args.values("feature").map(|name| (name.to_owned(), 0)));
+    if command == UpdateCommand::Disable {
+        levels.extend(args.feature.iter().map(|name| (name.to_owned(), 0)));
     } else {
-        for text in args.values("feature") {
+        for text in &args.feature {
             let (name, level) = parse_level(text)?;
             if levels.insert(name.clone(), level).is_some() {
                 return Err(Failure::on_stderr(format!(
@@ -166,12 +159,12 @@ fn target_levels(command: &str, args: &Args) -> Result<BTreeMap<String, i16>, Fa
                 )));
             }
         }
-        if let Some(text) = args.value("metadata")? {
-            connect::warn_if_deprecated(args, "metadata", "release-version");
+        if let Some(text) = args.metadata.as_deref() {
+            connect::warn_if_deprecated(args.metadata.is_some(), "metadata", "release-version");
             let release = versions::parse(text).map_err(Failure::on_stderr)?;
             levels.insert(METADATA_VERSION.to_owned(), release.level);
         }
-        if let Some(text) = args.value("release-version")? {
+        if let Some(text) = args.release_version.as_deref() {
             if !levels.is_empty() {
                 return Err(Failure::on_stderr(
                     "--release-version cannot be combined with --feature or --metadata",
@@ -191,26 +184,30 @@ fn target_levels(command: &str, args: &Args) -> Result<BTreeMap<String, i16>, Fa
     }
 }
 
-async fn update(command: &str, args: &Args, out: &mut Output) -> Result<(), Failure> {
+async fn update(
+    command: UpdateCommand,
+    args: &FeaturesArgs,
+    out: &mut Output,
+) -> Result<(), Failure> {
     let mut levels = target_levels(command, args)?;
-    let client = client(args)?;
-    if args.has("release-version") {
+    let client = args.connection.admin_client()?;
+    if args.release_version.is_some() {
         // A feature that this cluster does not know needs no update to level 0.
         let known = client.describe_features().await?.by_name;
         levels.retain(|name, level| *level > 0 || known.contains_key(name));
     }
-    let upgrade_type = match (command, args.has("unsafe")) {
-        ("upgrade", _) => UpgradeType::Upgrade,
+    let upgrade_type = match (command, args.allow_unsafe) {
+        (UpdateCommand::Upgrade, _) => UpgradeType::Upgrade,
         (_, false) => UpgradeType::SafeDowngrade,
         (_, true) => UpgradeType::UnsafeDowngrade,
     };
-    let is_dry_run = args.has("dry-run");
+    let is_dry_run = args.dry_run;
     let results = client
         .update_features(&levels, upgrade_type, is_dry_run)
         .await?;
     let mut failures = 0;
     let suffix = |level: i16| match command {
-        "disable" => String::new(),
+        UpdateCommand::Disable => String::new(),
         _ => format!(" to {level}"),
     };
     for (name, result) in &results {
@@ -238,27 +235,29 @@ async fn update(command: &str, args: &Args, out: &mut Output) -> Result<(), Fail
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::{parse_line, summary};
     use millrace_client::admin::Feature;
 
-    fn check(command: &str, line: &str) -> Result<BTreeMap<String, i16>, String> {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let levels = SPEC
-            .parse(&args)
-            .and_then(|args| target_levels(command, &args));
-        levels.map_err(|failure| failure.stderr)
+    fn check(command: UpdateCommand, line: &str) -> Result<BTreeMap<String, i16>, String> {
+        parse_line(&format!("{command} {line}"))
+            .and_then(|args| target_levels(command, &args))
+            .map_err(summary)
     }
 
     #[test]
     fn levels_come_from_features_or_a_release() {
-        let one = check("upgrade", "--feature group.version=1");
+        let one = check(UpdateCommand::Upgrade, "--feature group.version=1");
         assert_eq!(one, Ok([("group.version".to_owned(), 1)].into()));
-        let none = check("disable", "--feature group.version");
+        let none = check(UpdateCommand::Disable, "--feature group.version");
         assert_eq!(none, Ok([("group.version".to_owned(), 0)].into()));
-        let release = check("upgrade", "--release-version 4.0").expect("levels");
+        let release = check(UpdateCommand::Upgrade, "--release-version 4.0").expect("levels");
         assert_eq!(release.get(METADATA_VERSION), Some(&25));
         assert_eq!(release.get("transaction.version"), Some(&2));
         let assert_rejected = |line: &str, expected: &str| {
-            assert_eq!(check("upgrade", line), Err(expected.to_owned()));
+            assert_eq!(
+                check(UpdateCommand::Upgrade, line),
+                Err(expected.to_owned())
+            );
         };
         assert_rejected("", "nothing to upgrade: add --feature");
         assert_rejected(

@@ -3,8 +3,8 @@
 //! The controller to add is identified by its own config file and by the `meta.properties` in its
 //! first log directory.
 
+use super::RemoveControllerArgs;
 use crate::Output;
-use crate::args::Args;
 use crate::failure::Failure;
 use crate::storage::metadata_directory;
 use millrace_client::Client;
@@ -18,20 +18,14 @@ const CONFIG_HINT: &str = "Pass the new controller's server.properties as --comm
 /// Adds the controller described by `settings`, the contents of `--command-config`.
 pub async fn add(
     client: &Client,
-    args: &Args,
     settings: &Properties,
+    is_dry_run: bool,
     out: &mut Output,
 ) -> Result<(), Failure> {
-    if !args.has("command-config") {
-        return Err(Failure::on_stderr(
-            "add-controller needs --command-config with the new controller's server.properties",
-        ));
-    }
     let id = node_id(settings)?;
     let directory = directory_id(settings)?;
     let endpoints = endpoints(settings)?;
     let addresses: Vec<String> = endpoints.iter().map(ToString::to_string).collect();
-    let is_dry_run = args.has("dry-run");
     if !is_dry_run {
         client
             .add_raft_voter(RaftVoter { id, directory }, &endpoints)
@@ -50,25 +44,13 @@ pub async fn add(
     )?)
 }
 
-pub async fn remove(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let missing = |name: &str| args.usage(format!("remove-controller needs {name}"));
-    let id: i32 = args
-        .number("controller-id")?
-        .ok_or_else(|| missing("--controller-id/-i"))?;
-    let directory = args
-        .value("controller-directory-id")?
-        .ok_or_else(|| missing("--controller-directory-id/-d"))?;
-    if id < 0 {
-        return Err(Failure::on_stderr(format!(
-            "invalid value {id} for --controller-id: it cannot be negative"
-        )));
-    }
-    let directory = uuid::parse(directory).map_err(|error| {
-        Failure::on_stderr(format!(
-            "invalid value for --controller-directory-id: {error}"
-        ))
-    })?;
-    let is_dry_run = args.has("dry-run");
+pub async fn remove(
+    client: &Client,
+    args: &RemoveControllerArgs,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let (id, directory) = (args.controller_id, args.controller_directory_id);
+    let is_dry_run = args.dry_run;
     if !is_dry_run {
         client
             .remove_raft_voter(RaftVoter { id, directory })

@@ -3,129 +3,96 @@
 
 mod controllers;
 
-use crate::args::{Args, ToolSpec, flag, value};
+use crate::connect::{self, BootstrapController, Connection};
 use crate::failure::Failure;
-use crate::{Output, connect};
+use crate::{Output, args};
+use clap::{ArgGroup, Args, Parser, Subcommand, value_parser};
 use millrace_client::Client;
 use millrace_client::admin::{Quorum, QuorumReplica};
-use millrace_client::properties::Properties;
-use millrace_client::uuid;
+use millrace_client::uuid::{self, Uuid};
 use millrace_process::clock::now_ms;
 use serde_json::json;
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Inspect the metadata quorum, or change its voters.\nusage: kafka-metadata-quorum \
-         --bootstrap-server HOST:PORT describe (--status | --replication \
-         [--human-readable])\n       kafka-metadata-quorum --bootstrap-server HOST:PORT \
-         --command-config FILE add-controller [--dry-run]\n       kafka-metadata-quorum \
-         --bootstrap-server HOST:PORT remove-controller --controller-id ID \
-         --controller-directory-id ID [--dry-run]",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas.",
-        ),
-        value(
-            "bootstrap-controller",
-            "host:port,...",
-            connect::BOOTSTRAP_CONTROLLER_HELP,
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file. With add-controller, pass the new \
-             controller's server.properties.",
-        ),
-        flag(
-            "status",
-            "With describe: show the leader, epoch, high watermark, voters and observers.",
-        ),
-        flag(
-            "replication",
-            "With describe: show each replica's end offset, lag and last fetch time.",
-        ),
-        flag(
-            "human-readable",
-            "With --replication: show times as milliseconds ago instead of timestamps.",
-        ),
-        value(
-            "controller-id",
-            "id",
-            "With remove-controller: the voter's node ID. Short form: -i.",
-        ),
-        value(
-            "controller-directory-id",
-            "uuid",
-            "With remove-controller: the voter's directory ID. Short form: -d.",
-        ),
-        flag(
-            "dry-run",
-            "With add-controller or remove-controller: print the change without applying it.",
-        ),
-    ],
-};
+/// Inspect the metadata quorum, or change its voters.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-metadata-quorum", infer_long_args = true)]
+struct MetadataQuorumArgs {
+    #[command(flatten)]
+    connection: Connection<BootstrapController>,
+    #[command(subcommand)]
+    command: QuorumCommand,
+}
 
-const COMMANDS: [&str; 3] = ["describe", "add-controller", "remove-controller"];
+#[derive(Debug, Subcommand)]
+enum QuorumCommand {
+    /// Show the state of the quorum or of its replicas.
+    Describe(DescribeArgs),
+    /// Add the controller whose server.properties is given as --command-config to the voters.
+    AddController {
+        /// Print the change without applying it.
+        #[arg(long)]
+        dry_run: bool,
+    },
+    /// Remove a controller from the voters.
+    RemoveController(RemoveControllerArgs),
+}
+
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("view").required(true))]
+struct DescribeArgs {
+    /// Show the leader, epoch, high watermark, voters and observers.
+    #[arg(long, group = "view")]
+    status: bool,
+    /// Show each replica's end offset, lag and last fetch time.
+    #[arg(long, group = "view")]
+    replication: bool,
+    /// With --replication: show times as milliseconds ago instead of timestamps.
+    #[arg(long, conflicts_with = "status")]
+    human_readable: bool,
+}
+
+#[derive(Debug, Args)]
+pub struct RemoveControllerArgs {
+    /// The voter's node ID.
+    #[arg(long, short = 'i', value_name = "id", value_parser = value_parser!(i32).range(0..))]
+    controller_id: i32,
+    /// The voter's directory ID.
+    #[arg(long, short = 'd', value_name = "uuid", value_parser = uuid::parse)]
+    controller_directory_id: Uuid,
+    /// Print the change without applying it.
+    #[arg(long)]
+    dry_run: bool,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let expanded = args.iter().map(|arg| match arg.as_str() {
-        "-i" => "--controller-id".to_owned(),
-        "-d" => "--controller-directory-id".to_owned(),
-        other => other.to_owned(),
-    });
-    let expanded: Vec<String> = expanded.collect();
-    let (command, args) = SPEC.parse_command(&expanded, &COMMANDS)?;
-    let Some(command) = command else {
-        return Err(
-            args.usage("missing command: expected describe, add-controller or remove-controller")
-        );
+    let args: MetadataQuorumArgs = args::parse(args)?;
+    let settings = args.connection.properties()?;
+    let client = args
+        .connection
+        .client(&settings, connect::ADMIN_CLIENT_ID)?;
+    match args.command {
+        QuorumCommand::Describe(args) => describe(&client, &args, out).await,
+        QuorumCommand::AddController { .. } if args.connection.command_config.is_none() => {
+            Err(Failure::on_stderr(
+                "add-controller needs --command-config with the new controller's server.properties",
+            ))
+        }
+        QuorumCommand::AddController { dry_run } => {
+            controllers::add(&client, &settings, dry_run, out).await
+        }
+        QuorumCommand::RemoveController(args) => controllers::remove(&client, &args, out).await,
+    }
+}
+
+async fn describe(client: &Client, args: &DescribeArgs, out: &mut Output) -> Result<(), Failure> {
+    let text = if args.status {
+        let cluster = client.describe_cluster(false).await?;
+        format_status(&cluster.cluster_id, &client.describe_quorum().await?)
+    } else {
+        let quorum = client.describe_quorum().await?;
+        format_replication(&quorum, args.human_readable.then(now_ms))
     };
-    let settings = connect::properties_file(&args, "command-config")?;
-    let client = client(&args, &settings)?;
-    match command {
-        "add-controller" => controllers::add(&client, &args, &settings, out).await,
-        "remove-controller" => controllers::remove(&client, &args, out).await,
-        _ => describe(&client, &args, out).await,
-    }
-}
-
-async fn describe(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
-    match (args.has("status"), args.has("replication")) {
-        (true, true) => Err(Failure::on_stderr(
-            "--status cannot be combined with --replication",
-        )),
-        (true, false) if args.has("human-readable") => {
-            Err(Failure::on_stderr("--human-readable needs --replication"))
-        }
-        (true, false) => {
-            let cluster = client.describe_cluster(false).await?;
-            let quorum = client.describe_quorum().await?;
-            Ok(write!(
-                out,
-                "{}",
-                format_status(&cluster.cluster_id, &quorum)
-            )?)
-        }
-        (false, true) => {
-            let quorum = client.describe_quorum().await?;
-            let now_ms = args.has("human-readable").then(now_ms);
-            Ok(write!(out, "{}", format_replication(&quorum, now_ms))?)
-        }
-        (false, false) => Err(Failure::on_stderr(
-            "describe needs --status or --replication",
-        )),
-    }
-}
-
-fn client(args: &Args, settings: &Properties) -> Result<Client, Failure> {
-    let bootstrap = connect::bootstrap(args)?;
-    if bootstrap.is_none() {
-        return Err(
-            args.usage("missing required option --bootstrap-server (or --bootstrap-controller)")
-        );
-    }
-    connect::client(bootstrap, settings, "adminclient-1")
+    Ok(write!(out, "{text}")?)
 }
 
 fn format_status(cluster_id: &str, quorum: &Quorum) -> String {
@@ -222,7 +189,6 @@ fn format_replication(quorum: &Quorum, now_ms: Option<i64>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_client::wire::messages::Uuid;
 
     fn quorum() -> Quorum {
         let replica = |id, end, caught_up| QuorumReplica {

@@ -1,140 +1,108 @@
 //! `kafka-consumer-perf-test`: measures consumer throughput.
 
 use super::MIB;
-use crate::args::{Arity, Opt, ToolSpec, flag, value};
+use crate::Output;
+use crate::args::{self, Property};
+use crate::connect::{self, Connection};
 use crate::failure::Failure;
 use crate::pattern::TopicPattern;
 use crate::source::RecordSource;
-use crate::{Output, connect};
+use clap::{ArgGroup, Parser};
 use jiff::Zoned;
 use millrace_client::consumer::{ConsumerConfig, GroupConfig, OffsetReset, TopicSubscription};
 use millrace_process::Shutdown;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Consume a fixed number of records and report the throughput.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value("topic", "name", "Read this topic."),
-        value(
-            "include",
-            "regex",
-            "Read every topic whose name matches this pattern.",
-        ),
-        value(
-            "group",
-            "id",
-            "Join this consumer group. (default: perf-consumer-<random number>)",
-        ),
-        value(
-            "num-records",
-            "count",
-            "Stop after this many records. Required.",
-        ),
-        value("messages", "count", "Deprecated alias of --num-records."),
-        value(
-            "fetch-size",
-            "bytes",
-            "Per-partition size limit of each fetch. (default: 1048576)",
-        ),
-        value(
-            "socket-buffer-size",
-            "bytes",
-            "Ignored: the operating system sizes socket buffers.",
-        ),
-        flag(
-            "from-latest",
-            "Read only new records instead of starting at the oldest. The group's committed \
-             offsets take precedence.",
-        ),
-        flag(
-            "print-metrics",
-            "Finish with the total record and byte counts.",
-        ),
-        flag(
-            "show-detailed-stats",
-            "Print a row every --reporting-interval instead of one at the end.",
-        ),
-        flag("hide-header", "Omit the row of column names."),
-        value(
-            "reporting-interval",
-            "ms",
-            "Time between rows with --show-detailed-stats. (default: 5000)",
-        ),
-        Opt {
-            name: "timeout",
-            arity: Arity::OptionalValue("ms"),
-            about: "Stop early when no record has arrived for this long. (default: 10000)",
-        },
-        value(
-            "date-format",
-            "pattern",
-            "Layout of the time columns, using the Java pattern letters y, M, d, H, m, s, S and Z. \
-             (default: yyyy-MM-dd HH:mm:ss:SSS)",
-        ),
-        value(
-            "command-property",
-            "key=value",
-            "Set one client setting, overriding --command-config. Can be repeated.",
-        ),
-        value(
-            "consumer.config",
-            "file",
-            "Deprecated alias of --command-config.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-    ],
-};
+/// Consume a fixed number of records and report the throughput.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-consumer-perf-test")]
+#[command(group = ArgGroup::new("topics").required(true))]
+struct ConsumerPerfArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// Read this topic.
+    #[arg(long, value_name = "name", group = "topics")]
+    topic: Option<String>,
+    /// Read every topic whose name matches this pattern.
+    #[arg(long, value_name = "regex", group = "topics")]
+    include: Option<TopicPattern>,
+    /// Join this consumer group. (default: `perf-consumer-<random number>`)
+    #[arg(long, value_name = "id")]
+    group: Option<String>,
+    /// Stop after this many records. Required.
+    #[arg(long, value_name = "count", required_unless_present = "messages")]
+    num_records: Option<u64>,
+    /// Deprecated alias of --num-records.
+    #[arg(long, value_name = "count")]
+    messages: Option<u64>,
+    /// Per-partition size limit of each fetch. (default: 1048576)
+    #[arg(long, value_name = "bytes")]
+    fetch_size: Option<i32>,
+    /// Ignored: the operating system sizes socket buffers.
+    #[arg(long = "socket-buffer-size", value_name = "bytes")]
+    _socket_buffer_size: Option<String>,
+    /// Read only new records instead of starting at the oldest. The group's committed offsets take
+    /// precedence.
+    #[arg(long)]
+    from_latest: bool,
+    /// Finish with the total record and byte counts.
+    #[arg(long)]
+    print_metrics: bool,
+    /// Print a row every --reporting-interval instead of one at the end.
+    #[arg(long)]
+    show_detailed_stats: bool,
+    /// Omit the row of column names.
+    #[arg(long)]
+    hide_header: bool,
+    /// Time between rows with --show-detailed-stats.
+    #[arg(long, value_name = "ms", default_value_t = 5000)]
+    reporting_interval: u64,
+    /// Stop early when no record has arrived for this long. (default: 10000)
+    #[arg(long, value_name = "ms")]
+    timeout: Option<Option<u64>>,
+    /// Layout of the time columns, using the Java pattern letters y, M, d, H, m, s, S and Z.
+    #[arg(long, value_name = "pattern")]
+    #[arg(default_value = "yyyy-MM-dd HH:mm:ss:SSS")]
+    date_format: String,
+    /// Set one client setting, overriding --command-config. Can be repeated.
+    #[arg(long, value_name = "key=value")]
+    command_property: Vec<Property>,
+    /// Deprecated alias of --command-config.
+    #[arg(long = "consumer.config", value_name = "file")]
+    consumer_config: Option<PathBuf>,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    args.require(&["bootstrap-server"])?;
-    if args.has("topic") == args.has("include") {
-        return Err(args.usage("expected exactly one of --topic or --include"));
-    }
-    let records: Option<u64> = match args.number("num-records")? {
-        Some(records) => Some(records),
-        None => args.number("messages")?,
-    };
-    let records = records.ok_or_else(|| args.usage("missing required option --num-records"))?;
-    connect::warn_if_deprecated(&args, "messages", "num-records");
-    connect::warn_if_deprecated(&args, "consumer.config", "command-config");
-    let mut properties = connect::properties_file(&args, "consumer.config")?;
-    properties.extend(connect::properties_file(&args, "command-config")?);
-    properties.extend(connect::property_pairs(&args, "command-property")?);
-    let client = connect::client(
-        args.value("bootstrap-server")?,
-        &properties,
-        "perf-consumer-client",
-    )?;
+    let args: ConsumerPerfArgs = args::parse(args)?;
+    let records = args.num_records.or(args.messages).unwrap_or_default();
+    connect::warn_if_deprecated(args.messages.is_some(), "messages", "num-records");
+    let mut properties = args
+        .connection
+        .properties_with_alias("consumer.config", args.consumer_config.as_deref())?;
+    connect::set_all(&mut properties, &args.command_property);
+    let client = args
+        .connection
+        .client(&properties, "perf-consumer-client")?;
     let mut config = ConsumerConfig::default();
     config.check_crcs = false;
-    if let Some(bytes) = args.number("fetch-size")? {
+    if let Some(bytes) = args.fetch_size {
         config.partition_max_bytes = bytes;
     }
     config.apply(&properties)?;
     if properties.get("auto.offset.reset").is_none() {
-        config.reset = match args.has("from-latest") {
+        config.reset = match args.from_latest {
             true => OffsetReset::Latest,
             false => OffsetReset::Earliest,
         };
     }
-    let subscription = match (args.value("topic")?, args.value("include")?) {
-        (Some(topic), _) => TopicSubscription::Named(vec![topic.to_owned()]),
-        (None, include) => {
-            let pattern = TopicPattern::parse(include.unwrap_or_default())?;
+    let subscription = match args.include {
+        None => TopicSubscription::Named(Vec::from_iter(args.topic)),
+        Some(pattern) => {
             TopicSubscription::Matching(Box::new(move |topic: &str| pattern.matches(topic)))
         }
     };
-    let group_id = args.value("group")?.or(properties.get("group.id"));
+    let group_id = args.group.as_deref().or(properties.get("group.id"));
     let group_id = group_id.map(str::to_owned);
     let group =
         group_id.unwrap_or_else(|| format!("perf-consumer-{}", rand::random_range(0..100_000)));
@@ -142,20 +110,17 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     group_config.apply(&properties)?;
     let consumer = RecordSource::member(client, config, group_config, subscription);
     let report = ReportFormat {
-        date_format: date_format(
-            args.value("date-format")?
-                .unwrap_or("yyyy-MM-dd HH:mm:ss:SSS"),
-        )?,
-        is_detailed: args.has("show-detailed-stats"),
-        interval: Duration::from_millis(args.number("reporting-interval")?.unwrap_or(5000)),
+        date_format: date_format(&args.date_format)?,
+        is_detailed: args.show_detailed_stats,
+        interval: Duration::from_millis(args.reporting_interval),
     };
-    if !args.has("hide-header") {
+    if !args.hide_header {
         writeln!(out, "{}", report.header())?;
         out.flush()?;
     }
-    let timeout = Duration::from_millis(args.number("timeout")?.unwrap_or(10_000));
+    let timeout = Duration::from_millis(args.timeout.flatten().unwrap_or(10_000));
     let read = consume(consumer, records, timeout, &report, out).await?;
-    if args.has("print-metrics") {
+    if args.print_metrics {
         writeln!(out, "\n{:<60} Value", "Metric Name")?;
         for (name, number) in [
             ("records-consumed-total", read.records),

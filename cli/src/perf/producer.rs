@@ -1,18 +1,20 @@
 //! `kafka-producer-perf-test`: measures producer throughput and latency.
 
-use super::expand_multi_values;
 use super::records::{KeyGenerator, PayloadGenerator, read_payloads};
 use super::stats::Stats;
-use super::transactions::{self, TestProducer};
-use crate::args::{Args, ToolSpec, flag, value};
+use super::transactions::{self, TestProducer, TransactionArgs};
+use crate::Output;
+use crate::args::{self, Property};
+use crate::connect::{self, Connection};
 use crate::failure::{Failure, describe_error};
-use crate::{Output, connect};
+use clap::{ArgGroup, Parser, ValueEnum};
 use millrace_client::producer::{Delivery, ProducerConfig, ProducerRecord};
-use millrace_client::properties::Properties;
 use millrace_process::Shutdown;
 use millrace_process::clock;
 use rand::SeedableRng;
 use rand::rngs::SmallRng;
+use std::num::NonZeroUsize;
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
@@ -29,137 +31,89 @@ const MAX_BURST_BYTES: usize = 64 << 10;
 /// The timer's resolution. Shorter delays are not slept; the following records make up for them.
 const TIMER_RESOLUTION: Duration = Duration::from_millis(1);
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Produce a fixed number of records and report the throughput and latency.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Overrides the bootstrap.servers \
-             setting.",
-        ),
-        value("topic", "name", "Write to this topic. Required."),
-        value(
-            "num-records",
-            "count",
-            "Stop after this many records. Required.",
-        ),
-        value(
-            "record-size",
-            "bytes",
-            "Send values of this many random letters. Use exactly one of this option, \
-             --payload-file and --payload-monotonic.",
-        ),
-        value(
-            "payload-file",
-            "file",
-            "Send values picked at random from the lines of this file.",
-        ),
-        flag("payload-monotonic", "Send the values 0, 1, 2 and so on."),
-        value(
-            "payload-delimiter",
-            "text",
-            "Split --payload-file at this text instead of at line ends.",
-        ),
-        value(
-            "key-distribution",
-            "mode",
-            "How to choose keys from --record-key-range: none (no keys), range (round robin) or \
-             random. (default: none)",
-        ),
-        value(
-            "record-key-range",
-            "count",
-            "Number of distinct keys, counting from 0.",
-        ),
-        value(
-            "random-seed",
-            "number",
-            "Seed for random keys and values, to make runs repeatable. (default: 0)",
-        ),
-        value(
-            "throughput",
-            "rate",
-            "Target records per second, or -1 for as fast as possible. Required.",
-        ),
-        value(
-            "producer-props",
-            "key=value ...",
-            "Deprecated alias of --command-property.",
-        ),
-        value(
-            "command-property",
-            "key=value ...",
-            "Set one or more client settings, overriding --command-config.",
-        ),
-        value(
-            "producer.config",
-            "file",
-            "Deprecated alias of --command-config.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        flag(
-            "print-metrics",
-            "Finish with the total record, error and byte counts.",
-        ),
-        value(
-            "transactional-id",
-            "id",
-            "Send in transactions with this ID, overriding the transactional.id setting. (default \
-             with --transaction-duration-ms: performance-producer- and a random suffix)",
-        ),
-        value(
-            "transaction-duration-ms",
-            "ms",
-            "Send in transactions, and commit each one after this time. (default with a \
-             transactional ID: 3000)",
-        ),
-        value(
-            "warmup-records",
-            "count",
-            "Print a second, steady-state summary that leaves out this many initial records. \
-             (default: 0)",
-        ),
-        value(
-            "reporting-interval",
-            "ms",
-            "Time between progress lines. (default: 5000)",
-        ),
-    ],
-};
+/// Produce a fixed number of records and report the throughput and latency.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-producer-perf-test", infer_long_args = true)]
+#[command(group = ArgGroup::new("payload").required(true))]
+struct ProducerPerfArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// Write to this topic. Required.
+    #[arg(long, value_name = "name")]
+    topic: String,
+    /// Stop after this many records. Required.
+    #[arg(long, value_name = "count")]
+    num_records: u64,
+    /// Send values of this many random letters. Use exactly one of this option, --payload-file and
+    /// --payload-monotonic.
+    #[arg(long, value_name = "bytes", group = "payload")]
+    record_size: Option<NonZeroUsize>,
+    /// Send values picked at random from the lines of this file.
+    #[arg(long, value_name = "file", group = "payload")]
+    payload_file: Option<PathBuf>,
+    /// Send the values 0, 1, 2 and so on.
+    #[arg(long, group = "payload")]
+    payload_monotonic: bool,
+    /// Split --payload-file at this text instead of at line ends.
+    #[arg(long, value_name = "text")]
+    payload_delimiter: Option<String>,
+    /// How to choose keys from --record-key-range: none (no keys), range (round robin) or random.
+    #[arg(long, value_name = "mode", default_value = "none")]
+    key_distribution: KeyDistribution,
+    /// Number of distinct keys, counting from 0.
+    #[arg(long, value_name = "count")]
+    record_key_range: Option<u64>,
+    /// Seed for random keys and values, to make runs repeatable.
+    #[arg(long, value_name = "number", default_value_t = 0)]
+    random_seed: i64,
+    /// Target records per second, or -1 for as fast as possible. Required.
+    #[arg(long, value_name = "rate")]
+    throughput: f64,
+    /// Deprecated alias of --command-property.
+    #[arg(long, value_name = "key=value", num_args = 1..)]
+    producer_props: Vec<Property>,
+    /// Set one or more client settings, overriding --command-config.
+    #[arg(long, value_name = "key=value", num_args = 1..)]
+    command_property: Vec<Property>,
+    /// Deprecated alias of --command-config.
+    #[arg(long = "producer.config", value_name = "file")]
+    producer_config: Option<PathBuf>,
+    /// Finish with the total record, error and byte counts.
+    #[arg(long)]
+    print_metrics: bool,
+    /// Print a second, steady-state summary that leaves out this many initial records.
+    #[arg(long, value_name = "count", default_value_t = 0)]
+    warmup_records: u64,
+    /// Time between progress lines.
+    #[arg(long, value_name = "ms", default_value_t = 5000)]
+    reporting_interval: u64,
+    #[command(flatten)]
+    transactions: TransactionArgs,
+}
 
-fn usage_error(message: impl std::fmt::Display) -> Failure {
-    Failure::on_stderr(format!(
-        "{}\nkafka-producer-perf-test: error: {message}",
-        SPEC.help()
-    ))
+#[derive(Clone, Copy, Debug, ValueEnum)]
+enum KeyDistribution {
+    None,
+    Range,
+    Random,
 }
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(&expand_multi_values(
-        args,
-        &["producer-props", "command-property"],
-    ))?;
+    let args: ProducerPerfArgs = args::parse(args)?;
     let workload = Workload::from_args(&args)?;
-    for (old, replacement) in [
-        ("producer-props", "command-property"),
-        ("producer.config", "command-config"),
-    ] {
-        connect::warn_if_deprecated(&args, old, replacement);
-    }
-    let mut properties = Properties::default();
-    properties.set("client.id", "perf-producer-client");
-    properties.extend(connect::properties_file(&args, "producer.config")?);
-    properties.extend(connect::properties_file(&args, "command-config")?);
-    properties.extend(connect::property_pairs(&args, "producer-props")?);
-    properties.extend(connect::property_pairs(&args, "command-property")?);
-    let transaction_duration = transactions::apply_options(&args, &mut properties)?;
+    connect::warn_if_deprecated(
+        !args.producer_props.is_empty(),
+        "producer-props",
+        "command-property",
+    );
+    let mut properties = args
+        .connection
+        .properties_with_alias("producer.config", args.producer_config.as_deref())?;
+    connect::set_all(&mut properties, &args.producer_props);
+    connect::set_all(&mut properties, &args.command_property);
+    let transaction_duration = transactions::apply_options(&args.transactions, &mut properties);
     let client = connect::client(
-        args.value("bootstrap-server")?,
+        args.connection.bootstrap_server.as_deref(),
         &properties,
         "perf-producer-client",
     )?;
@@ -180,7 +134,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     } else if let Ok(Err(failure)) = send_task.await {
         return Err(failure);
     }
-    if args.has("print-metrics") {
+    if args.print_metrics {
         writeln!(out, "\n{:<60} Value", "Metric Name")?;
         for (name, number) in [
             ("record-send-total", results.sent),
@@ -208,80 +162,51 @@ struct Workload {
 }
 
 impl Workload {
-    fn from_args(args: &Args) -> Result<Workload, Failure> {
-        let required = |name: &str| -> Result<&str, Failure> {
-            args.value(name)?
-                .ok_or_else(|| usage_error(format!("missing required option --{name}")))
-        };
-        let topic = required("topic")?;
-        let records: u64 = number(required("num-records")?, "num-records")?;
-        let throughput: f64 = number(required("throughput")?, "throughput")?;
-        let given = ["record-size", "payload-file", "payload-monotonic"]
-            .iter()
-            .filter(|name| args.has(name))
-            .count();
-        if given != 1 {
-            return Err(usage_error(
-                "expected exactly one of --record-size, --payload-file or --payload-monotonic",
-            ));
-        }
-        let seed: i64 = args.number("random-seed")?.unwrap_or(0);
-        let mut rng = SmallRng::seed_from_u64(seed.cast_unsigned());
+    fn from_args(args: &ProducerPerfArgs) -> Result<Workload, Failure> {
+        let mut rng = SmallRng::seed_from_u64(args.random_seed.cast_unsigned());
         let keys = keys(args, SmallRng::from_rng(&mut rng))?;
-        let payload = match (args.value("record-size")?, args.value("payload-file")?) {
-            (Some(bytes), _) => match number::<usize>(bytes, "record-size")? {
-                0 => return Err(usage_error("--record-size must be at least 1")),
-                bytes => PayloadGenerator::Random { bytes, rng },
+        let payload = match (args.record_size, args.payload_file.as_deref()) {
+            (Some(bytes), _) => PayloadGenerator::Random {
+                bytes: bytes.get(),
+                rng,
             },
             (None, Some(path)) => PayloadGenerator::FromFile {
-                payloads: read_payloads(path, args.value("payload-delimiter")?.unwrap_or("\\n"))?,
+                payloads: read_payloads(path, args.payload_delimiter.as_deref().unwrap_or("\\n"))?,
                 rng,
             },
             (None, None) => PayloadGenerator::Monotonic,
         };
-        let warmup: u64 = args.number("warmup-records")?.unwrap_or(0);
+        let (records, warmup) = (args.num_records, args.warmup_records);
         if warmup > 0 && warmup >= records {
-            return Err(usage_error(
+            return Err(Failure::usage(
                 "--warmup-records must be less than --num-records",
             ));
         }
         Ok(Workload {
-            topic: Arc::from(topic),
+            topic: Arc::from(args.topic.as_str()),
             records,
-            per_second: Some(throughput).filter(|throughput| *throughput > 0.0),
+            per_second: Some(args.throughput).filter(|throughput| *throughput > 0.0),
             keys,
             payload,
             warmup,
-            interval_ms: args.number("reporting-interval")?.unwrap_or(5000),
+            interval_ms: args.reporting_interval,
         })
     }
 }
 
-fn keys(args: &Args, rng: SmallRng) -> Result<KeyGenerator, Failure> {
-    let distribution = args.value("key-distribution")?.unwrap_or("none");
-    match (distribution, args.number("record-key-range")?) {
-        ("none", None) => Ok(KeyGenerator::None),
-        ("none", Some(_)) => Err(usage_error(
+fn keys(args: &ProducerPerfArgs, rng: SmallRng) -> Result<KeyGenerator, Failure> {
+    match (args.key_distribution, args.record_key_range) {
+        (KeyDistribution::None, None) => Ok(KeyGenerator::None),
+        (KeyDistribution::None, Some(_)) => Err(Failure::usage(
             "--record-key-range needs --key-distribution range or random",
         )),
-        ("range" | "random", None) => Err(usage_error(format!(
-            "--key-distribution {distribution} needs --record-key-range"
-        ))),
-        (_, Some(0)) => Err(usage_error("--record-key-range must be at least 1")),
-        ("range", Some(key_count)) => Ok(KeyGenerator::RoundRobin { key_count }),
-        ("random", Some(key_count)) => Ok(KeyGenerator::Random { key_count, rng }),
-        _ => Err(usage_error(format!(
-            "invalid value '{distribution}' for --key-distribution: expected none, range or random"
-        ))),
+        (_, None) => Err(Failure::usage(
+            "--key-distribution needs --record-key-range",
+        )),
+        (_, Some(0)) => Err(Failure::usage("--record-key-range must be at least 1")),
+        (KeyDistribution::Range, Some(key_count)) => Ok(KeyGenerator::RoundRobin { key_count }),
+        (KeyDistribution::Random, Some(key_count)) => Ok(KeyGenerator::Random { key_count, rng }),
     }
-}
-
-fn number<T: std::str::FromStr>(text: &str, name: &str) -> Result<T, Failure> {
-    text.parse().map_err(|_| {
-        usage_error(format!(
-            "invalid value '{text}' for --{name}: not a number, or out of range"
-        ))
-    })
 }
 
 /// A sent record's delivery handle, its size in bytes and its send time.
@@ -432,36 +357,36 @@ impl TestResults {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::{parse_line, summary};
 
-    fn last_error_line(line: &str) -> String {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let workload = SPEC
-            .parse(&args)
-            .and_then(|args| Workload::from_args(&args).map(|_| ()));
-        workload
-            .expect_err("invalid options")
-            .stderr
-            .lines()
-            .last()
-            .unwrap_or_default()
-            .to_owned()
+    fn usage_error(line: &str) -> String {
+        let workload = parse_line(line).and_then(|args| Workload::from_args(&args));
+        summary(workload.map(drop).expect_err(line))
+    }
+
+    #[test]
+    fn property_option_takes_many_values() {
+        let line = "--topic t --num-records 1 --command-property x=1 y=2 --throughput -1 \
+             --command-property z=3 --record-size 1";
+        let args: ProducerPerfArgs = parse_line(line).expect("options");
+        let keys = args.command_property.iter().map(|property| &property.key);
+        assert!(keys.eq(["x", "y", "z"]));
     }
 
     #[test]
     fn usage_errors_name_the_option() {
         assert_eq!(
-            last_error_line("--num-records 1"),
-            "kafka-producer-perf-test: error: missing required option --topic"
+            usage_error("--num-records 1 --throughput 1 --record-size 1"),
+            "the following required arguments were not provided: --topic <name>"
         );
         assert_eq!(
-            last_error_line("--topic t --num-records 1 --throughput -1"),
-            "kafka-producer-perf-test: error: expected exactly one of --record-size, \
-             --payload-file or --payload-monotonic"
+            usage_error("--topic t --num-records 1 --throughput -1"),
+            "the following required arguments were not provided: <--record-size \
+             <bytes>|--payload-file <file>|--payload-monotonic>"
         );
         assert_eq!(
-            last_error_line("--topic t --num-records x --throughput -1 --record-size 1"),
-            "kafka-producer-perf-test: error: invalid value 'x' for --num-records: not a number, \
-             or out of range"
+            usage_error("--topic t --num-records x --throughput -1 --record-size 1"),
+            "invalid value 'x' for '--num-records <count>': invalid digit found in string"
         );
     }
 
@@ -482,9 +407,9 @@ mod tests {
             let line =
                 format!("--topic t --num-records 1 --throughput -1 --record-size 1 {options}");
             assert!(
-                last_error_line(&line).contains(expected),
+                usage_error(&line).contains(expected),
                 "{}",
-                last_error_line(&line)
+                usage_error(&line)
             );
         }
     }

@@ -4,6 +4,7 @@ use crate::failure::Failure;
 use bytes::Bytes;
 use rand::rngs::SmallRng;
 use rand::{Rng, RngCore};
+use std::path::Path;
 
 /// Upper bound on the payload file, which is loaded into memory.
 const MAX_PAYLOAD_FILE_BYTES: u64 = 1 << 30;
@@ -53,9 +54,10 @@ impl PayloadGenerator {
     }
 }
 
-pub fn read_payloads(path: &str, delimiter: &str) -> Result<Vec<Bytes>, Failure> {
-    let unreadable =
-        |reason: std::io::Error| Failure::on_stderr(format!("cannot read {path}: {reason}"));
+pub fn read_payloads(path: &Path, delimiter: &str) -> Result<Vec<Bytes>, Failure> {
+    let unreadable = |reason: std::io::Error| {
+        Failure::on_stderr(format!("cannot read {}: {reason}", path.display()))
+    };
     let text = crate::text_file::read(path, MAX_PAYLOAD_FILE_BYTES).map_err(unreadable)?;
     let delimiter = delimiter.replace("\\n", "\n").replace("\\t", "\t");
     let parts = text.split(&*delimiter).filter(|part| !part.is_empty());
@@ -63,7 +65,10 @@ pub fn read_payloads(path: &str, delimiter: &str) -> Result<Vec<Bytes>, Failure>
         .map(|part| Bytes::copy_from_slice(part.as_bytes()))
         .collect();
     match payloads.is_empty() {
-        true => Err(Failure::on_stderr(format!("{path} contains no payloads"))),
+        true => Err(Failure::on_stderr(format!(
+            "{} contains no payloads",
+            path.display()
+        ))),
         false => Ok(payloads),
     }
 }

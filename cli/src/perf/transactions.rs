@@ -1,7 +1,7 @@
 //! The producer of the producer test, which optionally sends its records in transactions.
 
-use crate::args::Args;
 use crate::failure::Failure;
+use clap::{Args, value_parser};
 use millrace_client::producer::{
     Delivery, Producer, ProducerConfig, ProducerRecord, TransactionalProducer,
 };
@@ -11,31 +11,33 @@ use std::time::{Duration, Instant};
 
 const DEFAULT_TRANSACTION_DURATION: Duration = Duration::from_secs(3);
 
+#[derive(Debug, Args)]
+pub struct TransactionArgs {
+    /// Send in transactions with this ID, overriding the transactional.id setting. (default with
+    /// --transaction-duration-ms: performance-producer- and a random suffix)
+    #[arg(long, value_name = "id")]
+    transactional_id: Option<String>,
+    /// Send in transactions, and commit each one after this time. (default with a transactional ID:
+    /// 3000)
+    #[arg(long, value_name = "ms", value_parser = value_parser!(u64).range(1..))]
+    transaction_duration_ms: Option<u64>,
+}
+
 /// Applies the transaction options. Returns the duration of a transaction, or `None` if neither the
 /// options nor `transactional.id` enable transactions.
-pub fn apply_options(
-    args: &Args,
-    properties: &mut Properties,
-) -> Result<Option<Duration>, Failure> {
-    let duration = args
-        .number("transaction-duration-ms")?
-        .map(Duration::from_millis);
-    if duration == Some(Duration::ZERO) {
-        return Err(Failure::on_stderr(
-            "--transaction-duration-ms must be at least 1",
-        ));
-    }
-    if let Some(id) = args.value("transactional-id")? {
+pub fn apply_options(args: &TransactionArgs, properties: &mut Properties) -> Option<Duration> {
+    let duration = args.transaction_duration_ms.map(Duration::from_millis);
+    if let Some(id) = args.transactional_id.as_deref() {
         properties.set("transactional.id", id);
     }
     if properties.get("transactional.id").is_some() {
-        return Ok(duration.or(Some(DEFAULT_TRANSACTION_DURATION)));
+        return duration.or(Some(DEFAULT_TRANSACTION_DURATION));
     }
     if duration.is_some() {
         let suffix = uuid::to_text(uuid::random());
         properties.set("transactional.id", format!("performance-producer-{suffix}"));
     }
-    Ok(duration)
+    duration
 }
 
 pub enum TestProducer {

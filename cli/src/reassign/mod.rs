@@ -4,13 +4,12 @@ mod options;
 mod plan;
 mod throttle;
 
-use crate::args::Args;
 use crate::failure::{Failure, describe_error};
-use crate::{Output, connect, json_file};
+use crate::{Output, args, json_file};
 use millrace_client::admin::Reassignment;
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error, TopicPartition};
-use options::{Action, SPEC};
+use options::ReassignArgs;
 use plan::{ANY_DIRECTORY, BrokerRacks, ReassignmentPlan, ReplicaAssignment, join};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,17 +23,21 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 const DIRECTORY_LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    let action = options::validate(&args)?;
-    let properties = connect::properties_file(&args, "command-config")?;
-    let bootstrap = connect::bootstrap(&args)?;
-    let client = connect::client(bootstrap, &properties, "reassign-partitions-tool")?;
-    let result = match action {
-        Action::Generate => generate(&client, &args, out).await,
-        Action::Execute => execute(&client, &args, out).await,
-        Action::Verify => verify(&client, &args, out).await,
-        Action::Cancel => cancel(&client, &args, out).await,
-        Action::List => list_active(&client, out).await,
+    let args: ReassignArgs = args::parse(args)?;
+    let properties = args.connection.properties()?;
+    let client = args
+        .connection
+        .client(&properties, "reassign-partitions-tool")?;
+    let result = if args.generate {
+        generate(&client, &args, out).await
+    } else if args.execute {
+        execute(&client, &args, out).await
+    } else if args.verify {
+        verify(&client, &args, out).await
+    } else if args.cancel {
+        cancel(&client, &args, out).await
+    } else {
+        list_active(&client, out).await
     };
     // Kafka's tool prints its errors on standard output.
     result.map_err(|failure| match failure.stderr.is_empty() {
@@ -104,18 +107,8 @@ async fn with_directories(
     Ok(assignment.collect())
 }
 
-async fn generate(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let ids = args.value("broker-list")?.unwrap_or_default();
-    let ids: Vec<i32> = ids
-        .split(',')
-        .map(|id| {
-            id.trim().parse().map_err(|_| {
-                Failure::on_stderr(format!(
-                    "invalid broker ID '{id}' in --broker-list: expected a number"
-                ))
-            })
-        })
-        .collect::<Result<_, _>>()?;
+async fn generate(client: &Client, args: &ReassignArgs, out: &mut Output) -> Result<(), Failure> {
+    let ids = args.broker_list.clone();
     let unique: BTreeSet<i32> = ids.iter().copied().collect();
     if unique.len() < ids.len() {
         return Err(Failure::on_stderr(format!(
@@ -123,8 +116,8 @@ async fn generate(client: &Client, args: &Args, out: &mut Output) -> Result<(), 
             join(&ids, ",")
         )));
     }
-    let path = args.value("topics-to-move-json-file")?.unwrap_or_default();
-    let topics = plan::topics_to_move(&json_file::read(path)?).map_err(Failure::on_stderr)?;
+    let path = args.topics_to_move_json_file.clone().unwrap_or_default();
+    let topics = plan::topics_to_move(&json_file::read(&path)?).map_err(Failure::on_stderr)?;
     let replicas = current_replicas(client, &topics.iter().map(String::as_str).collect()).await?;
     let mut replication_factors: BTreeMap<String, Vec<(i32, usize)>> = BTreeMap::new();
     for (tp, replicas) in &replicas {
@@ -140,7 +133,7 @@ async fn generate(client: &Client, args: &Args, out: &mut Output) -> Result<(), 
         )));
     }
     let known = broker_racks(client).await?;
-    let ignore_racks = args.has("disable-rack-aware");
+    let ignore_racks = args.disable_rack_aware;
     let mut brokers = BrokerRacks::new();
     for id in ids {
         let rack = known
@@ -170,20 +163,18 @@ async fn generate(client: &Client, args: &Args, out: &mut Output) -> Result<(), 
     Ok(())
 }
 
-fn read_plan(args: &Args) -> Result<ReassignmentPlan, Failure> {
-    let path = args.value("reassignment-json-file")?.unwrap_or_default();
-    plan::parse(&json_file::read(path)?).map_err(Failure::on_stderr)
+fn read_plan(args: &ReassignArgs) -> Result<ReassignmentPlan, Failure> {
+    let path = args.reassignment_json_file.clone().unwrap_or_default();
+    plan::parse(&json_file::read(&path)?).map_err(Failure::on_stderr)
 }
 
-async fn execute(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
+async fn execute(client: &Client, args: &ReassignArgs, out: &mut Output) -> Result<(), Failure> {
     let plan = read_plan(args)?;
-    let rate = args.number("throttle")?.unwrap_or(-1);
-    let directory_rate = args
-        .number("replica-alter-log-dirs-throttle")?
-        .unwrap_or(-1);
-    let timeout = Duration::from_millis(args.number("timeout")?.unwrap_or(10_000));
+    let rate = args.throttle.unwrap_or(-1);
+    let directory_rate = args.replica_alter_log_dirs_throttle.unwrap_or(-1);
+    let timeout = Duration::from_millis(args.timeout);
     let moving = client.list_reassignments().await?;
-    if !moving.is_empty() && !args.has("additional") {
+    if !moving.is_empty() && !args.additional {
         return Err(Failure::on_stderr(format!(
             "another reassignment is still running. Pass --additional to start this one anyway, or \
              to change the throttle. Partitions being moved: {}",
@@ -229,7 +220,7 @@ async fn execute(client: &Client, args: &Args, out: &mut Output) -> Result<(), F
     let targets = plan
         .iter()
         .map(|(tp, assignment)| (tp.clone(), Some(assignment.replicas.clone())));
-    let allow_factor_change = !args.has("disallow-replication-factor-change");
+    let allow_factor_change = !args.disallow_replication_factor_change;
     let results = client
         .alter_reassignments(&targets.collect(), allow_factor_change)
         .await?;
@@ -346,7 +337,7 @@ fn status(
     (text, moving.is_some())
 }
 
-async fn verify(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
+async fn verify(client: &Client, args: &ReassignArgs, out: &mut Output) -> Result<(), Failure> {
     let plan = read_plan(args)?;
     let moving = client.list_reassignments().await?;
     let replicas = current_replicas(client, &topics_of(&plan)).await?;
@@ -359,7 +350,7 @@ async fn verify(client: &Client, args: &Args, out: &mut Output) -> Result<(), Fa
         writeln!(out, "{text}")?;
     }
     is_moving |= verify_directories(client, &plan, out).await?;
-    if args.has("preserve-throttles") || is_moving || !moving.is_empty() {
+    if args.preserve_throttles || is_moving || !moving.is_empty() {
         return Ok(());
     }
     if requested_directories(&plan).is_empty() {
@@ -433,7 +424,7 @@ async fn verify_directories(
     Ok(is_moving)
 }
 
-async fn cancel(client: &Client, args: &Args, out: &mut Output) -> Result<(), Failure> {
+async fn cancel(client: &Client, args: &ReassignArgs, out: &mut Output) -> Result<(), Failure> {
     let plan = read_plan(args)?;
     let moving = client.list_reassignments().await?;
     let active = plan.keys().filter(|tp| moving.contains_key(tp));
@@ -460,7 +451,7 @@ async fn cancel(client: &Client, args: &Args, out: &mut Output) -> Result<(), Fa
         }
     }
     cancel_directory_moves(client, &plan, out).await?;
-    if args.has("preserve-throttles") {
+    if args.preserve_throttles {
         return Ok(());
     }
     let replicas = current_replicas(client, &topics_of(&plan)).await?;

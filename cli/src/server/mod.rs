@@ -2,7 +2,9 @@
 //! running brokers to shut down.
 
 use crate::Output;
+use crate::args::{self, Property};
 use crate::failure::Failure;
+use clap::Parser;
 use rustix::process::{Pid, Signal, kill_process};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
@@ -11,30 +13,36 @@ use std::process::{Command, Stdio};
 /// The name of the broker binary, which is installed next to this one.
 const BROKER_BINARY: &str = "millrace";
 
-const START_USAGE: &str =
-    "usage: kafka-server-start.sh [-daemon] <properties file> [--override key=value]...";
+/// Start a broker.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-server-start")]
+struct StartArgs {
+    /// Run in the background, and log to kafkaServer.out in $LOG_DIR or else in logs.
+    #[arg(long)]
+    daemon: bool,
+    /// The broker's settings, such as config/server.properties.
+    #[arg(value_name = "properties file")]
+    config: PathBuf,
+    /// Replace one setting of the file. Can be repeated.
+    #[arg(long = "override", value_name = "key=value")]
+    overrides: Vec<Property>,
+}
 
 pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let is_daemon = args
-        .first()
-        .is_some_and(|arg| arg == "-daemon" || arg == "--daemon");
-    let args = &args[usize::from(is_daemon)..];
-    let Some((config, rest)) = args
-        .split_first()
-        .filter(|(config, _)| !config.starts_with('-'))
-    else {
-        return Err(Failure::on_stderr(START_USAGE));
-    };
-    if !Path::new(config).is_file() {
+    let args: StartArgs = args::parse(args)?;
+    if !args.config.is_file() {
         return Err(Failure::on_stderr(format!(
-            "{config} is not a file; pass a broker config such as config/server.properties"
+            "{} is not a file; pass a broker config such as config/server.properties",
+            args.config.display()
         )));
     }
-    check_overrides(rest)?;
     let broker = find_broker()?;
     let mut command = Command::new(&broker);
-    command.arg("server").arg(config).args(rest);
-    if !is_daemon {
+    command.arg("server").arg(args.config);
+    for Property { key, value } in args.overrides {
+        command.arg("--override").arg(format!("{key}={value}"));
+    }
+    if !args.daemon {
         out.flush()?;
         // `exec` returns only on failure.
         let error = command.exec();
@@ -62,27 +70,6 @@ pub async fn start(args: &[String], out: &mut Output) -> Result<(), Failure> {
         child.id(),
         path.display()
     )?;
-    Ok(())
-}
-
-fn check_overrides(args: &[String]) -> Result<(), Failure> {
-    let mut args = args.iter();
-    while let Some(arg) = args.next() {
-        let pair = match arg.strip_prefix("--override") {
-            Some("") => args.next().map(String::as_str),
-            Some(attached) => attached.strip_prefix('='),
-            None => {
-                return Err(Failure::on_stderr(format!(
-                    "unexpected argument '{arg}'\n{START_USAGE}"
-                )));
-            }
-        };
-        if !pair.is_some_and(|pair| pair.contains('=')) {
-            return Err(Failure::on_stderr(format!(
-                "--override needs key=value\n{START_USAGE}"
-            )));
-        }
-    }
     Ok(())
 }
 
@@ -121,7 +108,7 @@ fn find_broker() -> Result<PathBuf, Failure> {
 /// Sends SIGTERM (or `$SIGNAL`) to all of this user's brokers, or only to those with the given node
 /// ID or role.
 pub async fn stop(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let filter = StopFilter::parse(args)?;
+    let filter: StopFilter = args::parse(args)?;
     let mut stopped = 0;
     for (pid, config) in running_brokers()? {
         if !filter.matches(&config) {
@@ -146,35 +133,19 @@ pub async fn stop(args: &[String], out: &mut Output) -> Result<(), Failure> {
     }
 }
 
-#[derive(Debug, Default, PartialEq, Eq)]
+/// Stop the brokers that run on this machine.
+#[derive(Debug, Default, Parser)]
+#[command(name = "kafka-server-stop", args_override_self = true)]
 struct StopFilter {
-    node_id: Option<String>,
+    /// Stop only the node with this ID. Overrides --process-role.
+    #[arg(long, value_name = "id")]
+    node_id: Option<i32>,
+    /// Stop only the nodes with this role.
+    #[arg(long = "process-role", value_name = "role", value_parser = ["broker", "controller"])]
     role: Option<String>,
 }
 
 impl StopFilter {
-    fn parse(args: &[String]) -> Result<StopFilter, Failure> {
-        let mut filter = StopFilter::default();
-        for arg in args {
-            if let Some(id) = arg.strip_prefix("--node-id=") {
-                filter.node_id = Some(id.to_owned());
-            } else if let Some(role) = arg.strip_prefix("--process-role=") {
-                if !matches!(role, "broker" | "controller") {
-                    return Err(Failure::on_stderr(
-                        "invalid value for --process-role: expected broker or controller",
-                    ));
-                }
-                filter.role = Some(role.to_owned());
-            } else {
-                return Err(Failure::on_stderr(format!(
-                    "unknown option {arg}: expected --node-id=<id> or \
-                     --process-role=<broker|controller>"
-                )));
-            }
-        }
-        Ok(filter)
-    }
-
     /// Returns whether the broker with this config file matches the filter. As in Kafka's script,
     /// the node ID takes precedence over the role.
     fn matches(&self, config: &Path) -> bool {
@@ -187,7 +158,7 @@ impl StopFilter {
         match (&self.node_id, &self.role) {
             (Some(id), _) => {
                 let configured = properties.get("node.id").or(properties.get("broker.id"));
-                configured.map(str::trim) == Some(id)
+                configured.map(args::parse_id) == Some(Ok(*id))
             }
             (None, Some(role)) => properties
                 .get("process.roles")
@@ -243,6 +214,7 @@ fn broker_config(command: &[u8]) -> Option<PathBuf> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::parse_line;
 
     #[test]
     fn only_brokers_are_stopped() {
@@ -262,8 +234,8 @@ mod tests {
     #[test]
     fn overrides_are_pairs() {
         let check = |line: &str, is_valid: bool| {
-            let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-            assert_eq!(check_overrides(&args).is_ok(), is_valid, "{line}");
+            let args = parse_line::<StartArgs>(&format!("-daemon server.properties {line}"));
+            assert_eq!(args.is_ok(), is_valid, "{line}");
         };
         check("", true);
         check("--override a=b --override c=d", true);
@@ -278,11 +250,11 @@ mod tests {
         let dir = tempfile::tempdir().expect("a directory");
         let file = dir.path().join("server.properties");
         std::fs::write(&file, "node.id=3\nprocess.roles=broker,controller\n").expect("written");
-        let filter = |arg: &str| StopFilter::parse(&[arg.to_owned()]).expect("an option");
+        let filter = |arg: &str| parse_line::<StopFilter>(arg).expect("an option");
         assert!(filter("--node-id=3").matches(&file));
         assert!(!filter("--node-id=4").matches(&file));
         assert!(filter("--process-role=controller").matches(&file));
         assert!(StopFilter::default().matches(Path::new("/nowhere")));
-        assert!(StopFilter::parse(&["--process-role=x".to_owned()]).is_err());
+        assert!(parse_line::<StopFilter>("--process-role=x").is_err());
     }
 }

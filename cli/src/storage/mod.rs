@@ -8,10 +8,10 @@ mod scram;
 #[cfg(test)]
 mod tests;
 
-use crate::Output;
-use crate::args::{Args, ToolSpec, flag, value};
 use crate::failure::Failure;
 use crate::features::{parse_level, versions};
+use crate::{Output, args};
+use clap::{Args, Parser};
 use millrace_client::properties::Properties;
 use millrace_client::uuid;
 use millrace_client::wire::features::{self, Feature, METADATA_VERSION};
@@ -20,119 +20,75 @@ use quorum::InitialQuorum;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
-const USAGE: &str = "usage: kafka-storage [-h] {info,format,random-uuid} ...\n\nPrepare and \
-     inspect a node's log directories.\n\nCommands:\n  info          Show which directories are \
-     formatted, and their metadata.\n  format        Write meta.properties to each directory.\n  \
-     random-uuid   Generate an ID for a cluster or a directory.\n\nRun info or format with --help \
-     to see the options.";
+/// Prepare and inspect a node's log directories.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-storage", infer_long_args = true)]
+enum StorageCommand {
+    /// Show which directories are formatted, and their metadata.
+    Info {
+        /// The node's server.properties. Required.
+        #[arg(long, short = 'c', value_name = "file")]
+        config: PathBuf,
+    },
+    /// Write meta.properties to each directory.
+    Format(FormatArgs),
+    /// Generate an ID for a cluster or a directory.
+    RandomUuid,
+}
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Prepare and inspect a node's log directories.",
-    options: &[
-        value(
-            "config",
-            "file",
-            "The node's server.properties. Required. Short form: -c.",
-        ),
-        value(
-            "cluster-id",
-            "uuid",
-            "With format: the cluster this node belongs to, from random-uuid. Required. Short \
-             form: -t.",
-        ),
-        flag(
-            "ignore-formatted",
-            "Leave formatted directories as they are and format only the rest. Short form: -g.",
-        ),
-        flag(
-            "standalone",
-            "Start a new metadata quorum with this node as its only voter. Not valid with \
-             controller.quorum.voters. Short form: -s.",
-        ),
-        flag(
-            "no-initial-controllers",
-            "Format this node to join an existing quorum, found through \
-             controller.quorum.bootstrap.servers. Short form: -N.",
-        ),
-        value(
-            "initial-controllers",
-            "id@host:port:directory-id,...",
-            "Start a new metadata quorum with these voters. Give every node the same list. Not \
-             valid with controller.quorum.voters. Short form: -I.",
-        ),
-        value(
-            "add-scram",
-            "mechanism=[name=...,password=...]",
-            "A user with which a new cluster starts, for SCRAM-SHA-256 or SCRAM-SHA-512. The list \
-             can also have iterations, a base64 salt, and a base64 saltedpassword in place of the \
-             password. Give every node the same users. Can be repeated. Short form: -S.",
-        ),
-        value(
-            "release-version",
-            "release",
-            "Ignored: Millrace does not store a release in its directories.",
-        ),
-        value(
-            "feature",
-            "name=level",
-            "The level at which a new cluster starts, for millrace.version, group.version or \
-             transaction.version. The default is the highest. Give every node the same levels. Can \
-             be repeated. Short form: -f.",
-        ),
-    ],
-};
+#[derive(Debug, Args)]
+pub struct FormatArgs {
+    /// The node's server.properties. Required.
+    #[arg(long, short = 'c', value_name = "file")]
+    config: PathBuf,
+    /// The cluster this node belongs to, from random-uuid. Required.
+    #[arg(long, short = 't', value_name = "uuid")]
+    cluster_id: String,
+    /// Leave formatted directories as they are and format only the rest.
+    #[arg(long, short = 'g')]
+    ignore_formatted: bool,
+    /// Start a new metadata quorum with this node as its only voter. Not valid with
+    /// controller.quorum.voters.
+    #[arg(long, short = 's', group = "quorum")]
+    standalone: bool,
+    /// Format this node to join an existing quorum, found through
+    /// controller.quorum.bootstrap.servers.
+    #[arg(long, short = 'N', group = "quorum")]
+    no_initial_controllers: bool,
+    /// Start a new metadata quorum with these voters. Give every node the same list. Not valid with
+    /// controller.quorum.voters.
+    #[arg(long, short = 'I', value_name = "id@host:port:directory-id,...")]
+    #[arg(group = "quorum")]
+    initial_controllers: Option<String>,
+    /// A user with which a new cluster starts, for SCRAM-SHA-256 or SCRAM-SHA-512. The list can
+    /// also have iterations, a base64 salt, and a base64 saltedpassword in place of the password.
+    /// Give every node the same users. Can be repeated.
+    #[arg(long, short = 'S', value_name = "mechanism=[name=...,password=...]")]
+    add_scram: Vec<String>,
+    /// Ignored: Millrace does not store a release in its directories.
+    #[arg(long = "release-version", value_name = "release", short = 'r')]
+    _release_version: Option<String>,
+    /// The level at which a new cluster starts, for millrace.version, group.version or
+    /// transaction.version. The default is the highest. Give every node the same levels. Can be
+    /// repeated.
+    #[arg(long, short = 'f', value_name = "name=level")]
+    feature: Vec<String>,
+}
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let Some((command, rest)) = args.split_first() else {
-        return Err(Failure::on_stderr(format!(
-            "{}\nkafka-storage: missing command",
-            usage_line()
-        )));
-    };
-    match command.as_str() {
-        "-h" | "--help" => Err(Failure {
-            exit_code: 0,
-            ..Failure::on_stdout(USAGE)
-        }),
-        "random-uuid" => Ok(writeln!(out, "{}", uuid::to_text(uuid::random()))?),
-        "info" => info(&parse(rest)?, out),
-        "format" => format(&parse(rest)?, out),
-        other => Err(Failure::on_stderr(format!(
-            "{}\nkafka-storage: unknown command '{other}'; expected info, format or random-uuid",
-            usage_line()
-        ))),
+    execute(args::parse(args)?, out)
+}
+
+fn execute(command: StorageCommand, out: &mut Output) -> Result<(), Failure> {
+    match command {
+        StorageCommand::Info { config } => info(&config, out),
+        StorageCommand::Format(args) => format(&args, out),
+        StorageCommand::RandomUuid => Ok(writeln!(out, "{}", uuid::to_text(uuid::random()))?),
     }
 }
 
-fn usage_line() -> &'static str {
-    USAGE.lines().next().unwrap_or_default()
-}
-
-/// Parses the options, after expanding the short forms that tutorials commonly use.
-fn parse(args: &[String]) -> Result<Args, Failure> {
-    let expanded = args.iter().map(|arg| match arg.as_str() {
-        "-c" => "--config".to_owned(),
-        "-t" => "--cluster-id".to_owned(),
-        "-g" => "--ignore-formatted".to_owned(),
-        "-s" => "--standalone".to_owned(),
-        "-S" => "--add-scram".to_owned(),
-        "-N" => "--no-initial-controllers".to_owned(),
-        "-r" => "--release-version".to_owned(),
-        "-f" => "--feature".to_owned(),
-        "-I" => "--initial-controllers".to_owned(),
-        other => other.to_owned(),
-    });
-    let expanded: Vec<String> = expanded.collect();
-    let args = SPEC.parse(&expanded)?;
-    quorum::check_exclusive(&expanded)?;
-    Ok(args)
-}
-
-fn load_config(args: &Args) -> Result<(Properties, NodeDirectories), Failure> {
-    let path = args.value("config")?.ok_or_else(|| {
-        Failure::on_stderr("kafka-storage: missing required option --config (-c)")
-    })?;
-    let properties = Properties::read(Path::new(path))?;
+fn load_config(path: &Path) -> Result<(Properties, NodeDirectories), Failure> {
+    let properties = Properties::read(path)?;
     let directories = log_dirs(&properties)?;
     Ok((properties, directories))
 }
@@ -180,8 +136,8 @@ fn log_dirs(properties: &Properties) -> Result<NodeDirectories, Failure> {
     })
 }
 
-fn info(args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let (_, directories) = load_config(args)?;
+fn info(config: &Path, out: &mut Output) -> Result<(), Failure> {
+    let (_, directories) = load_config(config)?;
     let mut formatted = Vec::new();
     let mut problems = Vec::new();
     let mut metadata: BTreeMap<String, String> = BTreeMap::new();
@@ -237,11 +193,9 @@ fn print_section(
     Ok(writeln!(out)?)
 }
 
-fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
-    let (properties, directories) = load_config(args)?;
-    let cluster_id = args.value("cluster-id")?.ok_or_else(|| {
-        Failure::on_stderr("kafka-storage: missing required option --cluster-id (-t)")
-    })?;
+fn format(args: &FormatArgs, out: &mut Output) -> Result<(), Failure> {
+    let (properties, directories) = load_config(&args.config)?;
+    let cluster_id = args.cluster_id.as_str();
     uuid::parse(cluster_id).map_err(|error| {
         Failure::on_stderr(format!(
             "invalid value '{cluster_id}' for --cluster-id (generate one with kafka-storage \
@@ -272,7 +226,7 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
                     found.node_id
                 )));
             }
-            Some(_) if args.has("ignore-formatted") => {}
+            Some(_) if args.ignore_formatted => {}
             Some(_) => {
                 return Err(Failure::on_stderr(format!(
                     "{path} is already formatted; pass --ignore-formatted to skip it"
@@ -313,9 +267,9 @@ fn format(args: &Args, out: &mut Output) -> Result<(), Failure> {
 
 /// Returns the levels given with `--feature`. Kafka's features that have no effect in Millrace are
 /// skipped with a notice, so that scripts written for Kafka keep working.
-fn initial_features(args: &Args, out: &mut Output) -> Result<BTreeMap<String, i16>, Failure> {
+fn initial_features(args: &FormatArgs, out: &mut Output) -> Result<BTreeMap<String, i16>, Failure> {
     let mut levels = BTreeMap::new();
-    for text in args.values("feature") {
+    for text in &args.feature {
         let invalid = |reason: String| {
             Failure::on_stderr(format!("invalid value '{text}' for --feature: {reason}"))
         };

@@ -1,47 +1,11 @@
 //! Determines the initial controllers from the options of `format` and the node's config, following
 //! Kafka's rules.
 
-use crate::args::Args;
+use super::FormatArgs;
 use crate::failure::Failure;
 use millrace_client::properties::Properties;
 use millrace_client::uuid::{self, Uuid};
 use millrace_client::wire::dynamic_voter::{self, DynamicVoter};
-
-/// The mutually exclusive quorum options, with their short forms.
-const QUORUM_OPTIONS: [(&str, &str); 3] = [
-    ("standalone", "-s"),
-    ("no-initial-controllers", "-N"),
-    ("initial-controllers", "-I"),
-];
-
-pub const USAGE: &str = "usage: kafka-storage format --config <file> --cluster-id <uuid> \
-     [--ignore-formatted]\n         [--standalone | --no-initial-controllers | \
-     --initial-controllers <voters>]";
-
-/// Fails if `given` contains two different quorum options, naming them by their order on the
-/// command line.
-pub fn check_exclusive(given: &[String]) -> Result<(), Failure> {
-    let mut first: Option<(&str, &str)> = None;
-    for arg in given {
-        let name = arg.split('=').next().unwrap_or_default();
-        let Some(choice) = QUORUM_OPTIONS
-            .into_iter()
-            .find(|(long, _)| name.strip_prefix("--") == Some(long))
-        else {
-            continue;
-        };
-        match first {
-            Some(first) if first != choice => {
-                return Err(Failure::on_stderr(format!(
-                    "{USAGE}\nkafka-storage: --{} ({}) cannot be combined with --{} ({})",
-                    choice.0, choice.1, first.0, first.1
-                )));
-            }
-            _ => first = Some(choice),
-        }
-    }
-    Ok(())
-}
 
 /// The quorum information that formatting writes to `meta.properties`.
 #[derive(Debug, PartialEq, Eq)]
@@ -62,7 +26,7 @@ impl InitialQuorum {
     };
 
     pub fn from_args(
-        args: &Args,
+        args: &FormatArgs,
         properties: &Properties,
         node_id: i32,
     ) -> Result<InitialQuorum, Failure> {
@@ -71,9 +35,8 @@ impl InitialQuorum {
                 .get(name)
                 .is_some_and(|text| !text.trim().is_empty())
         };
-        let initial = args.value("initial-controllers")?;
-        let (is_standalone, joins_later) =
-            (args.has("standalone"), args.has("no-initial-controllers"));
+        let initial = args.initial_controllers.as_deref();
+        let (is_standalone, joins_later) = (args.standalone, args.no_initial_controllers);
         if is_set("controller.quorum.voters") {
             return match is_standalone || initial.is_some() {
                 true => Err(Failure::on_stderr(

@@ -1,7 +1,7 @@
 //! `--add-scram` (KIP-900): the SCRAM credentials with which a new cluster starts. Errors never
 //! quote the input, because any part of it may belong to a password.
 
-use crate::args::Args;
+use super::FormatArgs;
 use crate::failure::Failure;
 use base64::Engine as _;
 use base64::engine::{DecodePaddingMode, GeneralPurpose, GeneralPurposeConfig};
@@ -21,9 +21,9 @@ const BASE64: GeneralPurpose = GeneralPurpose::new(
 );
 
 /// Parses all `--add-scram` options. As in Kafka, the last one for a user and mechanism wins.
-pub fn initial_users(args: &Args) -> Result<Vec<InitialUser>, Failure> {
+pub fn initial_users(args: &FormatArgs) -> Result<Vec<InitialUser>, Failure> {
     let mut users = BTreeMap::new();
-    for (number, text) in (1..).zip(args.values("add-scram")) {
+    for (number, text) in (1..).zip(&args.add_scram) {
         let user = parse_user(text).map_err(|problem| {
             Failure::on_stderr(format!("--add-scram option {number} is invalid: {problem}"))
         })?;

@@ -1,6 +1,7 @@
 //! Tests of the output of `kafka-storage` and the files it writes.
 
 use super::*;
+use crate::args::tests::summary;
 use expect_test::{Expect, expect};
 
 struct Node {
@@ -49,14 +50,17 @@ impl Node {
             .join("server.properties")
             .display()
             .to_string();
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
+        let command = if line.starts_with("-t") {
+            "format"
+        } else {
+            "info"
+        };
+        let words = [command, "-c", &config]
+            .into_iter()
+            .chain(line.split_whitespace());
+        let args: Vec<String> = words.map(str::to_owned).collect();
         let mut out: Vec<u8> = Vec::new();
-        let result = parse(&[args, vec!["-c".to_owned(), config]].concat()).and_then(|args| {
-            match line.starts_with("-t") {
-                true => format(&args, &mut out),
-                false => info(&args, &mut out),
-            }
-        });
+        let result = args::parse(&args).and_then(|command| execute(command, &mut out));
         let output = String::from_utf8(out).expect("text");
         match result {
             Ok(()) => Ok(output),
@@ -356,21 +360,15 @@ fn static_voters_exclude_dynamic_quorum_options() {
 #[test]
 fn quorum_options_are_mutually_exclusive() {
     let node = Node::new(DYNAMIC_CONFIG);
-    node.check(
-        &format!("-t {ID} --standalone -N"),
-        expect![[r#"
-        usage: kafka-storage format --config <file> --cluster-id <uuid> [--ignore-formatted]
-                 [--standalone | --no-initial-controllers | --initial-controllers <voters>]
-        kafka-storage: --no-initial-controllers (-N) cannot be combined with --standalone (-s)
-        exit 1"#]],
+    let error = |line: &str| summary(node.run(line).expect_err(line).1);
+    assert_eq!(
+        error(&format!("-t {ID} --standalone -N")),
+        "the argument '--standalone' cannot be used with '--no-initial-controllers'"
     );
-    node.check(
-        &format!("-t {ID} -I {INITIAL_CONTROLLERS} --standalone"),
-        expect![[r#"
-            usage: kafka-storage format --config <file> --cluster-id <uuid> [--ignore-formatted]
-                     [--standalone | --no-initial-controllers | --initial-controllers <voters>]
-            kafka-storage: --standalone (-s) cannot be combined with --initial-controllers (-I)
-            exit 1"#]],
+    assert_eq!(
+        error(&format!("-t {ID} -I {INITIAL_CONTROLLERS} --standalone")),
+        "the argument '--initial-controllers <id@host:port:directory-id,...>' cannot be \
+             used with '--standalone'"
     );
     node.check(
         &format!("-t {ID} --initial-controllers=1@127.0.0.1:9093"),

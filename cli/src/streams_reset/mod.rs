@@ -11,33 +11,33 @@ mod plan;
 use crate::consumer_groups::GroupCommandError;
 use crate::consumer_groups::offsets::{Offsets, commit};
 use crate::failure::{Failure, describe_error};
-use crate::{Output, connect};
+use crate::{Output, args, connect};
 use millrace_client::Client;
 use millrace_client::admin::{OffsetSpec, TopicRef};
 use millrace_client::wire::ErrorCode;
+use options::StreamsResetArgs;
 use plan::{ApplicationReset, Planner};
 use std::io;
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = options::SPEC.parse(args)?;
-    options::validate(&args)?;
-    connect::warn_if_deprecated(&args, "config-file", "command-config");
-    let mut properties = connect::properties_file(&args, "command-config")?;
-    properties.extend(connect::properties_file(&args, "config-file")?);
-    let bootstrap = args.value("bootstrap-server")?;
-    let bootstrap = bootstrap.unwrap_or(connect::DEFAULT_BOOTSTRAP);
-    let client = connect::client(Some(bootstrap), &properties, "adminclient-1")?;
+    let args: StreamsResetArgs = args::parse(args)?;
+    let properties = args
+        .connection
+        .properties_with_alias("config-file", args.config_file.as_deref())?;
+    let client = args
+        .connection
+        .client(&properties, connect::ADMIN_CLIENT_ID)?;
     let planner = Planner {
         client: &client,
         args: &args,
-        application: args.value("application-id")?.unwrap_or_default(),
+        application: &args.application_id,
         default_position: match properties.get("auto.offset.reset") {
             Some("earliest") => OffsetSpec::Earliest,
             _ => OffsetSpec::Latest,
         },
     };
     reset(&planner, out).await.map_err(|error| match error {
-        GroupCommandError::Usage(message) => args.usage(message),
+        GroupCommandError::Usage(message) => Failure::usage(message),
         GroupCommandError::Failed(message) => Failure::on_stderr(format!("ERROR: {message}")),
         GroupCommandError::Failure(failure) => failure,
     })
@@ -46,7 +46,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
 async fn reset(planner: &Planner<'_>, out: &mut Output) -> Result<(), GroupCommandError> {
     let plan = planner.plan(out).await?;
     print_plan(&plan, out)?;
-    if planner.args.has("dry-run") {
+    if planner.args.dry_run {
         writeln!(out, "This was a dry run, and nothing was changed.")?;
     } else {
         out.flush()?;

@@ -1,107 +1,49 @@
 //! The options of `kafka-streams-application-reset` and their valid combinations.
 
-use crate::args::{Args, ToolSpec, flag, value};
-use crate::failure::Failure;
+use crate::connect::{self, Connection};
+use crate::consumer_groups::offsets::ResetTarget;
+use clap::Parser;
 use std::collections::BTreeSet;
+use std::path::PathBuf;
 
-pub const SPEC: ToolSpec = ToolSpec {
-    about: "Make a stopped Kafka Streams application process its input again: move its input\n\
-            offsets and delete its internal topics. This cannot be undone, so try --dry-run\n\
-            first. Output topics stay as they are. Before restarting an instance, delete its\n\
-            local state or call KafkaStreams.cleanUp().",
-    options: &[
-        value(
-            "application-id",
-            "id",
-            "The application's application.id. Required.",
-        ),
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. (default: localhost:9092)",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        value("config-file", "file", "Deprecated; use --command-config."),
-        value(
-            "input-topics",
-            "topic,...",
-            "Topics whose offsets to move, by default to the start of each partition.",
-        ),
-        value(
-            "intermediate-topics",
-            "topic,...",
-            "Deprecated. Topics that the application both writes and reads. Their offsets move \
-             to the end.",
-        ),
-        value(
-            "internal-topics",
-            "topic,...",
-            "Delete only these of the internal topics that --dry-run lists.",
-        ),
-        flag("dry-run", "Show the changes without making them."),
-        flag(
-            "force",
-            "Remove the group's members instead of failing. Use this only for stopped instances \
-             whose sessions have not expired yet.",
-        ),
-        flag("to-earliest", "Move to the start of each input partition."),
-        flag("to-latest", "Move to the end of each input partition."),
-        value(
-            "to-offset",
-            "offset",
-            "Move to this offset, or the nearest one that the partition has.",
-        ),
-        value(
-            "to-datetime",
-            "time",
-            "Move to the first record at or after this time, as in 2025-01-31T12:00:00.000. UTC \
-             unless an offset is given.",
-        ),
-        value(
-            "by-duration",
-            "duration",
-            "Move to the first record no older than this ISO 8601 duration, as in PT15M or \
-             P1DT12H.",
-        ),
-        value(
-            "shift-by",
-            "count",
-            "Move forward by this many offsets, or back if negative.",
-        ),
-        value(
-            "from-file",
-            "file",
-            "Move to the offsets in this CSV file, which has a row of topic,partition,offset for \
-             every input partition.",
-        ),
-    ],
-};
-
-const RESET_TARGETS: [&str; 7] = [
-    "to-offset",
-    "to-datetime",
-    "by-duration",
-    "to-earliest",
-    "to-latest",
-    "shift-by",
-    "from-file",
-];
-
-pub fn validate(args: &Args) -> Result<(), Failure> {
-    args.require(&["application-id"])?;
-    args.forbid("config-file", &["command-config"])?;
-    for (index, target) in RESET_TARGETS.iter().enumerate() {
-        args.forbid(target, &RESET_TARGETS[index + 1..])?;
-    }
-    Ok(())
+/// Make a stopped Kafka Streams application process its input again: move its input offsets and
+/// delete its internal topics. This cannot be undone, so try --dry-run first. Output topics stay as
+/// they are. Before restarting an instance, delete its local state or call KafkaStreams.cleanUp().
+#[derive(Debug, Parser)]
+#[command(name = "kafka-streams-application-reset")]
+#[command(mut_arg("bootstrap_server", |arg| arg.default_value(connect::DEFAULT_BOOTSTRAP)))]
+pub struct StreamsResetArgs {
+    #[command(flatten)]
+    pub connection: Connection,
+    /// The application's application.id. Required.
+    #[arg(long, value_name = "id")]
+    pub application_id: String,
+    /// Deprecated; use --command-config.
+    #[arg(long, value_name = "file", conflicts_with = "command_config")]
+    pub config_file: Option<PathBuf>,
+    /// Topics whose offsets to move, by default to the start of each partition.
+    #[arg(long, value_name = "topic,...", value_delimiter = ',')]
+    pub input_topics: Vec<String>,
+    /// Deprecated. Topics that the application both writes and reads. Their offsets move to the
+    /// end.
+    #[arg(long, value_name = "topic,...", value_delimiter = ',')]
+    pub intermediate_topics: Vec<String>,
+    /// Delete only these of the internal topics that --dry-run lists.
+    #[arg(long, value_name = "topic,...", value_delimiter = ',')]
+    pub internal_topics: Vec<String>,
+    /// Show the changes without making them.
+    #[arg(long)]
+    pub dry_run: bool,
+    /// Remove the group's members instead of failing. Use this only for stopped instances whose
+    /// sessions have not expired yet.
+    #[arg(long)]
+    pub force: bool,
+    #[command(flatten)]
+    pub target: ResetTarget,
 }
 
-/// Returns the topics of an option that takes a comma-separated list and can be repeated.
-pub fn topic_list<'a>(args: &'a Args, option: &str) -> BTreeSet<&'a str> {
-    let names = args.values(option).flat_map(|list| list.split(','));
+/// Returns the distinct topics of a list, without empty names.
+pub fn topic_list(names: &[String]) -> BTreeSet<&str> {
+    let names = names.iter().map(String::as_str);
     names.filter(|name| !name.is_empty()).collect()
 }

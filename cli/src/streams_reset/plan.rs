@@ -1,9 +1,8 @@
 //! Determines the changes of a reset, without making them.
 
 use super::internal_topics::is_internal;
-use super::options::topic_list;
+use super::options::{StreamsResetArgs, topic_list};
 use crate::Output;
-use crate::args::Args;
 use crate::consumer_groups::GroupCommandError;
 use crate::consumer_groups::offsets::{
     Offsets, absolute_offsets, clamp_to_log, fetch_offsets, read_plan,
@@ -12,6 +11,7 @@ use millrace_client::admin::{MemberRef, OffsetSpec};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicPartition};
 use std::collections::BTreeSet;
+use std::path::Path;
 
 pub struct ApplicationReset {
     /// The group members that `--force` removes.
@@ -25,7 +25,7 @@ pub struct ApplicationReset {
 
 pub struct Planner<'a> {
     pub client: &'a Client,
-    pub args: &'a Args,
+    pub args: &'a StreamsResetArgs,
     /// The application ID, which is also the name of its consumer group.
     pub application: &'a str,
     /// Where `--shift-by` starts in a partition that has no committed offset.
@@ -35,8 +35,8 @@ pub struct Planner<'a> {
 impl Planner<'_> {
     pub async fn plan(&self, out: &mut Output) -> Result<ApplicationReset, GroupCommandError> {
         let members = self.members_to_remove().await?;
-        let inputs = topic_list(self.args, "input-topics");
-        let intermediates = topic_list(self.args, "intermediate-topics");
+        let inputs = topic_list(&self.args.input_topics);
+        let intermediates = topic_list(&self.args.intermediate_topics);
         let mut missing = &inputs | &intermediates;
         let mut input_partitions = BTreeSet::new();
         let mut intermediate_partitions = BTreeSet::new();
@@ -70,7 +70,7 @@ impl Planner<'_> {
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Vec::new(),
             Err(error) => return Err(error.into()),
         };
-        if !members.is_empty() && !self.args.has("force") {
+        if !members.is_empty() && !self.args.force {
             let ids: Vec<&str> = members.iter().map(|member| member.id.as_str()).collect();
             return Err(GroupCommandError::Failed(format!(
                 "group {} still has members: {}. Stop every instance of the application, and \
@@ -88,7 +88,7 @@ impl Planner<'_> {
 
     /// Narrows the application's internal topics down to `--internal-topics`.
     fn topics_to_delete(&self, internal: Vec<String>) -> Result<Vec<String>, GroupCommandError> {
-        let selected = topic_list(self.args, "internal-topics");
+        let selected = topic_list(&self.args.internal_topics);
         if selected.is_empty() {
             return Ok(internal);
         }
@@ -110,13 +110,15 @@ impl Planner<'_> {
         if partitions.is_empty() {
             return Ok(Offsets::new());
         }
-        if let Some(offsets) = absolute_offsets(self.client, self.args, partitions, out).await? {
+        if let Some(offsets) =
+            absolute_offsets(self.client, &self.args.target, partitions, out).await?
+        {
             return Ok(offsets);
         }
-        if let Some(shift) = self.args.number::<i64>("shift-by")? {
+        if let Some(shift) = self.args.target.shift_by {
             return self.shifted_offsets(partitions, shift).await;
         }
-        if let Some(path) = self.args.value("from-file")? {
+        if let Some(path) = self.args.target.from_file.as_deref() {
             return self.offsets_from_file(partitions, path).await;
         }
         fetch_offsets(self.client, partitions, OffsetSpec::Earliest).await
@@ -141,13 +143,14 @@ impl Planner<'_> {
     async fn offsets_from_file(
         &self,
         partitions: &BTreeSet<TopicPartition>,
-        path: &str,
+        path: &Path,
     ) -> Result<Offsets, GroupCommandError> {
         let mut plan = read_plan(path, Some(self.application))?;
         let mut offsets = plan.remove(self.application).unwrap_or_default();
         if let Some(tp) = partitions.iter().find(|&tp| !offsets.contains_key(tp)) {
             return Err(GroupCommandError::Failed(format!(
-                "{path} has no row for the input partition {tp}"
+                "{} has no row for the input partition {tp}",
+                path.display()
             )));
         }
         offsets.retain(|tp, _| partitions.contains(tp));

@@ -1,8 +1,8 @@
 //! `kafka-topics --describe`: prints one line for each topic and one for each of its partitions.
 
+use super::options::{DescribeFilter, TopicsArgs};
 use super::{TopicCommandError, matching_topics, require_match};
 use crate::Output;
-use crate::args::Args;
 use millrace_client::admin::{ConfigEntry, ConfigResource, ConfigSource, Reassignment};
 use millrace_client::{Client, Error, Partition, Topic, TopicPartition, uuid};
 use std::collections::BTreeMap;
@@ -11,27 +11,7 @@ use std::fmt::Write as _;
 /// Kafka's default limit on the partitions in one DescribeTopicPartitions response.
 const DEFAULT_PARTITIONS_PER_RESPONSE: i32 = 2000;
 
-/// Selects which topic and partition lines are printed.
-#[derive(Clone, Copy, Debug, Default)]
-struct DescribeFilter {
-    only_overridden: bool,
-    only_under_replicated: bool,
-    only_unavailable: bool,
-    only_under_min_isr: bool,
-    only_at_min_isr: bool,
-}
-
 impl DescribeFilter {
-    fn from_args(args: &Args) -> DescribeFilter {
-        DescribeFilter {
-            only_overridden: args.has("topics-with-overrides"),
-            only_under_replicated: args.has("under-replicated-partitions"),
-            only_unavailable: args.has("unavailable-partitions"),
-            only_under_min_isr: args.has("under-min-isr-partitions"),
-            only_at_min_isr: args.has("at-min-isr-partitions"),
-        }
-    }
-
     fn describes_topics(&self) -> bool {
         !self.only_under_replicated
             && !self.only_unavailable
@@ -44,17 +24,21 @@ impl DescribeFilter {
     }
 }
 
-pub async fn run(client: &Client, args: &Args, out: &mut Output) -> Result<(), TopicCommandError> {
-    let filter = DescribeFilter::from_args(args);
-    let topics = match args.value("topic-id")?.filter(|id| !id.is_empty()) {
-        Some(id) => describe_by_id(client, id, args.has("if-exists")).await?,
+pub async fn run(
+    client: &Client,
+    args: &TopicsArgs,
+    out: &mut Output,
+) -> Result<(), TopicCommandError> {
+    let filter = args.filter;
+    let topics = match args.topic_id.as_deref().filter(|id| !id.is_empty()) {
+        Some(id) => describe_by_id(client, id, args.if_exists).await?,
         None => {
-            let pattern = args.value("topic")?;
+            let pattern = args.topic.as_deref();
             let names = matching_topics(client, args, pattern).await?;
             if let Some(pattern) = pattern {
-                require_match(&names, pattern, args.has("if-exists"))?;
+                require_match(&names, pattern, args.if_exists)?;
             }
-            let limit = args.number("partition-size-limit-per-response")?;
+            let limit = args.partition_size_limit_per_response;
             let topics = match names.is_empty() {
                 true => Vec::new(),
                 false => {

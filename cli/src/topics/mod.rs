@@ -3,22 +3,21 @@
 mod describe;
 mod options;
 
-use crate::Output;
-use crate::args::Args;
 use crate::failure::{self, Failure};
 use crate::pattern::TopicPattern;
-use crate::{connect, log};
+use crate::{Output, args, log};
 use millrace_client::admin::{NewPartitions, NewTopic, TopicRef};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, Error};
+use options::TopicsArgs;
 use std::collections::BTreeSet;
 
 const LOGGER_NAME: &str = "org.apache.kafka.tools.TopicCommand";
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = options::SPEC.parse(args)?;
+    let args: TopicsArgs = args::parse(args)?;
     options::validate(&args)?;
-    let client = connect(&args)?;
+    let client = args.connection.admin_client()?;
     match run_action(&client, &args, out).await {
         Ok(()) => Ok(()),
         Err(error) => {
@@ -69,35 +68,30 @@ impl From<std::io::Error> for TopicCommandError {
     }
 }
 
-fn connect(args: &Args) -> Result<Client, Failure> {
-    let properties = connect::properties_file(args, "command-config")?;
-    let bootstrap = match args.value("bootstrap-server")? {
-        Some(bootstrap) => bootstrap,
-        None => {
-            let replacement = format!("--bootstrap-server {}", connect::DEFAULT_BOOTSTRAP);
-            connect::warn_obsolete("--zookeeper", &replacement);
-            connect::DEFAULT_BOOTSTRAP
-        }
-    };
-    connect::client(Some(bootstrap), &properties, "adminclient-1")
-}
-
 async fn run_action(
     client: &Client,
-    args: &Args,
+    args: &TopicsArgs,
     out: &mut Output,
 ) -> Result<(), TopicCommandError> {
-    match options::action(args) {
-        "create" => create(client, args, out).await,
-        "alter" => alter(client, args).await,
-        "list" => list(client, args, out).await,
-        "describe" => describe::run(client, args, out).await,
-        _ => delete(client, args).await,
+    if args.create {
+        create(client, args, out).await
+    } else if args.alter {
+        alter(client, args).await
+    } else if args.delete {
+        delete(client, args).await
+    } else if args.list {
+        list(client, args, out).await
+    } else {
+        describe::run(client, args, out).await
     }
 }
 
-async fn create(client: &Client, args: &Args, out: &mut Output) -> Result<(), TopicCommandError> {
-    let name = args.value("topic")?.unwrap_or_default();
+async fn create(
+    client: &Client,
+    args: &TopicsArgs,
+    out: &mut Output,
+) -> Result<(), TopicCommandError> {
+    let name = args.topic.as_deref().unwrap_or_default();
     if name.contains(['.', '_']) {
         writeln!(
             out,
@@ -107,9 +101,9 @@ async fn create(client: &Client, args: &Args, out: &mut Output) -> Result<(), To
     }
     let topic = NewTopic {
         name: name.to_owned(),
-        partitions: args.number("partitions")?,
-        replication_factor: args.number("replication-factor")?,
-        assignment: match args.value("replica-assignment")? {
+        partitions: args.partitions,
+        replication_factor: args.replication_factor,
+        assignment: match args.replica_assignment.as_deref() {
             Some(text) => {
                 options::parse_assignment(text).map_err(TopicCommandError::InvalidArgument)?
             }
@@ -130,7 +124,7 @@ async fn create(client: &Client, args: &Args, out: &mut Output) -> Result<(), To
     let mut results = client.create_topics(&[topic], false).await?;
     match results.pop() {
         Some(Err(error))
-            if error.code() == Some(ErrorCode::TopicAlreadyExists) && args.has("if-not-exists") =>
+            if error.code() == Some(ErrorCode::TopicAlreadyExists) && args.if_not_exists =>
         {
             Ok(())
         }
@@ -139,13 +133,13 @@ async fn create(client: &Client, args: &Args, out: &mut Output) -> Result<(), To
     }
 }
 
-async fn alter(client: &Client, args: &Args) -> Result<(), TopicCommandError> {
-    let pattern = args.value("topic")?.unwrap_or_default();
+async fn alter(client: &Client, args: &TopicsArgs) -> Result<(), TopicCommandError> {
+    let pattern = args.topic.as_deref().unwrap_or_default();
     let names = matching_topics(client, args, Some(pattern)).await?;
-    require_match(&names, pattern, args.has("if-exists"))?;
-    let total: i32 = args.number("partitions")?.unwrap_or_default();
+    require_match(&names, pattern, args.if_exists)?;
+    let total: i32 = args.partitions.unwrap_or_default();
     let names: Vec<&str> = names.iter().map(String::as_str).collect();
-    let assignment = match args.value("replica-assignment")? {
+    let assignment = match args.replica_assignment.as_deref() {
         Some(text) => {
             Some(options::parse_assignment(text).map_err(TopicCommandError::InvalidArgument)?)
         }
@@ -179,17 +173,21 @@ async fn alter(client: &Client, args: &Args) -> Result<(), TopicCommandError> {
     Ok(())
 }
 
-async fn list(client: &Client, args: &Args, out: &mut Output) -> Result<(), TopicCommandError> {
-    for name in matching_topics(client, args, args.value("topic")?).await? {
+async fn list(
+    client: &Client,
+    args: &TopicsArgs,
+    out: &mut Output,
+) -> Result<(), TopicCommandError> {
+    for name in matching_topics(client, args, args.topic.as_deref()).await? {
         writeln!(out, "{name}")?;
     }
     Ok(())
 }
 
-async fn delete(client: &Client, args: &Args) -> Result<(), TopicCommandError> {
-    let pattern = args.value("topic")?.unwrap_or_default();
+async fn delete(client: &Client, args: &TopicsArgs) -> Result<(), TopicCommandError> {
+    let pattern = args.topic.as_deref().unwrap_or_default();
     let names = matching_topics(client, args, Some(pattern)).await?;
-    require_match(&names, pattern, args.has("if-exists"))?;
+    require_match(&names, pattern, args.if_exists)?;
     let topics: Vec<TopicRef> = names.into_iter().map(TopicRef::Name).collect();
     for result in client.delete_topics(&topics).await? {
         result?;
@@ -200,11 +198,11 @@ async fn delete(client: &Client, args: &Args) -> Result<(), TopicCommandError> {
 /// Returns the sorted names of the existing topics that match the pattern, or of all topics.
 async fn matching_topics(
     client: &Client,
-    args: &Args,
+    args: &TopicsArgs,
     pattern: Option<&str>,
 ) -> Result<Vec<String>, TopicCommandError> {
     let filter = pattern.map(TopicPattern::parse).transpose()?;
-    let exclude_internal = args.has("exclude-internal");
+    let exclude_internal = args.exclude_internal;
     let topics = client.list_topics().await?;
     let selected = topics.into_iter().filter(|topic| {
         let is_included = filter

@@ -1,195 +1,118 @@
 //! The options of `kafka-topics` and their valid combinations.
 
-use crate::args::{Args, ToolSpec, flag, value};
+use crate::args;
+use crate::connect::{Connection, ZooKeeper};
 use crate::failure::Failure;
+use clap::{ArgGroup, Args, Parser};
 
-const ACTIONS: [&str; 5] = ["create", "alter", "list", "describe", "delete"];
+const ACTIONS: &[&str] = &["create", "alter", "list", "describe", "delete"];
 
-const PARTITION_FILTERS: [&str; 4] = [
-    "under-replicated-partitions",
-    "under-min-isr-partitions",
-    "at-min-isr-partitions",
-    "unavailable-partitions",
-];
-
-pub const SPEC: ToolSpec = ToolSpec {
-    about: "Manage topics and inspect their partitions.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value(
-            "zookeeper",
-            "host:port,...",
-            "Obsolete; use --bootstrap-server. The value is ignored and localhost:9092 is used.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file.",
-        ),
-        flag("list", "Print topic names, one on each line."),
-        flag("create", "Add the topic named by --topic."),
-        flag(
-            "delete",
-            "Remove the topics that match --topic, with all their records.",
-        ),
-        flag(
-            "alter",
-            "Raise a topic's partition count to --partitions. Use kafka-configs to change its \
-             configs.",
-        ),
-        flag(
-            "describe",
-            "Show each topic's configs and each partition's leader, replicas and ISR.",
-        ),
-        value(
-            "topic",
-            "name",
-            "The topic to act on. Every action but --create treats it as a regular expression.",
-        ),
-        value(
-            "topic-id",
-            "uuid",
-            "With --describe: select the topic by ID instead of by name.",
-        ),
-        value(
-            "config",
-            "key=value",
-            "With --create: set a topic config. Can be repeated.",
-        ),
-        value(
-            "delete-config",
-            "key",
-            "Ignored; use kafka-configs --alter --delete-config.",
-        ),
-        value(
-            "partitions",
-            "count",
-            "With --create: the partition count (default: num.partitions). With --alter: the new \
-             total. Adding partitions changes which partition a key maps to, so records with the \
-             same key may be read out of order.",
-        ),
-        value(
-            "replication-factor",
-            "count",
-            "With --create: replicas of each partition. (default: default.replication.factor)",
-        ),
-        value(
-            "replica-assignment",
-            "id:id,...",
-            "With --create or --alter: place replicas by hand. Commas separate partitions and \
-             colons separate brokers, as in 1:2,2:3.",
-        ),
-        flag(
-            "under-replicated-partitions",
-            "With --describe: only partitions with a replica that is out of sync.",
-        ),
-        flag(
-            "unavailable-partitions",
-            "With --describe: only partitions without a live leader.",
-        ),
-        flag(
-            "under-min-isr-partitions",
-            "With --describe: only partitions whose ISR is smaller than min.insync.replicas.",
-        ),
-        flag(
-            "at-min-isr-partitions",
-            "With --describe: only partitions whose ISR is exactly min.insync.replicas.",
-        ),
-        flag(
-            "topics-with-overrides",
-            "With --describe: only topics with non-default configs, without their partitions.",
-        ),
-        flag(
-            "if-exists",
-            "With --alter, --delete or --describe: succeed even if no topic matches.",
-        ),
-        flag(
-            "if-not-exists",
-            "With --create: succeed even if the name is already taken.",
-        ),
-        flag(
-            "exclude-internal",
-            "With --list or --describe: skip internal topics such as __consumer_offsets.",
-        ),
-        value(
-            "partition-size-limit-per-response",
-            "count",
-            "With --describe: how many partitions to request at a time. (default: 2000)",
-        ),
-    ],
-};
-
-pub fn action(args: &Args) -> &'static str {
-    let given = ACTIONS.into_iter().find(|action| args.has(action));
-    given.unwrap_or_default()
+/// Manage topics and inspect their partitions.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-topics")]
+#[command(group = ArgGroup::new("action").required(true))]
+#[command(group = ArgGroup::new("selection").multiple(true).args(["topic", "topic_id"]))]
+pub struct TopicsArgs {
+    #[command(flatten)]
+    pub connection: Connection<ZooKeeper>,
+    /// Print topic names, one on each line.
+    #[arg(long, group = "action")]
+    pub list: bool,
+    /// Add the topic named by --topic.
+    #[arg(long, group = "action", requires = "topic")]
+    pub create: bool,
+    /// Remove the topics that match --topic, with all their records.
+    #[arg(long, group = "action", requires = "topic")]
+    pub delete: bool,
+    /// Raise a topic's partition count to --partitions. Use kafka-configs to change its configs.
+    #[arg(long, group = "action", requires_all = ["topic", "partitions"])]
+    pub alter: bool,
+    /// Show each topic's configs and each partition's leader, replicas and ISR.
+    #[arg(long, group = "action")]
+    pub describe: bool,
+    /// The topic to act on. Every action but --create treats it as a regular expression.
+    #[arg(long, value_name = "name")]
+    pub topic: Option<String>,
+    /// With --describe: select the topic by ID instead of by name.
+    #[arg(long, value_name = "uuid", conflicts_with_all = args::except(ACTIONS, &["describe"]))]
+    pub topic_id: Option<String>,
+    /// With --create: set a topic config. Can be repeated.
+    #[arg(long, value_name = "key=value", conflicts_with_all = args::except(ACTIONS, &["create"]))]
+    pub config: Vec<String>,
+    /// Ignored; use kafka-configs --alter --delete-config.
+    #[arg(long = "delete-config", value_name = "key")]
+    _delete_config: Vec<String>,
+    /// With --create: the partition count (default: num.partitions). With --alter: the new total.
+    /// Adding partitions changes which partition a key maps to, so records with the same key may be
+    /// read out of order.
+    #[arg(long, value_name = "count")]
+    #[arg(conflicts_with_all = args::except(ACTIONS, &["create", "alter"]))]
+    pub partitions: Option<i32>,
+    /// With --create: replicas of each partition. (default: default.replication.factor)
+    #[arg(long, value_name = "count", conflicts_with_all = args::except(ACTIONS, &["create"]))]
+    pub replication_factor: Option<i16>,
+    /// With --create or --alter: place replicas by hand. Commas separate partitions and colons
+    /// separate brokers, as in 1:2,2:3.
+    #[arg(long, value_name = "id:id,...")]
+    #[arg(conflicts_with_all = args::except(ACTIONS, &["create", "alter"]))]
+    pub replica_assignment: Option<String>,
+    /// With --alter, --delete or --describe: succeed even if no topic matches.
+    #[arg(long, requires = "selection", conflicts_with_all = ["create", "list"])]
+    pub if_exists: bool,
+    /// With --create: succeed even if the name is already taken.
+    #[arg(long, conflicts_with_all = args::except(ACTIONS, &["create"]))]
+    pub if_not_exists: bool,
+    /// With --list or --describe: skip internal topics such as __consumer_offsets.
+    #[arg(long, conflicts_with_all = args::except(ACTIONS, &["list", "describe"]))]
+    pub exclude_internal: bool,
+    /// With --describe: how many partitions to request at a time. (default: 2000)
+    #[arg(long, value_name = "count")]
+    pub partition_size_limit_per_response: Option<i32>,
+    #[command(flatten)]
+    pub filter: DescribeFilter,
 }
 
-pub fn validate(args: &Args) -> Result<(), Failure> {
-    if ACTIONS
-        .into_iter()
-        .filter(|action| args.has(action))
-        .count()
-        != 1
-    {
-        return Err(
-            args.usage("expected exactly one of --list, --describe, --create, --alter or --delete")
-        );
-    }
-    if !args.has("bootstrap-server") && !args.has("zookeeper") {
-        return Err(Failure::on_stderr(
-            "missing required option --bootstrap-server",
+/// Selects which topic and partition lines are printed.
+#[derive(Clone, Copy, Debug, Default, Args)]
+#[group(multiple = false)]
+pub struct DescribeFilter {
+    /// With --describe: only topics with non-default configs, without their partitions.
+    #[arg(long = "topics-with-overrides")]
+    #[arg(conflicts_with_all = args::except(ACTIONS, &["describe"]))]
+    pub only_overridden: bool,
+    /// With --describe: only partitions with a replica that is out of sync.
+    #[arg(long = "under-replicated-partitions")]
+    #[arg(conflicts_with_all = args::except(ACTIONS, &["describe"]))]
+    pub only_under_replicated: bool,
+    /// With --describe: only partitions without a live leader.
+    #[arg(long = "unavailable-partitions")]
+    #[arg(conflicts_with_all = args::except(ACTIONS, &["describe"]))]
+    pub only_unavailable: bool,
+    /// With --describe: only partitions whose ISR is smaller than min.insync.replicas.
+    #[arg(long = "under-min-isr-partitions")]
+    #[arg(conflicts_with_all = args::except(ACTIONS, &["describe"]))]
+    pub only_under_min_isr: bool,
+    /// With --describe: only partitions whose ISR is exactly min.insync.replicas.
+    #[arg(long = "at-min-isr-partitions")]
+    #[arg(conflicts_with_all = args::except(ACTIONS, &["describe"]))]
+    pub only_at_min_isr: bool,
+}
+
+pub fn validate(args: &TopicsArgs) -> Result<(), Failure> {
+    let has_counts = args.partitions.is_some() || args.replication_factor.is_some();
+    if args.create && args.replica_assignment.is_some() && has_counts {
+        return Err(Failure::usage(
+            "--replica-assignment cannot be combined with --partitions or --replication-factor",
         ));
-    }
-    if args.has("describe") && args.has("if-exists") && !args.has("topic-id") {
-        args.require(&["topic"])?;
-    }
-    if !args.has("list") && !args.has("describe") {
-        args.require(&["topic"])?;
-    }
-    if args.has("create") && args.has("replica-assignment") {
-        args.forbid("replica-assignment", &["partitions", "replication-factor"])?;
-    }
-    if args.has("alter") {
-        args.forbid("config", &["alter"])?;
-        args.require(&["partitions"])?;
-    }
-    let only_with = |option: &str, allowed: &[&str]| {
-        let forbidden: Vec<&str> = ACTIONS
-            .into_iter()
-            .filter(|action| !allowed.contains(action))
-            .collect();
-        args.forbid(option, &forbidden)
-    };
-    only_with("config", &["create"])?;
-    only_with("partitions", &["create", "alter"])?;
-    only_with("replication-factor", &["create"])?;
-    only_with("replica-assignment", &["create", "alter"])?;
-    only_with("topic-id", &["describe"])?;
-    only_with("if-exists", &["alter", "delete", "describe"])?;
-    only_with("if-not-exists", &["create"])?;
-    only_with("exclude-internal", &["list", "describe"])?;
-    only_with("topics-with-overrides", &["describe"])?;
-    for filter in PARTITION_FILTERS {
-        only_with(filter, &["describe"])?;
-        let others: Vec<&str> = PARTITION_FILTERS
-            .into_iter()
-            .filter(|other| *other != filter)
-            .collect();
-        args.forbid(filter, &others)?;
-        args.forbid(filter, &["topics-with-overrides"])?;
     }
     Ok(())
 }
 
 /// Parses each `--config name=value`, trimming whitespace. If a name is repeated, the last value
 /// wins.
-pub fn parse_configs(args: &Args) -> Result<Vec<(String, Option<String>)>, String> {
+pub fn parse_configs(args: &TopicsArgs) -> Result<Vec<(String, Option<String>)>, String> {
     let mut configs: Vec<(String, Option<String>)> = Vec::new();
-    for config in args.values("config") {
+    for config in &args.config {
         let Some((name, value)) = config.split_once('=') else {
             return Err("invalid value for --config: expected key=value".to_owned());
         };
@@ -238,39 +161,31 @@ pub fn parse_assignment(text: &str) -> Result<Vec<Vec<i32>>, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::{parse_line, summary};
 
     fn usage_error(line: &str) -> String {
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let failure = SPEC
-            .parse(&args)
-            .and_then(|args| validate(&args))
-            .expect_err("invalid options");
-        failure.stderr.lines().next().unwrap_or_default().to_owned()
+        summary(parse_line::<TopicsArgs>(line).expect_err(line))
     }
 
     #[test]
     fn invalid_option_combinations_are_rejected() {
         assert_eq!(
             usage_error("--bootstrap-server h:1 --list --describe"),
-            "expected exactly one of --list, --describe, --create, --alter or --delete"
-        );
-        assert_eq!(
-            usage_error("--list"),
-            "missing required option --bootstrap-server"
+            "the argument '--list' cannot be used with '--describe'"
         );
         assert_eq!(
             usage_error("--bootstrap-server h:1 --create"),
-            "missing required option --topic"
+            "the following required arguments were not provided: --topic <name>"
         );
         assert_eq!(
             usage_error("--bootstrap-server h:1 --list --partitions 2"),
-            "--partitions cannot be combined with --list"
+            "the argument '--list' cannot be used with '--partitions <count>'"
         );
         assert_eq!(
             usage_error("--bootstrap-server h:1 --alter --topic t"),
-            "missing required option --partitions"
+            "the following required arguments were not provided: --partitions <count>"
         );
-        assert_eq!(usage_error("--foo"), "unknown option --foo; see --help");
+        assert_eq!(usage_error("--foo"), "unexpected argument '--foo' found");
     }
 
     #[test]

@@ -1,9 +1,9 @@
 //! The commands `abort` and `forceTerminateTransaction`. As in Kafka, they print nothing.
 
 use super::describe::active_producers;
-use super::{cannot, required_number, required_partition, required_text};
-use crate::args::Args;
+use super::{PartitionArgs, cannot};
 use crate::failure::Failure;
+use clap::Args;
 use millrace_client::admin::AbortMarker;
 use millrace_client::{Client, TopicPartition};
 
@@ -11,19 +11,38 @@ use millrace_client::{Client, TopicPartition};
 /// valid epoch, so it fences no coordinator.
 const LOWEST_COORDINATOR_EPOCH: i32 = 0;
 
-pub async fn write_marker(client: &Client, args: &Args) -> Result<(), Failure> {
-    let partition = required_partition(args)?;
-    let marker = match (args.number("start-offset")?, args.number("producer-id")?) {
+#[derive(Debug, Args)]
+pub struct AbortArgs {
+    #[command(flatten)]
+    partition: PartitionArgs,
+    /// The transaction's first offset, as shown by find-hanging.
+    #[arg(long, value_name = "offset")]
+    start_offset: Option<i64>,
+    /// Instead of --start-offset: the marker's producer ID. Needs --producer-epoch and
+    /// --coordinator-epoch.
+    #[arg(long, value_name = "id")]
+    producer_id: Option<i64>,
+    /// With --producer-id: the marker's producer epoch.
+    #[arg(long, value_name = "epoch")]
+    producer_epoch: Option<i16>,
+    /// With --producer-id: the marker's coordinator epoch.
+    #[arg(long, value_name = "epoch")]
+    coordinator_epoch: Option<i32>,
+}
+
+pub async fn write_marker(client: &Client, args: &AbortArgs) -> Result<(), Failure> {
+    let partition = args.partition.topic_partition();
+    let epochs = args.producer_epoch.zip(args.coordinator_epoch);
+    let marker = match (args.start_offset, args.producer_id.zip(epochs)) {
         (Some(start_offset), _) => marker_for_offset(client, partition, start_offset).await?,
-        (None, Some(producer_id)) => AbortMarker {
+        (None, Some((producer_id, (producer_epoch, coordinator_epoch)))) => AbortMarker {
             partition,
             producer_id,
-            producer_epoch: required_number(args, "producer-epoch")?,
-            coordinator_epoch: LOWEST_COORDINATOR_EPOCH
-                .max(required_number(args, "coordinator-epoch")?),
+            producer_epoch,
+            coordinator_epoch: LOWEST_COORDINATOR_EPOCH.max(coordinator_epoch),
         },
         (None, None) => {
-            return Err(args.usage(
+            return Err(Failure::usage(
                 "abort needs --start-offset, or else --producer-id, --producer-epoch and \
                  --coordinator-epoch",
             ));
@@ -61,12 +80,7 @@ async fn marker_for_offset(
     }
 }
 
-pub async fn force_terminate(client: &Client, args: &Args) -> Result<(), Failure> {
-    args.forbid("transactionalId", &["transactional-id"])?;
-    let id = match args.value("transactional-id")? {
-        Some(id) => id,
-        None => required_text(args, "transactionalId")?,
-    };
+pub async fn force_terminate(client: &Client, id: &str) -> Result<(), Failure> {
     let fenced = client.fence_producer(id).await;
     fenced.map_err(cannot(format!("terminate the transaction of {id}")))?;
     Ok(())

@@ -1,20 +1,28 @@
 //! The commands `list`, `describe` and `describe-producers`. Each returns a table.
 
-use super::{cannot, required_partition, required_text};
-use crate::args::Args;
+use super::{PartitionArgs, cannot};
 use crate::failure::Failure;
 use crate::table;
+use clap::Args;
 use millrace_client::admin::{ActiveProducer, DescribedTransaction, TransactionFilter};
 use millrace_client::{Client, TopicPartition};
 use millrace_process::clock;
 use std::time::Duration;
 
-pub async fn list(client: &Client, args: &Args) -> Result<String, Failure> {
+#[derive(Debug, Args)]
+pub struct ListArgs {
+    /// Show only transactions that started longer ago than this.
+    #[arg(long, value_name = "ms")]
+    duration_filter: Option<i64>,
+    /// Show only transactional IDs that match.
+    #[arg(long, value_name = "regex")]
+    transactional_id_pattern: Option<String>,
+}
+
+pub async fn list(client: &Client, args: &ListArgs) -> Result<String, Failure> {
     // A negative duration disables the filter.
-    let duration_ms = args
-        .number::<i64>("duration-filter")?
-        .and_then(|ms| u64::try_from(ms).ok());
-    let pattern = args.value("transactional-id-pattern")?;
+    let duration_ms = args.duration_filter.and_then(|ms| u64::try_from(ms).ok());
+    let pattern = args.transactional_id_pattern.as_deref();
     let filter = TransactionFilter {
         older_than: duration_ms.map(Duration::from_millis),
         id_pattern: pattern
@@ -41,8 +49,7 @@ pub async fn list(client: &Client, args: &Args) -> Result<String, Failure> {
     Ok(table::padded(&rows))
 }
 
-pub async fn transaction(client: &Client, args: &Args) -> Result<String, Failure> {
-    let id = required_text(args, "transactional-id")?;
+pub async fn transaction(client: &Client, id: &str) -> Result<String, Failure> {
     let described = client.describe_transaction(id).await;
     let described = described.map_err(cannot(format!("describe transactional ID {id}")))?;
     Ok(format_transaction(id, described, clock::now_ms()))
@@ -79,8 +86,17 @@ fn format_transaction(id: &str, transaction: DescribedTransaction, now_ms: i64) 
     table::padded(&[header.map(str::to_owned), row])
 }
 
-pub async fn producers(client: &Client, args: &Args) -> Result<String, Failure> {
-    let partition = required_partition(args)?;
+#[derive(Debug, Args)]
+pub struct ProducersArgs {
+    #[command(flatten)]
+    partition: PartitionArgs,
+    /// Query the replicas on this broker instead of the leaders.
+    #[arg(long, value_name = "id")]
+    broker_id: Option<i32>,
+}
+
+pub async fn producers(client: &Client, args: &ProducersArgs) -> Result<String, Failure> {
+    let partition = args.partition.topic_partition();
     let header = [
         "ProducerId",
         "ProducerEpoch",
@@ -90,7 +106,7 @@ pub async fn producers(client: &Client, args: &Args) -> Result<String, Failure> 
         "CurrentTransactionStartOffset",
     ];
     let mut rows = vec![header.map(str::to_owned)];
-    for (_, producer) in active_producers(client, &[partition], args.number("broker-id")?).await? {
+    for (_, producer) in active_producers(client, &[partition], args.broker_id).await? {
         rows.push([
             producer.producer_id.to_string(),
             producer.epoch.to_string(),

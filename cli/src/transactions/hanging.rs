@@ -3,9 +3,9 @@
 
 use super::cannot;
 use super::describe::active_producers;
-use crate::args::Args;
 use crate::failure::Failure;
 use crate::table;
+use clap::{ArgGroup, Args};
 use millrace_client::admin::{ActiveProducer, TransactionFilter};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicPartition, TopicSelection};
@@ -20,17 +20,29 @@ const DEFAULT_MAX_TIMEOUT_MINUTES: i32 = 15;
 /// The maximum number of partitions in one DescribeProducers request.
 const MAX_PARTITIONS_PER_REQUEST: usize = 500;
 
-pub async fn find(client: &Client, args: &Args) -> Result<String, Failure> {
-    let broker = args.number("broker-id")?;
-    let minutes = args.number("max-transaction-timeout")?;
-    let max_idle_ms = i64::from(minutes.unwrap_or(DEFAULT_MAX_TIMEOUT_MINUTES)) * MINUTE_MS;
-    let partitions = match (args.value("topic")?, args.number("partition")?) {
+#[derive(Debug, Args)]
+#[command(group = ArgGroup::new("scope").required(true).multiple(true))]
+pub struct FindHangingArgs {
+    /// The topic.
+    #[arg(long, value_name = "name", group = "scope")]
+    topic: Option<String>,
+    /// The partition of --topic.
+    #[arg(long, value_name = "number", requires = "topic")]
+    partition: Option<i32>,
+    /// Query the replicas on this broker instead of the leaders.
+    #[arg(long, value_name = "id", group = "scope")]
+    broker_id: Option<i32>,
+    /// Skip producers that have written more recently.
+    #[arg(long, value_name = "minutes", default_value_t = DEFAULT_MAX_TIMEOUT_MINUTES)]
+    max_transaction_timeout: i32,
+}
+
+pub async fn find(client: &Client, args: &FindHangingArgs) -> Result<String, Failure> {
+    let broker = args.broker_id;
+    let max_idle_ms = i64::from(args.max_transaction_timeout) * MINUTE_MS;
+    let partitions = match (args.topic.as_deref(), args.partition) {
         (Some(topic), Some(partition)) => vec![TopicPartition::new(topic, partition)],
-        (None, Some(_)) => return Err(args.usage("--partition needs --topic")),
-        (None, None) if broker.is_none() => {
-            return Err(args.usage("find-hanging needs --topic or --broker-id"));
-        }
-        (topic, None) => list_partitions(client, topic, broker).await?,
+        (topic, _) => list_partitions(client, topic, broker).await?,
     };
     let mut candidates = Vec::new();
     for chunk in partitions.chunks(MAX_PARTITIONS_PER_REQUEST) {

@@ -1,86 +1,67 @@
 //! `kafka-verifiable-consumer`: a group member that reports its assignments, reads and commits.
 
-use super::{bytes_to_json, json, load_properties, print_event};
-use crate::args::{Args, ToolSpec, flag, value};
+use super::{bytes_to_json, json, print_event};
+use crate::connect::Connection;
 use crate::failure::{Failure, describe_error};
-use crate::{Output, connect};
+use crate::{Output, args};
+use clap::Parser;
 use millrace_client::TopicPartition;
 use millrace_client::consumer::{
     ConsumerConfig, ConsumerRecord, GroupConfig, GroupConsumer, TopicSubscription,
 };
 use millrace_process::{Shutdown, StopSignal};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Consume a topic in a group, and print a line of JSON for each assignment, batch of \
-         records and commit.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value("topic", "name", "Read this topic. Required."),
-        value(
-            "group-protocol",
-            "protocol",
-            "Only classic, the default, is supported.",
-        ),
-        value(
-            "group-remote-assignor",
-            "name",
-            "Ignored: it applies to the consumer group protocol, which this tool does not support \
-             yet.",
-        ),
-        value("group-id", "id", "Join this consumer group. Required."),
-        value(
-            "group-instance-id",
-            "id",
-            "Join as a static member with this ID.",
-        ),
-        value(
-            "max-messages",
-            "count",
-            "Exit after this many records. (default: -1, no limit)",
-        ),
-        value(
-            "session-timeout",
-            "ms",
-            "How long the group waits for a heartbeat before removing this member. (default: \
-             30000)",
-        ),
-        flag("verbose", "Also print an event for every record."),
-        flag(
-            "enable-autocommit",
-            "Commit in the background instead of after each poll.",
-        ),
-        value(
-            "reset-policy",
-            "policy",
-            "What to do without a committed offset: start at the earliest or latest record, or \
-             fail (none). (default: earliest)",
-        ),
-        value(
-            "assignment-strategy",
-            "class",
-            "Only org.apache.kafka.clients.consumer.RangeAssignor, the default, is supported.",
-        ),
-        value(
-            "consumer.config",
-            "file",
-            "Deprecated alias of --command-config.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file. Other options override it.",
-        ),
-    ],
-};
+/// Consume a topic in a group, and print a line of JSON for each assignment, batch of records and
+/// commit.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-verifiable-consumer", infer_long_args = true)]
+struct VerifiableConsumerArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// Read this topic. Required.
+    #[arg(long, value_name = "name")]
+    topic: String,
+    /// Only classic, the default, is supported.
+    #[arg(long, value_name = "protocol")]
+    group_protocol: Option<String>,
+    /// Ignored: it applies to the consumer group protocol, which this tool does not support yet.
+    #[arg(long = "group-remote-assignor", value_name = "name")]
+    _group_remote_assignor: Option<String>,
+    /// Join this consumer group. Required.
+    #[arg(long, value_name = "id")]
+    group_id: String,
+    /// Join as a static member with this ID.
+    #[arg(long, value_name = "id")]
+    group_instance_id: Option<String>,
+    /// Exit after this many records. (-1: no limit)
+    #[arg(long, value_name = "count", default_value_t = -1)]
+    max_messages: i64,
+    /// How long the group waits for a heartbeat before removing this member.
+    #[arg(long, value_name = "ms", default_value_t = 30_000)]
+    session_timeout: u64,
+    /// Also print an event for every record.
+    #[arg(long)]
+    verbose: bool,
+    /// Commit in the background instead of after each poll.
+    #[arg(long)]
+    enable_autocommit: bool,
+    /// What to do without a committed offset: start at the earliest or latest record, or fail
+    /// (none).
+    #[arg(long, value_name = "policy", default_value = "earliest")]
+    reset_policy: String,
+    /// Only the default assignor is supported.
+    #[arg(long = "assignment-strategy", value_name = "class", value_parser = [RANGE_ASSIGNOR])]
+    _assignment_strategy: Option<String>,
+    /// Deprecated alias of --command-config.
+    #[arg(long = "consumer.config", value_name = "file")]
+    consumer_config: Option<PathBuf>,
+}
 
 const RANGE_ASSIGNOR: &str = "org.apache.kafka.clients.consumer.RangeAssignor";
 
@@ -94,8 +75,7 @@ struct VerifiableConsumer {
 }
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
-    args.require(&["topic", "group-id", "bootstrap-server"])?;
+    let args: VerifiableConsumerArgs = args::parse(args)?;
     let mut reader = build_consumer(&args)?;
     let shutdown = Shutdown::listen()?;
     print_event(out, "startup_complete", &[])?;
@@ -129,45 +109,33 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     }
 }
 
-fn build_consumer(args: &Args) -> Result<VerifiableConsumer, Failure> {
-    let mut properties = load_properties(args, "consumer.config")?;
-    let protocol = args.value("group-protocol")?;
+fn build_consumer(args: &VerifiableConsumerArgs) -> Result<VerifiableConsumer, Failure> {
+    let mut properties = args
+        .connection
+        .properties_with_alias("consumer.config", args.consumer_config.as_deref())?;
+    let protocol = args.group_protocol.as_deref();
     if let Some(protocol) = protocol.or(properties.get("group.protocol")) {
         properties.set("group.protocol", protocol.to_ascii_lowercase());
     }
-    if let Some(strategy) = args.value("assignment-strategy")?
-        && strategy != RANGE_ASSIGNOR
-    {
-        return Err(Failure::on_stderr(format!(
-            "unsupported --assignment-strategy {strategy}: only {RANGE_ASSIGNOR} is available"
-        )));
-    }
-    let auto_commit = args.has("enable-autocommit");
+    let auto_commit = args.enable_autocommit;
     properties.set("enable.auto.commit", auto_commit.to_string());
-    properties.set(
-        "session.timeout.ms",
-        args.value("session-timeout")?.unwrap_or("30000"),
-    );
-    properties.set(
-        "auto.offset.reset",
-        args.value("reset-policy")?.unwrap_or("earliest"),
-    );
-    if let Some(id) = args.value("group-instance-id")? {
+    properties.set("session.timeout.ms", args.session_timeout.to_string());
+    properties.set("auto.offset.reset", &args.reset_policy);
+    if let Some(id) = args.group_instance_id.as_deref() {
         properties.set("group.instance.id", id);
     }
     let mut config = ConsumerConfig::default();
     config.apply(&properties)?;
-    let mut group = GroupConfig::new(args.value("group-id")?.unwrap_or_default());
+    let mut group = GroupConfig::new(&args.group_id);
     group.apply(&properties)?;
-    let client = connect::client(args.value("bootstrap-server")?, &properties, "consumer-1")?;
-    let topic = args.value("topic")?.unwrap_or_default().to_owned();
-    let max: Option<i64> = args.number("max-messages")?;
+    let client = args.connection.client(&properties, "consumer-1")?;
+    let topic = args.topic.clone();
     Ok(VerifiableConsumer {
         member: GroupConsumer::new(client, config, group, TopicSubscription::Named(vec![topic])),
         assigned: BTreeSet::new(),
-        is_verbose: args.has("verbose"),
+        is_verbose: args.verbose,
         commit_manually: !auto_commit,
-        remaining: max.and_then(|max| u64::try_from(max).ok()),
+        remaining: u64::try_from(args.max_messages).ok(),
     })
 }
 

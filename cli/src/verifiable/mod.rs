@@ -5,11 +5,8 @@ pub mod consumer;
 pub mod producer;
 
 use crate::Output;
-use crate::args::Args;
-use crate::connect;
 use crate::failure::Failure;
 use bytes::Bytes;
-use millrace_client::properties::Properties;
 use millrace_process::clock::now_ms;
 use serde_json::Value;
 
@@ -33,11 +30,4 @@ fn bytes_to_json(bytes: Option<&Bytes>) -> String {
 
 fn json(value: impl Into<Value>) -> String {
     value.into().to_string()
-}
-
-fn load_properties(args: &Args, deprecated_option: &str) -> Result<Properties, Failure> {
-    connect::warn_if_deprecated(args, deprecated_option, "command-config");
-    let mut properties = connect::properties_file(args, deprecated_option)?;
-    properties.extend(connect::properties_file(args, "command-config")?);
-    Ok(properties)
 }

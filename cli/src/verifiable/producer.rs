@@ -1,13 +1,15 @@
 //! `kafka-verifiable-producer`: sends increasing numbers and reports the result of each send.
 
-use super::{json, load_properties, print_event};
-use crate::args::{Args, ToolSpec, value};
+use super::{json, print_event};
+use crate::connect::Connection;
 use crate::failure::{Failure, exception_class, message};
-use crate::{Output, connect};
+use crate::{Output, args};
 use bytes::Bytes;
-use millrace_client::producer::{Delivery, Producer, ProducerConfig, ProducerRecord};
+use clap::Parser;
+use millrace_client::producer::{Acks, Delivery, Producer, ProducerConfig, ProducerRecord};
 use millrace_process::clock::now_ms;
 use millrace_process::{Shutdown, StopSignal};
+use std::path::PathBuf;
 use std::time::Duration;
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep_until};
@@ -15,59 +17,37 @@ use tokio::time::{Instant, sleep_until};
 /// Maximum number of records whose result has not been printed yet. Sending pauses at this limit.
 const MAX_PENDING_DELIVERIES: usize = 10_000;
 
-const SPEC: ToolSpec = ToolSpec {
-    about: "Send the numbers 0, 1, 2 and so on, and print a line of JSON for each success or \
-         failure.",
-    options: &[
-        value(
-            "bootstrap-server",
-            "host:port,...",
-            "Brokers to contact first, separated by commas. Required.",
-        ),
-        value("topic", "name", "Write to this topic. Required."),
-        value(
-            "max-messages",
-            "count",
-            "Exit after this many records. (default: -1, no limit)",
-        ),
-        value(
-            "throughput",
-            "rate",
-            "Target records per second. (default: -1, as fast as possible)",
-        ),
-        value(
-            "acks",
-            "acks",
-            "Acknowledgments to wait for: 0, 1, or -1 for all. (default: -1)",
-        ),
-        value(
-            "producer.config",
-            "file",
-            "Deprecated alias of --command-config.",
-        ),
-        value(
-            "command-config",
-            "file",
-            "Read client settings from this properties file. Other options override it.",
-        ),
-        value(
-            "message-create-time",
-            "ms",
-            "Timestamp records as if the run began at this Unix time. (default: -1, the current \
-             time)",
-        ),
-        value(
-            "value-prefix",
-            "number",
-            "Send values of the form <number>.0, <number>.1 and so on.",
-        ),
-        value(
-            "repeating-keys",
-            "count",
-            "Give records keys that cycle from 0 to count - 1. (default: no keys)",
-        ),
-    ],
-};
+/// Send the numbers 0, 1, 2 and so on, and print a line of JSON for each success or failure.
+#[derive(Debug, Parser)]
+#[command(name = "kafka-verifiable-producer", infer_long_args = true)]
+struct VerifiableProducerArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// Write to this topic. Required.
+    #[arg(long, value_name = "name")]
+    topic: String,
+    /// Exit after this many records. (-1: no limit)
+    #[arg(long, value_name = "count", default_value_t = -1)]
+    max_messages: i64,
+    /// Target records per second. (-1: as fast as possible)
+    #[arg(long, value_name = "rate", default_value_t = -1)]
+    throughput: i64,
+    /// Acknowledgments to wait for: 0, 1, or -1 for all.
+    #[arg(long, value_name = "acks", default_value = "-1", value_parser = Acks::parse)]
+    acks: Acks,
+    /// Deprecated alias of --command-config.
+    #[arg(long = "producer.config", value_name = "file")]
+    producer_config: Option<PathBuf>,
+    /// Timestamp records as if the run began at this Unix time. (-1: the current time)
+    #[arg(long, value_name = "ms", default_value_t = -1)]
+    message_create_time: i64,
+    /// Send values of the form `<number>.0`, `<number>.1` and so on.
+    #[arg(long, value_name = "number")]
+    value_prefix: Option<i64>,
+    /// Give records keys that cycle from 0 to count - 1. (default: no keys)
+    #[arg(long, value_name = "count")]
+    repeating_keys: Option<i64>,
+}
 
 struct Workload {
     topic: String,
@@ -79,24 +59,18 @@ struct Workload {
 }
 
 impl Workload {
-    fn from_args(args: &Args) -> Result<Workload, Failure> {
-        args.require(&["topic", "bootstrap-server"])?;
-        let non_negative = |name| -> Result<Option<u64>, Failure> {
-            let number: Option<i64> = args.number(name)?;
-            Ok(number.and_then(|number| u64::try_from(number).ok()))
-        };
-        let keys = non_negative("repeating-keys")?;
+    fn from_args(args: &VerifiableProducerArgs) -> Result<Workload, Failure> {
+        let non_negative = |number: i64| u64::try_from(number).ok();
+        let keys = args.repeating_keys.and_then(non_negative);
         if keys == Some(0) {
             return Err(Failure::on_stderr("--repeating-keys must be at least 1"));
         }
         Ok(Workload {
-            topic: args.value("topic")?.unwrap_or_default().to_owned(),
-            max_messages: non_negative("max-messages")?,
-            per_second: non_negative("throughput")?,
-            created_ms: args
-                .number("message-create-time")?
-                .filter(|&ms: &i64| ms >= 0),
-            prefix: args.number("value-prefix")?,
+            topic: args.topic.clone(),
+            max_messages: non_negative(args.max_messages),
+            per_second: non_negative(args.throughput),
+            created_ms: Some(args.message_create_time).filter(|&ms| ms >= 0),
+            prefix: args.value_prefix,
             keys,
         })
     }
@@ -130,13 +104,15 @@ struct SentRecord {
 }
 
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
-    let args = SPEC.parse(args)?;
+    let args: VerifiableProducerArgs = args::parse(args)?;
     let workload = Workload::from_args(&args)?;
-    let mut properties = load_properties(&args, "producer.config")?;
-    properties.set("acks", args.value("acks")?.unwrap_or("-1"));
+    let mut properties = args
+        .connection
+        .properties_with_alias("producer.config", args.producer_config.as_deref())?;
+    properties.set("acks", args.acks.code().to_string());
     let mut config = ProducerConfig::default();
     config.apply(&properties)?;
-    let client = connect::client(args.value("bootstrap-server")?, &properties, "producer-1")?;
+    let client = args.connection.client(&properties, "producer-1")?;
     let producer = Producer::new(client, config)?;
     print_event(out, "startup_complete", &[])?;
     let start = Instant::now();
@@ -267,13 +243,13 @@ async fn print_results(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::args::tests::parse_line;
 
     #[test]
     fn values_increase_and_keys_cycle() {
         let line = "--topic t --bootstrap-server h:1 --repeating-keys 2 --value-prefix 7 \
              --max-messages -1";
-        let args: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
-        let workload = Workload::from_args(&SPEC.parse(&args).expect("options")).expect("a load");
+        let workload = Workload::from_args(&parse_line(line).expect("options")).expect("a load");
         assert_eq!(workload.max_messages, None);
         let sent: Vec<_> = (0..3)
             .map(|n| (workload.key(n), workload.value(n)))

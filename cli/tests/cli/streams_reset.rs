@@ -209,7 +209,7 @@ fn invalid_option_changes_nothing() {
     );
     app.assert_reset_fails(
         "--input-topics input --to-latest --shift-by 1",
-        "--to-latest cannot be combined with --shift-by",
+        "error: the argument '--to-latest' cannot be used with '--shift-by <count>'",
     );
     let directory = tempfile::tempdir().expect("a directory");
     let file = directory.path().join("plan.csv");

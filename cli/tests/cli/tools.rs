@@ -28,30 +28,29 @@ fn check(args: &[&str], exit_code: i32, stdout: Expect) {
     stdout.assert_eq(&String::from_utf8_lossy(&output.stdout));
 }
 
-fn first_line_of_stderr(args: &[&str]) -> String {
+/// Returns the first line of the error and the first missing option, without the prefix.
+fn error_summary(args: &[&str]) -> String {
     let output = run_tool(args, "");
     assert_eq!(output.status.code(), Some(1), "{args:?}");
-    String::from_utf8_lossy(&output.stderr)
-        .lines()
-        .next()
-        .unwrap_or_default()
-        .to_owned()
+    let stderr = String::from_utf8_lossy(&output.stderr).replace("provided:\n ", "provided:");
+    let line = stderr.lines().next().unwrap_or_default();
+    line.trim_start_matches("error: ").to_owned()
 }
 
 #[test]
 fn usage_errors_exit_with_code_1_and_a_message() {
     let check = |line: &str, expected: &str| {
         let args: Vec<&str> = line.split_whitespace().collect();
-        assert_eq!(first_line_of_stderr(&args), expected, "{line}");
+        assert_eq!(error_summary(&args), expected, "{line}");
     };
     check(
         "kafka-nothing",
         "unknown tool \"kafka-nothing\". Available tools:",
     );
-    check("kafka-topics --foo", "unknown option --foo; see --help");
+    check("kafka-topics --foo", "unexpected argument '--foo' found");
     check(
         "kafka-topics --bootstrap-server h:1 --create",
-        "missing required option --topic",
+        "the following required arguments were not provided: --topic <name>",
     );
     check(
         "kafka-topics --bootstrap-server nowhere --list",
@@ -59,11 +58,12 @@ fn usage_errors_exit_with_code_1_and_a_message() {
     );
     check(
         "kafka-console-producer --bootstrap-server h:1",
-        "missing required option --topic",
+        "the following required arguments were not provided: --topic <name>",
     );
     check(
         "kafka-console-consumer --bootstrap-server h:1",
-        "expected exactly one of --topic or --include",
+        "the following required arguments were not provided: <--topic <name>|--include \
+             <regex>>",
     );
     check(
         "kafka-configs --bootstrap-server h:1 --describe",
@@ -75,15 +75,23 @@ fn usage_errors_exit_with_code_1_and_a_message() {
     );
     check(
         "kafka-delete-records --bootstrap-server h:1",
-        "missing required option --offset-json-file",
+        "the following required arguments were not provided: --offset-json-file <file>",
     );
     check(
         "kafka-log-dirs --bootstrap-server h:1",
-        "missing required option --describe",
+        "the following required arguments were not provided: --describe",
     );
+    for line in [
+        "kafka-topics --list",
+        "kafka-consumer-groups --list",
+        "kafka-transactions list",
+        "kafka-leader-election --election-type preferred --all-topic-partitions",
+    ] {
+        check(line, "missing required option --bootstrap-server");
+    }
     check(
         "kafka-server-start",
-        "usage: kafka-server-start.sh [-daemon] <properties file> [--override key=value]...",
+        "the following required arguments were not provided: <properties file>",
     );
     check(
         "zookeeper-server-start",
