@@ -54,7 +54,7 @@ LABEL org.opencontainers.image.title="Millrace streams" \
       org.opencontainers.image.licenses="Apache-2.0 AND GPL-2.0-only WITH Classpath-exception-2.0"
 USER 10001:10001
 WORKDIR /tmp
-ENTRYPOINT ["/opt/java/bin/java", "@/opt/millrace/jvm.options", "dev.millrace.sql.Main"]
+ENTRYPOINT ["/opt/java/bin/java", "@/opt/millrace/jvm.options", "dev.millrace.sql.cli.Main"]
 
 FROM scratch AS connect-base
 ARG VERSION

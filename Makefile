@@ -21,6 +21,8 @@ programs = PROGRAMS=$(or $(PROGRAMS),$(TARGET)/$1) MILLRACE=$(or $(PROGRAMS),$(T
 RELEASE_BUILD := $(call programs,release)
 DIST_BUILD := $(call programs,dist)
 
+MAVEN := services/mvnw --batch-mode --no-transfer-progress
+
 .PHONY: help
 help:
 	@awk -F ':.*## ' '/^##@/ { print "\n" substr($$0, 5) } \
@@ -90,27 +92,33 @@ kind: image ## Start a local Kubernetes cluster with three brokers (needs Docker
 deps: ## Install the compilers and libraries that a build needs
 	@tools/deps.sh
 
+.PHONY: java-deps
+java-deps:
+	@tools/deps.sh java
+
 # The first run of the launcher installs Flink, which must not count against a test's deadline.
 .PHONY: sql-deps
-sql-deps:
-	@tools/deps.sh java
+sql-deps: java-deps
 	@bin/millrace-sql.sh --help >/dev/null
 
 .PHONY: clean
 clean: ## Remove build output; RocksDB and installed tools stay in the cache
 	cargo clean
+	rm -rf services/target services/*/target
 	@echo "kept: $$(tools/cache-dir.sh)"
 
 ##@ Test
 
 .PHONY: fmt
-fmt: deps ## Format Rust, Python and shell code
+fmt: deps java-deps ## Format Rust, Java, Python and shell code
 	cargo fmt --all
+	$(MAVEN) --quiet spotless:apply
 	tools/lint-scripts.sh --fix
 
 .PHONY: check
-check: deps ## Check formatting, lints and dependency licenses
+check: deps java-deps ## Check formatting, lints and dependency licenses
 	cargo fmt --all -- --check
+	$(MAVEN) --quiet spotless:check
 	tools/lint-scripts.sh
 	tools/console.sh check
 	tools/release.sh check
@@ -118,12 +126,16 @@ check: deps ## Check formatting, lints and dependency licenses
 	cargo clippy $(WORKSPACE) --all-targets -- -D warnings
 
 .PHONY: test
-test: check test-rust sql-deps ## Run `check`, the Rust tests and the quick end-to-end tests, as CI does
+test: check test-rust test-java sql-deps ## Run `check`, the unit tests and the quick end-to-end tests, as CI does
 	e2e/pytest.sh -m quick -n 3 --dist loadscope
 
 .PHONY: test-rust
 test-rust: deps console
 	"$$(tools/tool.sh cargo-nextest)" nextest run $(WORKSPACE) $(NEXTEST_OPTIONS)
+
+.PHONY: test-java
+test-java: java-deps ## Run the unit tests of the Java services
+	$(MAVEN) test
 
 # The suites are in e2e/suites.toml, and e2e/README.md explains these variables.
 flag = $(if $(filter-out 0,$($1)),$2)

@@ -72,7 +72,7 @@ has_clang_headers() {
         [[ $(uname) == Darwin ]]
 }
 
-# The same check as in services/streams/millrace-sql.
+# The same check as in services/java-class-path.sh.
 has_jdk() {
     [[ $("${JAVA_HOME:+$JAVA_HOME/bin/}java" --list-modules 2>/dev/null) =~ jdk\.compiler@([0-9]+) ]] &&
         ((BASH_REMATCH[1] >= 17))

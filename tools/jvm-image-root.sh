@@ -7,15 +7,15 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 case ${1-} in
-streams) service=services/streams install=("Apache Flink" "$service" kubernetes.lock) ;;
-connect-jvm) service=services/connect-jvm install=("Apache Kafka Connect" "$service") ;;
+streams) install=("Apache Flink" streams kubernetes) ;;
+connect-jvm) install=("Apache Kafka Connect" connect-jvm) ;;
 *) echo "usage: $0 streams|connect-jvm" >&2 && exit 2 ;;
 esac
 MODULES=java.se,jdk.crypto.ec,jdk.httpserver,jdk.localedata,jdk.charsets,jdk.management
 MODULES+=,jdk.naming.dns,jdk.net,jdk.security.auth,jdk.security.jgss,jdk.unsupported,jdk.zipfs
 
 tools/deps.sh java
-class_path=$(services/java/install.sh "${install[@]}")
+class_path=$(services/java-class-path.sh "${install[@]}")
 jdk=${JAVA_HOME:-$(dirname "$(dirname "$(readlink -f "$(command -v java)")")")}
 root=target/image/$1
 rm -rf "$root"
@@ -40,7 +40,7 @@ IFS=: read -ra entries < <(cut -d '"' -f 2 "$class_path")
 cp -r "${entries[0]}" "$root/opt/millrace/classes"
 cp "${entries[@]:1}" "$root/opt/millrace/lib"
 {
-    cat "$service/jvm.options"
+    cat "services/$1/jvm.options"
     echo "-XX:+ExitOnOutOfMemoryError"
     # Under a user ID that /etc/passwd lacks, the JVM would set both properties to "?".
     echo "-Duser.name=millrace -Duser.home=/tmp"

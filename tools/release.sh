@@ -70,7 +70,9 @@ build() {
     cp bin/millrace-gateway.sh "$directory/bin"
     cp -r CHANGELOG.md LICENSE README.md config "$directory"
     # The image has only placeholders for the scripts that may need a JVM.
-    cp -r --parents services/{connect-jvm,java,streams} tools/cache-dir.sh "$directory"
+    cp -r --parents services/{.mvn,connect-jvm,java-class-path.sh,mvnw,pom.xml,streams} \
+        tools/cache-dir.sh "$directory"
+    rm -rf "$directory"/services/*/target
     cp -P --remove-destination bin/millrace-sql.sh bin/connect-*.sh "$directory/bin"
     tar --create --gzip --owner=0 --group=0 --numeric-owner --sort=name --directory "$scratch" \
         --file "$out/millrace-$version-linux-$(architecture).tar.gz" "millrace-$version"

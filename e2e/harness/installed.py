@@ -165,8 +165,7 @@ def java_classes(sources, class_path=None):
 def service_class_path(service):
     """Installs a Java service of services/ as its launcher does, and returns its class path."""
     ensure_installed("java")
-    services = REPOSITORY / "services"
-    argument_file = Path(execute(services / "java" / "install.sh", service, services / service))
+    argument_file = Path(execute(REPOSITORY / "services" / "java-class-path.sh", service, service))
     return re.match(r'-cp "(.*)"', argument_file.read_text())[1]
 
 

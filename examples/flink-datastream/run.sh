@@ -8,11 +8,10 @@ here=$(cd "$(dirname "$0")" && pwd)
 . "$here/../common.sh"
 
 [[ $# == 2 || ${1-} == --install ]] || die "usage: $0 BOOTSTRAP_SERVERS CHECKPOINT_DIRECTORY"
-# The job uses the jars of the SQL shell, which installs them whenever it starts.
-"$REPOSITORY/bin/millrace-sql.sh" --help >/dev/null
+# The job uses the jars of the SQL shell. They follow the shell's classes in its class path.
 streams=$REPOSITORY/services/streams
-jars=$(awk -v jars="$CACHE/java/jars" '!/^#/ { print jars "/" $3 }' "$streams/libraries.lock" |
-    paste -sd : -)
+arguments=$("$REPOSITORY/services/java-class-path.sh" "Apache Flink" streams)
+jars=$(cut -d '"' -f 2 "$arguments" | cut -d : -f 2-)
 class_path=$(compile "$here/Revenue.java" "$jars")
 [[ $1 != --install ]] || exit 0
 

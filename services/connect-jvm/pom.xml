@@ -1,21 +1,26 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!--
-  The libraries of Apache Kafka Connect. Only lock.sh and IDEs read this file: users need no Maven,
-  because Install.java downloads the jars in libraries.lock and compiles the sources.
--->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>dev.millrace</groupId>
+  <parent>
+    <groupId>dev.millrace</groupId>
+    <artifactId>millrace-services</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>millrace-connect-jvm</artifactId>
-  <version>0</version>
+  <description>The launcher and the extensions of Apache Kafka Connect</description>
 
   <properties>
     <kafka.version>4.3.1</kafka.version>
-    <maven.compiler.source>17</maven.compiler.source>
-    <maven.compiler.target>17</maven.compiler.target>
   </properties>
 
   <dependencies>
+    <!-- Kafka has two jars with these classes. The complete one comes first on the class path. -->
+    <dependency>
+      <groupId>javax.activation</groupId>
+      <artifactId>activation</artifactId>
+      <version>1.1.1</version>
+      <scope>runtime</scope>
+    </dependency>
     <dependency>
       <groupId>org.apache.kafka</groupId>
       <artifactId>connect-runtime</artifactId>
@@ -40,6 +45,22 @@
       <groupId>org.apache.commons</groupId>
       <artifactId>commons-compress</artifactId>
       <version>1.28.0</version>
+    </dependency>
+    <!-- The sources import these, which Kafka declares only for run time. Use Kafka's versions. -->
+    <dependency>
+      <groupId>jakarta.annotation</groupId>
+      <artifactId>jakarta.annotation-api</artifactId>
+      <version>2.1.1</version>
+    </dependency>
+    <dependency>
+      <groupId>jakarta.ws.rs</groupId>
+      <artifactId>jakarta.ws.rs-api</artifactId>
+      <version>3.1.0</version>
+    </dependency>
+    <dependency>
+      <groupId>org.slf4j</groupId>
+      <artifactId>slf4j-api</artifactId>
+      <version>1.7.36</version>
     </dependency>
     <!-- For connect-plugin-path.sh, which needs none of the other tools' dependencies. -->
     <dependency>

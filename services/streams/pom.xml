@@ -1,18 +1,16 @@
 <?xml version="1.0" encoding="UTF-8"?>
-<!--
-  The libraries of the SQL runner. Only lock.sh and IDEs read this file: users need no Maven,
-  because Install.java downloads the jars in libraries.lock and compiles the sources.
--->
 <project xmlns="http://maven.apache.org/POM/4.0.0">
   <modelVersion>4.0.0</modelVersion>
-  <groupId>dev.millrace</groupId>
+  <parent>
+    <groupId>dev.millrace</groupId>
+    <artifactId>millrace-services</artifactId>
+    <version>0</version>
+  </parent>
   <artifactId>millrace-sql</artifactId>
-  <version>0</version>
+  <description>The SQL runner, on Apache Flink</description>
 
   <properties>
     <flink.version>2.3.0</flink.version>
-    <maven.compiler.source>17</maven.compiler.source>
-    <maven.compiler.target>17</maven.compiler.target>
   </properties>
 
   <dependencies>

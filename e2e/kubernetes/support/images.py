@@ -67,7 +67,8 @@ def _inputs(name):
     if name in PROGRAMS:
         patterns += ["bin/*", "config/image/*"]
     else:
-        patterns += ["services/java/*", f"services/{name}/**/*"]
+        patterns += ["services/*", "services/.mvn/**/*"]
+        patterns += [f"services/{name}/*", f"services/{name}/src/main/**/*"]
     files = [path for pattern in patterns for path in REPOSITORY.glob(pattern) if path.is_file()]
     # The names count too, because the files in bin/ are links to one script.
     names = sorted(str(path.relative_to(REPOSITORY)) for path in files)

@@ -280,7 +280,7 @@ fn pod(workload: &Workload, settings: &JobSettings, role: &str) -> Value {
     let container = json!({
         "name": "main",
         "image": settings.image,
-        "command": java_command(40, "dev.millrace.sql.KubernetesMain"),
+        "command": java_command(40, "dev.millrace.sql.kubernetes.KubernetesMain"),
         "args": arguments(settings, role),
         "env": storage_env(&settings.checkpoints),
         "resources": resources,

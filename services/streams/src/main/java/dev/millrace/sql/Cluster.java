@@ -27,7 +27,10 @@ import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
 /** The client settings, and the requests that the runner itself sends to the brokers. */
-final class Cluster {
+public final class Cluster {
+  /** Starts the settings of --command-config that are for the schema registry. */
+  public static final String REGISTRY_PREFIX = "schema.registry.";
+
   private static final int API_TIMEOUT_MS = 15_000;
   private static final int SAMPLE_SIZE = 200;
   private static final Duration SAMPLE_TIMEOUT = Duration.ofSeconds(10);
@@ -35,7 +38,7 @@ final class Cluster {
   private final Map<String, String> settings = new HashMap<>();
   private final Admin admin;
 
-  Cluster(Options options) {
+  public Cluster(Options options) {
     if (options.has("command-config")) {
       load(Path.of(options.get("command-config")).toAbsolutePath());
     }
@@ -54,7 +57,7 @@ final class Cluster {
     admin = Admin.create(adminSettings);
   }
 
-  static Properties read(Path file) {
+  public static Properties read(Path file) {
     Properties properties = new Properties();
     try (InputStream in = Files.newInputStream(file)) {
       properties.load(in);
@@ -67,7 +70,7 @@ final class Cluster {
   /** Credentials become references to the file, which keeps them out of plans, logs and state. */
   private void load(Path file) {
     Properties properties = read(file);
-    properties.keySet().removeIf(name -> name.toString().startsWith(RegistrySettings.PREFIX));
+    properties.keySet().removeIf(name -> name.toString().startsWith(REGISTRY_PREFIX));
     boolean hasProviders = properties.containsKey("config.providers");
     for (String name : properties.stringPropertyNames()) {
       boolean isReference = !hasProviders && name.matches("(sasl|ssl)\\..*");
@@ -82,20 +85,20 @@ final class Cluster {
     }
   }
 
-  Map<String, String> settings() {
+  public Map<String, String> settings() {
     return settings;
   }
 
-  String id() {
+  public String id() {
     return await("describe the cluster", admin.describeCluster().clusterId());
   }
 
-  Set<String> topics() {
+  public Set<String> topics() {
     return await("list the topics", admin.listTopics().names());
   }
 
   /** Creates a topic with the brokers' defaults. */
-  void createTopic(String name, boolean isCompacted) {
+  public void createTopic(String name, boolean isCompacted) {
     NewTopic topic = new NewTopic(name, Optional.empty(), Optional.empty());
     topic.configs(isCompacted ? Map.of("cleanup.policy", "compact") : Map.of());
     KafkaFuture<Void> created = admin.createTopics(List.of(topic)).all();
@@ -106,7 +109,7 @@ final class Cluster {
   }
 
   /** Returns the first records of a topic. */
-  List<ConsumerRecord<byte[], byte[]>> sample(String topic) {
+  public List<ConsumerRecord<byte[], byte[]>> sample(String topic) {
     List<ConsumerRecord<byte[], byte[]>> records = new ArrayList<>();
     var bytes = new ByteArrayDeserializer();
     Map<String, Object> consumerSettings = new HashMap<>(settings);
@@ -130,7 +133,7 @@ final class Cluster {
   }
 
   /** Aborts the open transactions whose IDs start with {@code prefix}, and returns their number. */
-  int abortTransactions(String prefix) {
+  public int abortTransactions(String prefix) {
     var open = new ListTransactionsOptions().filterStates(List.of(TransactionState.ONGOING));
     List<String> ids =
         await("list the open transactions", admin.listTransactions(open).all()).stream()

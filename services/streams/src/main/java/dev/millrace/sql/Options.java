@@ -8,8 +8,8 @@ import java.util.Map;
 import java.util.Set;
 
 /** The command line. */
-final class Options {
-  static final String HELP =
+public final class Options {
+  public static final String HELP =
       """
       Run continuous SQL on topics, with Apache Flink.
       usage: millrace-sql.sh --bootstrap-server HOST:PORT [--file JOB.sql | --execute SQL] [options]
@@ -54,7 +54,7 @@ final class Options {
           "on-malformed");
 
   /** The number of key groups. It is part of the state's format, and so can never change. */
-  static final int MAX_PARALLELISM = 120;
+  public static final int MAX_PARALLELISM = 120;
 
   /** A third of the transaction timeout. */
   private static final int MAX_CHECKPOINT_INTERVAL_SECONDS = 300;
@@ -64,7 +64,7 @@ final class Options {
 
   private final Map<String, String> given = new HashMap<>();
 
-  Options(String... arguments) {
+  public Options(String... arguments) {
     List<String> remaining = new ArrayList<>(List.of(arguments));
     while (!remaining.isEmpty()) {
       String[] parts = remaining.remove(0).split("=", 2);
@@ -90,38 +90,38 @@ final class Options {
     jobName();
   }
 
-  boolean has(String name) {
+  public boolean has(String name) {
     return given.containsKey(name);
   }
 
   /** Returns null if the option is absent. */
-  String get(String name) {
+  public String get(String name) {
     return given.get(name);
   }
 
-  boolean isExactlyOnce() {
+  public boolean isExactlyOnce() {
     return isDefault("guarantee", "exactly-once", "at-least-once");
   }
 
-  boolean skipsMalformed() {
+  public boolean skipsMalformed() {
     return !isDefault("on-malformed", "fail", "skip");
   }
 
-  int parallelism() {
+  public int parallelism() {
     return number("parallelism", 1, MAX_PARALLELISM);
   }
 
-  int checkpointIntervalSeconds() {
+  public int checkpointIntervalSeconds() {
     return number("checkpoint-interval", 2, MAX_CHECKPOINT_INTERVAL_SECONDS);
   }
 
   /** Returns the URL of the directory that has a subdirectory for each job. */
-  String checkpointRoot() {
+  public String checkpointRoot() {
     String root = given.getOrDefault("checkpoint-dir", "");
     return UserError.isResource ? root : "file:" + checkpointDirectory();
   }
 
-  Path checkpointDirectory() {
+  public Path checkpointDirectory() {
     String directory = given.getOrDefault("checkpoint-dir", "millrace-sql");
     if (directory.contains("://")) {
       throw new UserError("--checkpoint-dir %s: expected a local directory", directory);
@@ -130,7 +130,7 @@ final class Options {
   }
 
   /** Returns null if neither --name nor --file is given. */
-  String jobName() {
+  public String jobName() {
     if (has("name") && !get("name").matches(JOB_NAME)) {
       throw new UserError(
           "--name %s: use only letters, digits, '-', '_' and '.', without '.sql'", get("name"));
@@ -141,7 +141,7 @@ final class Options {
     return toJobName(Path.of(get("file")).getFileName().toString().replaceFirst("\\.sql$", ""));
   }
 
-  static String toJobName(String text) {
+  public static String toJobName(String text) {
     return text.isEmpty() ? "job" : text.replaceAll("[^A-Za-z0-9_-]", "-");
   }
 

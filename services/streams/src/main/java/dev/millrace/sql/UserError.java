@@ -1,23 +1,23 @@
 package dev.millrace.sql;
 
 /** An error whose message is all that the user needs to see. */
-class UserError extends RuntimeException {
+public class UserError extends RuntimeException {
   private static final long serialVersionUID = 1;
 
   /** Whether the job's settings come from a KafkaStream, and not from the command line. */
-  static boolean isResource;
+  public static boolean isResource;
 
-  UserError(String format, Object... arguments) {
+  public UserError(String format, Object... arguments) {
     super(format.formatted(arguments));
   }
 
   /** Selects the advice that fits the way in which the job was started. */
-  static String remedy(String forCommandLine, String forResource) {
+  public static String remedy(String forCommandLine, String forResource) {
     return isResource ? forResource : forCommandLine;
   }
 
   /** Returns the most specific message in the chain of causes. */
-  static String describe(Throwable error) {
+  public static String describe(Throwable error) {
     String message = error.toString();
     for (Throwable cause = error; cause != null; cause = cause.getCause()) {
       if (cause instanceof UserError) {

@@ -1,0 +1,218 @@
+package dev.millrace.sql.job;
+
+import dev.millrace.sql.Cluster;
+import dev.millrace.sql.Options;
+import dev.millrace.sql.UserError;
+import dev.millrace.sql.plan.OperatorIds;
+import java.io.DataInputStream;
+import java.io.IOException;
+import java.nio.channels.FileChannel;
+import java.nio.charset.StandardCharsets;
+import java.nio.file.Files;
+import java.nio.file.StandardOpenOption;
+import java.time.Instant;
+import java.util.ArrayList;
+import java.util.Comparator;
+import java.util.HashSet;
+import java.util.List;
+import java.util.Optional;
+import java.util.Set;
+import org.apache.flink.core.fs.FileStatus;
+import org.apache.flink.core.fs.FileSystem;
+import org.apache.flink.core.fs.Path;
+import org.apache.flink.runtime.checkpoint.Checkpoints;
+import org.apache.flink.runtime.checkpoint.OperatorState;
+import org.apache.flink.runtime.checkpoint.OperatorSubtaskState;
+import org.apache.flink.runtime.checkpoint.metadata.CheckpointMetadata;
+import org.apache.flink.runtime.jobgraph.JobGraph;
+import org.apache.flink.runtime.jobgraph.JobVertex;
+import org.apache.flink.runtime.jobgraph.OperatorID;
+
+/** The directory with a job's checkpoints and savepoints, on a disk or in S3. */
+public final class JobState {
+  /** A checkpoint or a savepoint. Both are numbered in one sequence. */
+  record Snapshot(Path directory, Instant writtenAt, CheckpointMetadata metadata) {
+    boolean isSavepoint() {
+      return directory.getName().startsWith("savepoint-");
+    }
+
+    /**
+     * Returns the operators whose state {@code graph} has no use for. {@code isCommitted} means
+     * that the sinks have no transactions left to commit, as after a stop with a savepoint.
+     */
+    List<String> unclaimedBy(JobGraph graph, boolean isCommitted) {
+      Set<OperatorID> ids = new HashSet<>();
+      for (JobVertex vertex : graph.getVertices()) {
+        vertex.getOperatorIDs().forEach(it -> it.getUserDefinedOperatorID().ifPresent(ids::add));
+        vertex.getOperatorIDs().forEach(it -> ids.add(it.getGeneratedOperatorID()));
+      }
+      return metadata.getOperatorStates().stream()
+          .filter(state -> !ids.contains(state.getOperatorID()) && hasState(state))
+          .map(
+              state ->
+                  state
+                      .getOperatorUid()
+                      .orElse("unnamed")
+                      .replaceAll(" [-0-9a-f]{36}|^Sink Committer: ", ""))
+          .filter(name -> !(isCommitted && name.contains(OperatorIds.SINK)))
+          .distinct()
+          .sorted()
+          .toList();
+    }
+
+    private static boolean hasState(OperatorState state) {
+      return state.getCoordinatorState() != null
+          || state.getStates().stream().anyMatch(OperatorSubtaskState::hasState);
+    }
+  }
+
+  public static final String RECOVERY = "recovery";
+  public static final String WRITE_PROBE = "write-probe";
+  private static final String SNAPSHOT_PATTERN = "(savepoint|chk)-.*";
+
+  /** A running job can replace its only checkpoint between a listing and the read. */
+  private static final int MAX_LISTINGS = 3;
+
+  public final Path directory;
+  private final Path clusterIdFile;
+  private final String job;
+  private final boolean isRequired;
+
+  public JobState(Options options, String job) {
+    this.job = job;
+    isRequired = options.has("require-state");
+    directory = new Path(options.checkpointRoot(), job);
+    clusterIdFile = new Path(directory, "cluster-id");
+  }
+
+  /** Keeps other processes from running the job until the returned file is closed. */
+  FileChannel lock() throws IOException {
+    var root = java.nio.file.Path.of(directory.getParent().getPath());
+    var file = Files.createDirectories(root).resolve(job + ".lock");
+    FileChannel channel =
+        FileChannel.open(file, StandardOpenOption.CREATE, StandardOpenOption.WRITE);
+    if (channel.tryLock() == null) {
+      channel.close();
+      throw new UserError("job %s is running in another process; stop it, or use --name", job);
+    }
+    return channel;
+  }
+
+  /**
+   * Returns the latest snapshot. Flink commits a checkpoint's output only after it has written the
+   * metadata file, so no later output is visible. With --require-state, fails if there is none.
+   */
+  public Optional<Snapshot> latest() throws IOException {
+    List<Snapshot> found = List.of();
+    for (int listing = 0; listing < MAX_LISTINGS && found.isEmpty(); listing++) {
+      found = snapshots();
+    }
+    if (found.isEmpty() && isRequired) {
+      throw new UserError(
+          "job %s must resume, but %s has no checkpoint or savepoint; restore the state, %s to "
+              + "start over and repeat the output",
+          job,
+          directory,
+          UserError.remedy(
+              "correct --checkpoint-dir, or omit --require-state",
+              "correct spec.checkpoints, or set spec.allowStateLoss: true"));
+    }
+    return found.stream().max(Comparator.comparing(it -> it.metadata.getCheckpointId()));
+  }
+
+  /** Fails if the state holds the offsets of another Kafka cluster. */
+  public void checkCluster(Cluster cluster) throws IOException {
+    String stored = storedClusterId();
+    if (!stored.isEmpty() && !stored.equals(cluster.id())) {
+      String remedy =
+          UserError.remedy(
+              "use another --name, or start over after --delete",
+              "use another spec.jobName, or delete that directory to start over");
+      throw new UserError(
+          "the state in %s belongs to the Kafka cluster with the ID %s, but this cluster has the "
+              + "ID %s; connect to the original cluster, %s",
+          directory, stored, cluster.id(), remedy);
+    }
+  }
+
+  /** Records the cluster before the job's first run, and checks it before each later run. */
+  public void bindTo(Cluster cluster) throws IOException {
+    if (storedClusterId().isEmpty()) {
+      byte[] id = cluster.id().getBytes(StandardCharsets.UTF_8);
+      FileSystem storage = directory.getFileSystem();
+      try (var out = storage.create(clusterIdFile, FileSystem.WriteMode.OVERWRITE)) {
+        out.write(id);
+      }
+    }
+    checkCluster(cluster);
+  }
+
+  /** Returns an empty string if no cluster has been recorded. */
+  private String storedClusterId() throws IOException {
+    FileSystem storage = directory.getFileSystem();
+    if (!storage.exists(clusterIdFile)) {
+      return "";
+    }
+    byte[] id = new byte[(int) storage.getFileStatus(clusterIdFile).getLen()];
+    try (var in = new DataInputStream(storage.open(clusterIdFile))) {
+      in.readFully(id);
+    }
+    return new String(id, StandardCharsets.UTF_8).strip();
+  }
+
+  /** Deletes only this job's entries, because the directory may contain those of other jobs. */
+  public void delete() throws IOException {
+    FileSystem storage = directory.getFileSystem();
+    Set<String> ownNames = Set.of(InsertJob.JOB_ID.toString(), RECOVERY, WRITE_PROBE);
+    for (FileStatus entry : entries(directory)) {
+      String name = entry.getPath().getName();
+      if (ownNames.contains(name) || name.matches(SNAPSHOT_PATTERN)) {
+        storage.delete(entry.getPath(), true);
+      }
+    }
+    // The ID goes last, so that an interrupted deletion leaves no snapshot without it.
+    storage.delete(clusterIdFile, false);
+    if (entries(directory).isEmpty()) {
+      storage.delete(directory, true);
+    }
+  }
+
+  /** Returns the subdirectories of a directory, which need not exist. */
+  public static List<Path> subdirectories(Path parent) throws IOException {
+    return entries(parent).stream().filter(FileStatus::isDir).map(FileStatus::getPath).toList();
+  }
+
+  private static List<FileStatus> entries(Path parent) throws IOException {
+    FileStatus[] entries = parent.getFileSystem().listStatus(parent);
+    return entries == null ? List.of() : List.of(entries);
+  }
+
+  private List<Snapshot> snapshots() throws IOException {
+    List<Path> candidates = new ArrayList<>(subdirectories(directory));
+    candidates.addAll(subdirectories(new Path(directory, InsertJob.JOB_ID.toString())));
+    List<Snapshot> snapshots = new ArrayList<>();
+    for (Path candidate : candidates) {
+      if (candidate.getName().matches(SNAPSHOT_PATTERN)) {
+        read(candidate).ifPresent(snapshots::add);
+      }
+    }
+    return snapshots;
+  }
+
+  /** Returns nothing if the snapshot is incomplete, or if a running job has just deleted it. */
+  private static Optional<Snapshot> read(Path snapshot) throws IOException {
+    Path file = new Path(snapshot, "_metadata");
+    try (var in = new DataInputStream(file.getFileSystem().open(file))) {
+      long writtenAt = file.getFileSystem().getFileStatus(file).getModificationTime();
+      ClassLoader classes = JobState.class.getClassLoader();
+      var metadata = Checkpoints.loadCheckpointMetadata(in, classes, snapshot.toString());
+      return Optional.of(new Snapshot(snapshot, Instant.ofEpochMilli(writtenAt), metadata));
+    } catch (IOException error) {
+      if (!file.getFileSystem().exists(file)) {
+        return Optional.empty();
+      }
+      String remedy = UserError.remedy("use --delete", "delete the KafkaStream");
+      throw new UserError("cannot read %s (%s); %s to start over", file, error, remedy);
+    }
+  }
+}
