@@ -3,7 +3,6 @@ use super::*;
 use crate::change::*;
 use crate::features::MILLRACE_VERSION;
 use crate::*;
-use crate::{Endpoint, ObservedProgress, QuotaAlteration, QuotaEntity, QuotaName};
 use millrace_common::ports::GroupId;
 use proptest::prelude::*;
 use std::collections::BTreeMap;
