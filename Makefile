@@ -126,8 +126,12 @@ check: deps java-deps ## Check formatting, lints and dependency licenses
 	cargo clippy $(WORKSPACE) --all-targets -- -D warnings
 
 .PHONY: test
-test: check test-rust test-java sql-deps ## Run `check`, the unit tests and the quick end-to-end tests, as CI does
+test: check test-console test-rust test-java sql-deps ## Run `check`, the unit tests and the quick end-to-end tests, as CI does
 	e2e/pytest.sh -m quick -n 3 --dist loadscope
+
+.PHONY: test-console
+test-console: ## Run only the web console's unit tests
+	tools/console.sh test
 
 .PHONY: test-rust
 test-rust: deps console

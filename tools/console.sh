@@ -1,8 +1,9 @@
 #!/usr/bin/env bash
-# Usage: console.sh build | check | format
+# Usage: console.sh build | check | test | format
 #
-# Builds the web console into services/gateway/console/dist, checks its types and formatting, or
-# formats it. `build` does nothing, and needs no Node.js, if the sources have not changed.
+# Builds the web console into services/gateway/console/dist, checks its types, lints and formatting,
+# runs its unit tests, or formats it. `build` does nothing, and needs no Node.js, if the sources
+# have not changed.
 set -euo pipefail
 root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root/services/gateway/console"
@@ -31,7 +32,7 @@ ensure_node() {
     exit 1
 }
 
-checksum() { # files and directories
+checksum() { # files and directories, then optional tests of find
     find "$@" -type f -exec cksum {} + | LC_ALL=C sort | cksum
 }
 
@@ -47,7 +48,9 @@ ensure_packages() {
 
 build() {
     local key
-    key=$(checksum src public index.html ./*.json vite.config.js)
+    # Types and tests are not part of the bundle, and a new bundle recompiles the gateway.
+    key=$(checksum src public index.html package*.json tsconfig.json vite.config.js \
+        ! -name '*.d.ts' ! -name '*.test.*')
     # The stamp is not in dist, because the gateway embeds and serves that directory.
     [[ ! -e dist/index.html || $(cat .built 2>/dev/null) != "$key" ]] || return 0
     ensure_packages
@@ -59,12 +62,12 @@ build() {
 
 case ${1-} in
 build) build ;;
-check | format)
+check | test | format)
     ensure_packages
     npm run --silent "$1"
     ;;
 *)
-    echo "usage: tools/console.sh build | check | format" >&2
+    echo "usage: tools/console.sh build | check | test | format" >&2
     exit 2
     ;;
 esac

@@ -26,4 +26,5 @@ export default defineConfig({
     },
   },
   server: { proxy: { "/api": gateway, "/v3": gateway } },
+  test: { restoreMocks: true, unstubEnvs: true, testTimeout: 30_000 },
 });

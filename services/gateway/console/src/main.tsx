@@ -1,3 +1,7 @@
+// The console's entry point. The console is a single-page React application that the gateway serves
+// below /ui. `shell` has the login and the navigation, `pages` one directory for each section,
+// `components` the shared widgets, `api` the requests, and `lib` helpers for text and URLs.
+
 import { QueryClientProvider } from "@tanstack/react-query";
 import { StrictMode } from "react";
 import { createRoot } from "react-dom/client";

@@ -1,4 +1,8 @@
-// Requests to the gateway. The session cookie authenticates them.
+// Requests to the gateway. The session cookie authenticates them, and a failed request throws an
+// `ApiError` with a message for the user. The types of the bodies are in generated.d.ts, which
+// `npm run generate` derives from openapi.json.
+
+import type { ApiError as ErrorBody } from "./generated";
 
 const REQUEST_TIMEOUT_MS = 60_000;
 
@@ -12,8 +16,8 @@ export class ApiError extends Error {
   }
 
   /** The gateway's error codes are an HTTP status, optionally followed by two digits. */
-  static fromBody(body: { error_code: number; message: string }) {
-    return new ApiError(Number(String(body.error_code).slice(0, 3)), body.message);
+  static fromCode(code: number, message: string) {
+    return new ApiError(Number(String(code).slice(0, 3)), message);
   }
 }
 
@@ -28,7 +32,9 @@ export function path(parts: TemplateStringsArray, ...values: (string | number)[]
 
 /** Returns a query string, including "?", without the empty parameters. */
 export function query(parameters: Record<string, string | number | boolean | undefined>) {
-  const entries = Object.entries(parameters).filter(([, it]) => it !== undefined && it !== "");
+  const entries = Object.entries(parameters).filter(
+    ([, value]) => value !== undefined && value !== "",
+  );
   return `?${new URLSearchParams(entries.map(([name, value]) => [name, String(value)]))}`;
 }
 
@@ -48,7 +54,7 @@ export async function send(url: string, init: RequestInit): Promise<Response> {
     throw new ApiError(0, `The gateway ${isTimeout ? "did not respond" : "is unreachable"}.`);
   });
   if (response.ok) return response;
-  const body = await response.json().catch(() => null);
+  const body = (await response.json().catch(() => null)) as ErrorBody | null;
   throw new ApiError(response.status, body?.message ?? `The response was ${response.status}.`);
 }
 

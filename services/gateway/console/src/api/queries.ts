@@ -1,3 +1,6 @@
+// The cache of GET responses, built on TanStack Query and keyed by URL. Visible data is polled, and
+// every change invalidates the whole cache, so a page need not know which URLs it affects.
+
 import { MutationCache, QueryCache, QueryClient, useQuery } from "@tanstack/react-query";
 import { hasStatus, request } from "./http";
 

@@ -1,18 +1,11 @@
+// The current user and the gateway's features. `App` loads them before it shows any page, and
+// provides them as a React context.
+
 import { createContext, use } from "react";
+import type { SessionInfo } from "./generated";
 import { path } from "./http";
 
-export type Session = {
-  user: string | null;
-  login_required: boolean;
-  password_login: boolean;
-  oidc_login: boolean;
-  read_only: boolean;
-  cluster_id: string | null;
-  version: string;
-  schema_registry: boolean;
-};
-
-export const SessionContext = createContext<Session | null>(null);
+export const SessionContext = createContext<SessionInfo | null>(null);
 
 export function useSession() {
   return use(SessionContext)!;

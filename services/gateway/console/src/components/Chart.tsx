@@ -1,4 +1,4 @@
-import { useEffect, useRef, useState } from "react";
+import { useEffect, useEffectEvent, useRef, useState } from "react";
 import uPlot from "uplot";
 import "uplot/dist/uPlot.min.css";
 import { timestamp } from "../lib/format";
@@ -36,9 +36,17 @@ export function Chart<T extends { time_ms: number }>(props: Props<T>) {
   const [hovered, setHovered] = useState<number | null>(null);
 
   // A chart's series and format never change, so only its samples are updated.
+  const createChart = useEffectEvent(
+    (element: HTMLElement) =>
+      new uPlot(options(props, element.clientWidth, setHovered), [[]], element),
+  );
+  const toColumns = useEffectEvent((rows: T[]) =>
+    Object.values(series).map((value) => rows.map(value)),
+  );
+
   useEffect(() => {
     const element = container.current!;
-    const chart = new uPlot(options(props, element.clientWidth, setHovered), [[]], element);
+    const chart = createChart(element);
     const observer = new ResizeObserver(() =>
       chart.setSize({ width: element.clientWidth, height: HEIGHT }),
     );
@@ -51,8 +59,7 @@ export function Chart<T extends { time_ms: number }>(props: Props<T>) {
   }, []);
 
   useEffect(() => {
-    const columns = Object.values(series).map((value) => samples.map(value));
-    plot.current!.setData([samples.map((sample) => sample.time_ms / 1000), ...columns]);
+    plot.current!.setData([samples.map((sample) => sample.time_ms / 1000), ...toColumns(samples)]);
   }, [samples]);
 
   const shown = samples.at(hovered ?? -1);

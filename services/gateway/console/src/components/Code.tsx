@@ -1,3 +1,6 @@
+// Syntax highlighting for JSON and Protobuf, with one regular expression for each language. Tokens
+// become React elements, so a record's content is never interpreted as HTML.
+
 import { Copy } from "lucide-react";
 import { type ReactNode, useMemo } from "react";
 import { toast } from "./toasts";
@@ -41,7 +44,7 @@ export function Code(props: { label: string; text: string; language?: Language }
   const { label, text, language } = props;
   const content = useMemo(() => highlight(text, language), [text, language]);
   const copy = () =>
-    navigator.clipboard.writeText(text).then(
+    void navigator.clipboard.writeText(text).then(
       () => toast("Copied."),
       () => toast("The browser denied access to the clipboard.", "bad"),
     );

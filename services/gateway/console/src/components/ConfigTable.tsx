@@ -1,4 +1,5 @@
 import { Pencil, RotateCcw } from "lucide-react";
+import type { ConfigValue, KafkaConfigList, KafkaConfigResource } from "../api/generated";
 import { path, request } from "../api/http";
 import { useApi } from "../api/queries";
 import { bytes, duration, UNKNOWN, words } from "../lib/format";
@@ -11,19 +12,11 @@ import { Card } from "./layout";
 import { Empty, Loaded } from "./states";
 import { Table } from "./Table";
 
-type Config = {
-  name: string;
-  value: string | null;
-  source: string;
-  is_read_only: boolean;
-  is_sensitive: boolean;
-};
-
 /** The settings at `url`. Those whose source is `ownSource` are set on this very resource. */
 export function ConfigTable({ url, ownSource }: { url: string; ownSource: string }) {
-  const configs = useApi<{ data: Config[] }>(url);
+  const configs = useApi<KafkaConfigList>(url);
   const [onlyChanged, setOnlyChanged] = useParameter("changed");
-  const controls = (config: Config) => (
+  const controls = (config: KafkaConfigResource) => (
     <>
       {config.source === ownSource && (
         <ChangeButton kind="icon" icon={RotateCcw} label={`Reset ${config.name}`}>
@@ -62,7 +55,7 @@ export function ConfigTable({ url, ownSource }: { url: string; ownSource: string
                 title: "Value",
                 kind: "mono",
                 value: (config) => config.value,
-                render: (config) => <ConfigValue config={config} />,
+                render: (config) => <ValueCell config={config} />,
               },
               {
                 title: "Source",
@@ -82,7 +75,7 @@ export function ConfigTable({ url, ownSource }: { url: string; ownSource: string
   );
 }
 
-function ConfigValue({ config: { name, value, is_sensitive } }: { config: Config }) {
+function ValueCell({ config: { name, value, is_sensitive } }: { config: KafkaConfigResource }) {
   if (is_sensitive) return <span className="muted">hidden</span>;
   const amount = Number(value);
   const format = name.endsWith(".ms") ? duration : name.endsWith(".bytes") ? bytes : null;
@@ -94,13 +87,13 @@ function ConfigValue({ config: { name, value, is_sensitive } }: { config: Config
   );
 }
 
-function EditDialog({ url, config }: { url: string; config: Config }) {
+function EditDialog({ url, config }: { url: string; config: KafkaConfigResource }) {
   return (
     <FormDialog
       title={`Edit ${config.name}`}
       submitLabel="Save"
       submit={async ({ value }) => {
-        await request("PUT", url + path`/${config.name}`, { value });
+        await request("PUT", url + path`/${config.name}`, { value } satisfies ConfigValue);
         return `Saved ${config.name}.`;
       }}
     >
@@ -114,7 +107,7 @@ function EditDialog({ url, config }: { url: string; config: Config }) {
   );
 }
 
-function ResetDialog({ url, config }: { url: string; config: Config }) {
+function ResetDialog({ url, config }: { url: string; config: KafkaConfigResource }) {
   return (
     <FormDialog
       title={`Reset ${config.name}`}

@@ -176,7 +176,9 @@ function filtered<T>(rows: T[], columns: Column<T>[], filter: string) {
   const needle = filter.trim().toLowerCase();
   const matches = (value: Value) =>
     typeof value === "string" && value.toLowerCase().includes(needle);
-  return needle ? rows.filter((row) => columns.some((it) => matches(it.value?.(row)))) : rows;
+  return needle
+    ? rows.filter((row) => columns.some((column) => matches(column.value?.(row))))
+    : rows;
 }
 
 function sorted<T>(rows: T[], columns: Column<T>[], sort: string) {

@@ -1,3 +1,5 @@
+// Small status displays: badges, progress bars, and tiles that show one labelled value.
+
 import type { ReactNode } from "react";
 import { words } from "../lib/format";
 

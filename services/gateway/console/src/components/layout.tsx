@@ -1,3 +1,5 @@
+// The structure that all pages share: a header, cards and tabs.
+
 import { ChevronRight } from "lucide-react";
 import type { ReactNode } from "react";
 import { Link } from "react-router";

@@ -1,3 +1,5 @@
+// Links to the pages of topics, brokers and schemas.
+
 import { Link } from "react-router";
 import { path } from "../api/http";
 

@@ -1,4 +1,4 @@
-// What a page shows in place of its data.
+// The views that replace a page's data while it is loading, empty or unavailable.
 
 import type { UseQueryResult } from "@tanstack/react-query";
 import { CircleAlert, Inbox, SearchX, ShieldX } from "lucide-react";
@@ -24,7 +24,7 @@ export function Empty({ title, children }: { title: string; children?: ReactNode
   );
 }
 
-export function ErrorState({ error, retry }: { error: Error; retry: () => void }) {
+export function ErrorState({ error, retry }: { error: Error; retry: () => unknown }) {
   const [Icon, title] = hasStatus(error, 403)
     ? [ShieldX, "Access denied"]
     : hasStatus(error, 404)

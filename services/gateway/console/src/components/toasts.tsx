@@ -1,3 +1,6 @@
+// Short messages that disappear by themselves. They are stored outside React, so that a message
+// outlives the dialog or page that posted it.
+
 import { useSyncExternalStore } from "react";
 import type { Tone } from "./indicators";
 
@@ -23,7 +26,7 @@ function subscribe(listener: () => void) {
 export function toast(text: string, tone: Tone = "good") {
   const id = nextId++;
   publish([...toasts, { id, text, tone }].slice(-MAX_TOASTS));
-  setTimeout(() => publish(toasts.filter((each) => each.id !== id)), VISIBLE_MS);
+  setTimeout(() => publish(toasts.filter((shown) => shown.id !== id)), VISIBLE_MS);
 }
 
 export function Toasts() {

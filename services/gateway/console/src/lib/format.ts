@@ -1,3 +1,6 @@
+// Formats numbers, sizes, durations and times for display. The locale is fixed, because all of the
+// console's text is English.
+
 /** Stands for a value that is unknown, or that the user may not see. */
 export const UNKNOWN = "–";
 

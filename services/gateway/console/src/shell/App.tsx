@@ -1,7 +1,10 @@
+// Loads the session, and then shows either the login page or the sidebar and the current page.
+
 import { useEffect } from "react";
 import { useLocation } from "react-router";
+import type { SessionInfo } from "../api/generated";
 import { queryClient, SESSION_URL, useApi } from "../api/queries";
-import { type Session, SessionContext } from "../api/session";
+import { SessionContext } from "../api/session";
 import { ErrorState, Loading } from "../components/states";
 import { Toasts } from "../components/toasts";
 import { ErrorBoundary } from "./ErrorBoundary";
@@ -12,14 +15,14 @@ import { Sidebar } from "./Sidebar";
 const NO_BROKERS = new Error("The gateway cannot reach the brokers.");
 
 export function App() {
-  const { data: session, error, refetch } = useApi<Session>(SESSION_URL);
+  const { data: session, error, refetch } = useApi<SessionInfo>(SESSION_URL);
   const { pathname } = useLocation();
   const needsLogin = session?.login_required && session.user === null;
 
   // The next user must not see what the previous user loaded.
   useEffect(() => {
     if (needsLogin)
-      queryClient.removeQueries({ predicate: (it) => it.queryKey[0] !== SESSION_URL });
+      queryClient.removeQueries({ predicate: (query) => query.queryKey[0] !== SESSION_URL });
   }, [needsLogin]);
 
   if (!session) return error ? <ErrorState error={error} retry={refetch} /> : <Loading />;

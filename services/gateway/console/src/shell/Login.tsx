@@ -1,14 +1,14 @@
 import { useMutation } from "@tanstack/react-query";
+import type { SessionInfo } from "../api/generated";
 import { query, request } from "../api/http";
 import { queryClient, SESSION_URL } from "../api/queries";
-import type { Session } from "../api/session";
 import { Input, submitted } from "../components/fields";
 import { Notice } from "../components/states";
 import { useParameter } from "../lib/url";
 import { Brand } from "./Brand";
 
 /** Replaces any page without changing the URL, so a shared link still works after the login. */
-export function Login({ session }: { session: Session }) {
+export function Login({ session }: { session: SessionInfo }) {
   const [oidcError, setOidcError] = useParameter("login_error");
   const login = useMutation({
     mutationFn: (credentials: object) => request("POST", SESSION_URL, credentials),

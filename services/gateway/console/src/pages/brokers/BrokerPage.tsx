@@ -1,4 +1,4 @@
-import type { Broker, Cluster, Disk } from "../../api/cluster";
+import type { BrokerSummary, Disk, Overview } from "../../api/generated";
 import { useApi } from "../../api/queries";
 import { useClusterUrl } from "../../api/session";
 import { ConfigTable } from "../../components/ConfigTable";
@@ -12,8 +12,8 @@ import { brokerAddress, brokerState, DiskUsage, storedBytes } from "./BrokerTabl
 
 export function BrokerPage() {
   const id = useSegment(1);
-  const cluster = useApi<Cluster>("/api/cluster");
-  const broker = cluster.data?.brokers.find((each) => String(each.id) === id);
+  const cluster = useApi<Overview>("/api/cluster");
+  const broker = cluster.data?.brokers.find((broker) => String(broker.id) === id);
   return (
     <Page
       title={`Broker ${id}`}
@@ -27,7 +27,7 @@ export function BrokerPage() {
   );
 }
 
-function BrokerDetails({ broker }: { broker: Broker }) {
+function BrokerDetails({ broker }: { broker: BrokerSummary }) {
   const configsUrl = `${useClusterUrl()}/brokers/${broker.id}/configs`;
   return (
     <>
@@ -48,10 +48,10 @@ function BrokerDetails({ broker }: { broker: Broker }) {
             rowKey={(disk) => disk.path}
             empty={<Empty title="No log directories" />}
             columns={[
-              { title: "Log directory", kind: "mono", value: (it) => it.path },
-              numberColumn("Data", (it) => it.size_bytes, bytes),
-              numberColumn("Capacity", (it) => it.total_bytes, bytes),
-              { title: "Usage", render: (it) => it.error ?? <DiskUsage disks={[it]} /> },
+              { title: "Log directory", kind: "mono", value: (disk) => disk.path },
+              numberColumn("Data", (disk) => disk.size_bytes, bytes),
+              numberColumn("Capacity", (disk) => disk.total_bytes, bytes),
+              { title: "Usage", render: (disk) => disk.error ?? <DiskUsage disks={[disk]} /> },
             ]}
           />
         </Card>

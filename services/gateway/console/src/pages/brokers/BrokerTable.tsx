@@ -1,26 +1,26 @@
-import type { Broker, Cluster, Disk } from "../../api/cluster";
+import type { BrokerSummary, Disk, Overview } from "../../api/generated";
 import { Badge, ProgressBar, StateBadge } from "../../components/indicators";
 import { BrokerLink } from "../../components/links";
 import { Empty } from "../../components/states";
 import { numberColumn, Table } from "../../components/Table";
 import { bytes, sum, UNKNOWN } from "../../lib/format";
 
-export function storedBytes(broker: Broker) {
+export function storedBytes(broker: BrokerSummary) {
   return sum((broker.disks ?? []).map((disk) => disk.size_bytes));
 }
 
-export function brokerState(broker: Broker) {
+export function brokerState(broker: BrokerSummary) {
   return broker.is_up ? broker.state : "down";
 }
 
 /** A broker that is down has no address in the metadata. */
-export function brokerAddress(broker: Broker) {
+export function brokerAddress(broker: BrokerSummary) {
   return broker.host ? `${broker.host}:${broker.port}` : UNKNOWN;
 }
 
-export function BrokerTable({ cluster }: { cluster: Cluster }) {
+export function BrokerTable({ cluster }: { cluster: Overview }) {
   return (
-    <Table<Broker>
+    <Table<BrokerSummary>
       label="brokers"
       hasFilter={false}
       rows={cluster.brokers}
@@ -29,7 +29,7 @@ export function BrokerTable({ cluster }: { cluster: Cluster }) {
       columns={[
         {
           title: "Broker",
-          value: (it) => it.id,
+          value: (broker) => broker.id,
           render: ({ id }) => (
             <span className="inline">
               <BrokerLink id={id} />
@@ -40,14 +40,14 @@ export function BrokerTable({ cluster }: { cluster: Cluster }) {
         {
           title: "State",
           value: brokerState,
-          render: (it) => <StateBadge state={brokerState(it)} />,
+          render: (broker) => <StateBadge state={brokerState(broker)} />,
         },
         { title: "Address", kind: "mono", value: brokerAddress },
-        { title: "Rack", value: (it) => it.rack },
-        numberColumn("Replicas", (it) => it.replicas),
-        numberColumn("Leaders", (it) => it.leaders),
+        { title: "Rack", value: (broker) => broker.rack },
+        numberColumn("Replicas", (broker) => broker.replicas),
+        numberColumn("Leaders", (broker) => broker.leaders),
         numberColumn("Data", storedBytes, bytes),
-        { title: "Disks", render: (it) => <DiskUsage disks={it.disks ?? []} /> },
+        { title: "Disks", render: (broker) => <DiskUsage disks={broker.disks ?? []} /> },
       ]}
     />
   );

@@ -1,11 +1,11 @@
-import type { Cluster } from "../../api/cluster";
+import type { Overview } from "../../api/generated";
 import { useApi } from "../../api/queries";
 import { Card, Page } from "../../components/layout";
 import { Loaded } from "../../components/states";
 import { BrokerTable } from "./BrokerTable";
 
 export function BrokersPage() {
-  const cluster = useApi<Cluster>("/api/cluster");
+  const cluster = useApi<Overview>("/api/cluster");
   return (
     <Page title="Brokers" description="Open a broker to see its disks and settings.">
       <Card>

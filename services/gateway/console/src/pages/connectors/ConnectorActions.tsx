@@ -1,14 +1,14 @@
 import { useMutation } from "@tanstack/react-query";
 import { Pause, Play, RotateCw, Trash2 } from "lucide-react";
 import { useNavigate } from "react-router";
+import type { ClusterStatus, ConnectorStatus } from "../../api/generated";
 import { request } from "../../api/http";
 import { refreshAfterChange } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
 import { FormDialog } from "../../components/FormDialog";
 import { toast } from "../../components/toasts";
-import type { ConnectCluster, Connector } from "./types";
 
-type Props = { url: string; cluster: ConnectCluster; connector: Connector };
+type Props = { url: string; cluster: ClusterStatus; connector: ConnectorStatus };
 
 export function ConnectorActions({ url, cluster, connector: { name, state } }: Props) {
   const navigate = useNavigate();
@@ -33,7 +33,7 @@ export function ConnectorActions({ url, cluster, connector: { name, state } }: P
           submitLabel="Delete"
           isDestructive
           submit={() => request("DELETE", url).then(() => `Deleted connector ${name}.`)}
-          onSuccess={() => navigate("/connectors")}
+          onSuccess={() => void navigate("/connectors")}
         >
           <p>
             This stops <strong>{name}</strong> and deletes its settings.

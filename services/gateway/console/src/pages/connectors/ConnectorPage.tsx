@@ -1,3 +1,4 @@
+import type { ClusterStatus, ConnectorStatus } from "../../api/generated";
 import { useApi } from "../../api/queries";
 import { path } from "../../api/http";
 import { Code } from "../../components/Code";
@@ -8,14 +9,14 @@ import { Table } from "../../components/Table";
 import { UNKNOWN, words } from "../../lib/format";
 import { useSegment } from "../../lib/url";
 import { ConnectorActions } from "./ConnectorActions";
-import { type ConnectCluster, type Connector, overallState, runningTasks } from "./types";
+import { overallState, runningTasks } from "./status";
 
 export function ConnectorPage() {
   const [clusterName, name] = [useSegment(1), useSegment(2)];
   const url = path`/api/connect/${clusterName}/connectors/${name}`;
-  const clusters = useApi<ConnectCluster[]>("/api/connect");
-  const cluster = clusters.data?.find((each) => each.name === clusterName);
-  const connector = cluster?.connectors.find((each) => each.name === name);
+  const clusters = useApi<ClusterStatus[]>("/api/connect");
+  const cluster = clusters.data?.find((cluster) => cluster.name === clusterName);
+  const connector = cluster?.connectors.find((connector) => connector.name === name);
   return (
     <Page
       title={name}
@@ -48,7 +49,7 @@ export function ConnectorPage() {
   );
 }
 
-function Tasks({ connector }: { connector: Connector }) {
+function Tasks({ connector }: { connector: ConnectorStatus }) {
   return (
     <Card title="Tasks">
       {connector.trace && (
@@ -67,11 +68,11 @@ function Tasks({ connector }: { connector: Connector }) {
           task.trace && <Code label={`Error of task ${task.id}`} text={task.trace} />
         }
         columns={[
-          { title: "Task", value: (it) => it.id },
+          { title: "Task", value: (task) => task.id },
           {
             title: "State",
-            value: (it) => it.state,
-            render: (it) => <StateBadge state={it.state} />,
+            value: (task) => task.state,
+            render: (task) => <StateBadge state={task.state} />,
           },
         ]}
       />

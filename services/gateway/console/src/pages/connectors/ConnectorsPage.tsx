@@ -1,27 +1,32 @@
 import { Link } from "react-router";
+import type { ClusterStatus, ConnectorStatus } from "../../api/generated";
 import { path } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { StateBadge } from "../../components/indicators";
 import { Card, Page } from "../../components/layout";
 import { Empty, Loaded, Notice } from "../../components/states";
 import { type Column, Table } from "../../components/Table";
-import { type ConnectCluster, type Connector, overallState, runningTasks } from "./types";
+import { overallState, runningTasks } from "./status";
 
-const COLUMNS: Column<Connector & { cluster: string }>[] = [
+const COLUMNS: Column<ConnectorStatus & { cluster: string }>[] = [
   {
     title: "Connector",
-    value: (it) => it.name,
+    value: (connector) => connector.name,
     render: ({ cluster, name }) => <Link to={path`/connectors/${cluster}/${name}`}>{name}</Link>,
   },
-  { title: "State", value: overallState, render: (it) => <StateBadge state={overallState(it)} /> },
-  { title: "Type", value: (it) => it.type },
-  { title: "Class", value: (it) => it.class?.split(".").at(-1) },
-  { title: "Cluster", value: (it) => it.cluster },
+  {
+    title: "State",
+    value: overallState,
+    render: (connector) => <StateBadge state={overallState(connector)} />,
+  },
+  { title: "Type", value: (connector) => connector.type },
+  { title: "Class", value: (connector) => connector.class?.split(".").at(-1) },
+  { title: "Cluster", value: (connector) => connector.cluster },
   { title: "Running tasks", kind: "number", value: runningTasks },
 ];
 
 export function ConnectorsPage() {
-  const clusters = useApi<ConnectCluster[]>("/api/connect");
+  const clusters = useApi<ClusterStatus[]>("/api/connect");
   return (
     <Page title="Connectors">
       <Loaded query={clusters}>{(data) => <ConnectorList clusters={data} />}</Loaded>
@@ -29,7 +34,7 @@ export function ConnectorsPage() {
   );
 }
 
-function ConnectorList({ clusters }: { clusters: ConnectCluster[] }) {
+function ConnectorList({ clusters }: { clusters: ClusterStatus[] }) {
   if (!clusters.length) {
     return (
       <Empty title="No Connect cluster is configured">
@@ -49,10 +54,10 @@ function ConnectorList({ clusters }: { clusters: ConnectCluster[] }) {
         <Table
           label="connectors"
           rows={clusters.flatMap(({ name, connectors }) =>
-            connectors.map((it) => ({ ...it, cluster: name })),
+            connectors.map((connector) => ({ ...connector, cluster: name })),
           )}
           columns={COLUMNS}
-          rowKey={(it) => path`${it.cluster}/${it.name}`}
+          rowKey={(connector) => path`${connector.cluster}/${connector.name}`}
           empty={<Empty title="No connectors" />}
         />
       </Card>

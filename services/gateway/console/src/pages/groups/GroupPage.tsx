@@ -1,5 +1,6 @@
 import { History, Trash2 } from "lucide-react";
 import { useNavigate } from "react-router";
+import type { GroupDetails, LagHistory } from "../../api/generated";
 import { path, request } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
@@ -14,12 +15,11 @@ import { useSegment } from "../../lib/url";
 import { NoSamples } from "../overview/MetricCharts";
 import { ResetDialog } from "./ResetDialog";
 import { MemberTable, OffsetTable } from "./tables";
-import type { Group, LagHistory } from "./types";
 
 export function GroupPage() {
   const name = useSegment(1);
   const url = path`/api/groups/${name}`;
-  const group = useApi<Group>(url);
+  const group = useApi<GroupDetails>(url);
   const actions = group.data && <Actions url={url} group={group.data} />;
   return (
     <Page title={name} parent={{ to: "/groups", label: "Consumer groups" }} actions={actions}>
@@ -47,7 +47,7 @@ export function GroupPage() {
   );
 }
 
-function Actions({ url, group }: { url: string; group: Group }) {
+function Actions({ url, group }: { url: string; group: GroupDetails }) {
   const navigate = useNavigate();
   return (
     <>
@@ -62,7 +62,7 @@ function Actions({ url, group }: { url: string; group: Group }) {
           submitLabel="Delete"
           isDestructive
           submit={() => request("DELETE", url).then(() => `Deleted group ${group.name}.`)}
-          onSuccess={() => navigate("/groups")}
+          onSuccess={() => void navigate("/groups")}
         >
           <p>
             This deletes <strong>{group.name}</strong> and its committed offsets.
@@ -90,7 +90,7 @@ function LagChart({ url }: { url: string }) {
     <Chart
       title="Lag"
       samples={samples}
-      series={{ Records: (it) => it.lag }}
+      series={{ Records: (sample) => sample.lag }}
       format={compact}
       ticks="integers"
     />

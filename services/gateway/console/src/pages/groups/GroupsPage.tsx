@@ -1,22 +1,26 @@
 import { Link } from "react-router";
+import type { GroupSummary } from "../../api/generated";
 import { path } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { StateBadge } from "../../components/indicators";
 import { Card, Page } from "../../components/layout";
 import { Empty, Loaded } from "../../components/states";
 import { type Column, numberColumn, Table } from "../../components/Table";
-import type { GroupSummary } from "./types";
 
 const COLUMNS: Column<GroupSummary>[] = [
   {
     title: "Group",
-    value: (it) => it.name,
+    value: (group) => group.name,
     render: ({ name }) => <Link to={path`/groups/${name}`}>{name}</Link>,
   },
-  { title: "State", value: (it) => it.state, render: (it) => <StateBadge state={it.state} /> },
-  { title: "Type", value: (it) => it.type?.toLowerCase() },
-  { title: "Protocol type", value: (it) => it.protocol_type || null },
-  numberColumn("Lag", (it) => it.lag),
+  {
+    title: "State",
+    value: (group) => group.state,
+    render: (group) => <StateBadge state={group.state} />,
+  },
+  { title: "Type", value: (group) => group.type?.toLowerCase() },
+  { title: "Protocol type", value: (group) => group.protocol_type || null },
+  numberColumn("Lag", (group) => group.lag),
 ];
 
 export function GroupsPage() {

@@ -1,6 +1,6 @@
 import { useMutation } from "@tanstack/react-query";
 import { type MouseEvent, useState } from "react";
-import type { TopicPartition } from "../../api/cluster";
+import type { GroupDetails, OffsetChange, ResetRequest, ResetTarget } from "../../api/generated";
 import { request } from "../../api/http";
 import { type FormValues, formValues, Input, Select } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";
@@ -8,7 +8,6 @@ import { Card } from "../../components/layout";
 import { Empty, Notice } from "../../components/states";
 import { numberColumn, Table } from "../../components/Table";
 import { count, plural } from "../../lib/format";
-import type { Group } from "./types";
 
 const TARGETS = [
   ["earliest", "Earliest offset"],
@@ -18,15 +17,13 @@ const TARGETS = [
   ["shift", "Shift by a number"],
 ] as const;
 
-type Change = TopicPartition & { current: number | null; target: number };
-
 /** A reset is only possible after a preview of the same input. */
-export function ResetDialog({ url, group }: { url: string; group: Group }) {
+export function ResetDialog({ url, group }: { url: string; group: GroupDetails }) {
   const [to, setTo] = useState("earliest");
   const send = (form: FormValues, preview: boolean) =>
-    request<Change[]>("POST", url, { ...resetRequest(form), preview });
+    request<OffsetChange[]>("POST", url, resetRequest(form, preview));
   const preview = useMutation({ mutationFn: (form: FormValues) => send(form, true) });
-  const topics = [...new Set(group.offsets.map((it) => it.topic))];
+  const topics = [...new Set(group.offsets.map((offset) => offset.topic))];
   const hasMembers = group.members.length > 0;
 
   function startPreview({ currentTarget: { form } }: MouseEvent<HTMLButtonElement>) {
@@ -83,34 +80,38 @@ export function ResetDialog({ url, group }: { url: string; group: Group }) {
   );
 }
 
-function resetRequest({ topic, partitions, to, value }: FormValues) {
+function resetRequest(
+  { topic, partitions, to, value }: FormValues,
+  preview: boolean,
+): ResetRequest {
   return {
     topic: topic || undefined,
     partitions: partitions ? partitions.split(",").map(Number) : undefined,
-    to,
+    to: to as ResetTarget,
     value: value ? (to === "timestamp" ? Date.parse(value) : Number(value)) : undefined,
+    preview,
   };
 }
 
-function Preview({ changes }: { changes: Change[] }) {
+function Preview({ changes }: { changes: OffsetChange[] }) {
   const signed = (value: number | null) => (value && value > 0 ? "+" : "") + count(value);
   return (
     <Card>
-      <Table<Change>
+      <Table<OffsetChange>
         label="new offsets"
         prefix="preview."
         hasFilter={false}
         rows={changes}
-        rowKey={(it) => `${it.topic}-${it.partition}`}
+        rowKey={(change) => `${change.topic}-${change.partition}`}
         empty={<Empty title="No partition matches" />}
         columns={[
-          { title: "Topic", value: (it) => it.topic },
-          numberColumn("Partition", (it) => it.partition, String),
-          numberColumn("Current", (it) => it.current),
-          numberColumn("New", (it) => it.target),
+          { title: "Topic", value: (change) => change.topic },
+          numberColumn("Partition", (change) => change.partition, String),
+          numberColumn("Current", (change) => change.current),
+          numberColumn("New", (change) => change.target),
           numberColumn(
             "Change",
-            (it) => (it.current === null ? null : it.target - it.current),
+            (change) => (change.current === null ? null : change.target - change.current),
             signed,
           ),
         ]}

@@ -1,37 +1,37 @@
+import type { GroupDetails, MemberDetails, OffsetDetails } from "../../api/generated";
 import { Card } from "../../components/layout";
 import { TopicLink } from "../../components/links";
 import { Empty } from "../../components/states";
 import { numberColumn, Table } from "../../components/Table";
 import { UNKNOWN } from "../../lib/format";
-import type { Group, GroupOffset, Member } from "./types";
 
-export function OffsetTable({ group }: { group: Group }) {
+export function OffsetTable({ group }: { group: GroupDetails }) {
   const clients = new Map(group.members.map((member) => [member.id, member.client_id]));
   return (
     <Card>
-      <Table<GroupOffset>
+      <Table<OffsetDetails>
         label="offsets"
         rows={group.offsets}
-        rowKey={(it) => `${it.topic}-${it.partition}`}
+        rowKey={(offset) => `${offset.topic}-${offset.partition}`}
         empty={<Empty title="No committed offsets" />}
         columns={[
           {
             title: "Topic",
-            value: (it) => it.topic,
-            render: (it) => <TopicLink name={it.topic} />,
+            value: (offset) => offset.topic,
+            render: (offset) => <TopicLink name={offset.topic} />,
           },
-          numberColumn("Partition", (it) => it.partition, String),
-          { title: "Client", value: (it) => clients.get(it.member_id ?? "") },
-          numberColumn("Committed", (it) => it.committed),
-          numberColumn("End offset", (it) => it.end_offset),
-          numberColumn("Lag", (it) => it.lag),
+          numberColumn("Partition", (offset) => offset.partition, String),
+          { title: "Client", value: (offset) => clients.get(offset.member_id ?? "") },
+          numberColumn("Committed", (offset) => offset.committed),
+          numberColumn("End offset", (offset) => offset.end_offset),
+          numberColumn("Lag", (offset) => offset.lag),
         ]}
       />
     </Card>
   );
 }
 
-export function MemberTable({ group }: { group: Group }) {
+export function MemberTable({ group }: { group: GroupDetails }) {
   return (
     <Card>
       <Table
@@ -40,23 +40,25 @@ export function MemberTable({ group }: { group: Group }) {
         rowKey={(member) => member.id}
         empty={<Empty title="No members">No consumer of this group is running.</Empty>}
         columns={[
-          { title: "Client", value: (it) => it.client_id },
-          { title: "Member id", kind: "mono", value: (it) => it.id },
-          { title: "Instance id", value: (it) => it.instance_id },
-          { title: "Host", kind: "nowrap", value: (it) => it.host.replace(/^\//, "") },
-          { title: "Partitions", render: (it) => <Assignment member={it} /> },
+          { title: "Client", value: (member) => member.client_id },
+          { title: "Member id", kind: "mono", value: (member) => member.id },
+          { title: "Instance id", value: (member) => member.instance_id },
+          { title: "Host", kind: "nowrap", value: (member) => member.host.replace(/^\//, "") },
+          { title: "Partitions", render: (member) => <Assignment member={member} /> },
         ]}
       />
     </Card>
   );
 }
 
-function Assignment({ member: { assignment } }: { member: Member }) {
+function Assignment({ member: { assignment } }: { member: MemberDetails }) {
   if (!assignment.length) return UNKNOWN;
-  return [...new Set(assignment.map((it) => it.topic))].map((topic) => (
+  return [...new Set(assignment.map((assigned) => assigned.topic))].map((topic) => (
     <div key={topic}>
       <TopicLink name={topic} />{" "}
-      {assignment.flatMap((it) => (it.topic === topic ? [it.partition] : [])).join(", ")}
+      {assignment
+        .flatMap((assigned) => (assigned.topic === topic ? [assigned.partition] : []))
+        .join(", ")}
     </div>
   ));
 }

@@ -1,11 +1,11 @@
 import type { UseQueryResult } from "@tanstack/react-query";
-import type { Metrics } from "../../api/cluster";
+import type { MetricsHistory } from "../../api/generated";
 import { Chart } from "../../components/Chart";
 import { Card } from "../../components/layout";
 import { Empty, Loaded, Notice } from "../../components/states";
 import { byteRate, compact, duration } from "../../lib/format";
 
-export function MetricCharts({ metrics }: { metrics: UseQueryResult<Metrics> }) {
+export function MetricCharts({ metrics }: { metrics: UseQueryResult<MetricsHistory> }) {
   const errors = metrics.data?.errors ?? [];
   const samples = metrics.data?.samples ?? [];
   return (
@@ -27,27 +27,30 @@ export function MetricCharts({ metrics }: { metrics: UseQueryResult<Metrics> }) 
             format={byteRate}
             ticks="bytes"
             series={{
-              Produced: (it) => it.produced_bytes_per_second,
-              Fetched: (it) => it.fetched_bytes_per_second,
+              Produced: (sample) => sample.produced_bytes_per_second,
+              Fetched: (sample) => sample.fetched_bytes_per_second,
             }}
           />
           <Chart
             title="Records per second"
             samples={samples}
             format={compact}
-            series={{ Produced: (it) => it.produced_records_per_second }}
+            series={{ Produced: (sample) => sample.produced_records_per_second }}
           />
           <Chart
             title="Produce latency"
             samples={samples}
             format={duration}
-            series={{ p50: (it) => it.produce_p50_ms, p99: (it) => it.produce_p99_ms }}
+            series={{
+              p50: (sample) => sample.produce_p50_ms,
+              p99: (sample) => sample.produce_p99_ms,
+            }}
           />
           <Chart
             title="Fetch latency"
             samples={samples}
             format={duration}
-            series={{ p50: (it) => it.fetch_p50_ms, p99: (it) => it.fetch_p99_ms }}
+            series={{ p50: (sample) => sample.fetch_p50_ms, p99: (sample) => sample.fetch_p99_ms }}
           />
         </div>
       )}

@@ -1,4 +1,4 @@
-import type { Cluster, Metrics } from "../../api/cluster";
+import type { MetricsHistory, Overview } from "../../api/generated";
 import { useApi } from "../../api/queries";
 import { useSession } from "../../api/session";
 import { Tile, Tiles } from "../../components/indicators";
@@ -10,8 +10,8 @@ import { MetricCharts } from "./MetricCharts";
 import { RebalancingCard } from "./RebalancingCard";
 
 export function OverviewPage() {
-  const cluster = useApi<Cluster>("/api/cluster");
-  const metrics = useApi<Metrics>("/api/metrics");
+  const cluster = useApi<Overview>("/api/cluster");
+  const metrics = useApi<MetricsHistory>("/api/metrics");
   return (
     <Page title="Overview" description={`Cluster ${useSession().cluster_id}`}>
       <Loaded query={cluster}>
@@ -30,7 +30,7 @@ export function OverviewPage() {
   );
 }
 
-function ClusterTiles({ cluster }: { cluster: Cluster }) {
+function ClusterTiles({ cluster }: { cluster: Overview }) {
   const { brokers, under_replicated, offline } = cluster;
   const up = brokers.filter((broker) => broker.is_up).length;
   return (

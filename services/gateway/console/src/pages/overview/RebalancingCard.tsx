@@ -1,4 +1,4 @@
-import type { Move, Rebalancing } from "../../api/cluster";
+import type { Move, Rebalancing } from "../../api/generated";
 import { Badge, ProgressBar } from "../../components/indicators";
 import { Card } from "../../components/layout";
 import { BrokerLink, TopicLink } from "../../components/links";
@@ -40,13 +40,13 @@ export function RebalancingCard({ rebalancing }: { rebalancing: Rebalancing }) {
         columns={[
           {
             title: "Topic",
-            value: (it) => it.topic,
-            render: (it) => <TopicLink name={it.topic} />,
+            value: (move) => move.topic,
+            render: (move) => <TopicLink name={move.topic} />,
           },
-          numberColumn("Partition", (it) => it.partition, String),
-          { title: "Replicas", value: (it) => list(it.replicas) },
-          { title: "Adding", value: (it) => list(it.adding) },
-          { title: "Removing", value: (it) => list(it.removing) },
+          numberColumn("Partition", (move) => move.partition, String),
+          { title: "Replicas", value: (move) => list(move.replicas) },
+          { title: "Adding", value: (move) => list(move.adding) },
+          { title: "Removing", value: (move) => list(move.removing) },
         ]}
       />
     </Card>

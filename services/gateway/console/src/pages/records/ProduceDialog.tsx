@@ -1,12 +1,12 @@
 import { useState } from "react";
-import type { Topic } from "../../api/cluster";
+import type { RecordResult, SubjectVersion, TopicDetails } from "../../api/generated";
 import { ApiError, path, request } from "../../api/http";
 import { useApi } from "../../api/queries";
-import { subjectUrl, type SubjectVersion, typeName } from "../../api/registry";
+import { subjectUrl, typeName } from "../../api/registry";
 import { useClusterUrl, useSession } from "../../api/session";
-import { type FormValues, parsePairs, Select, TextArea } from "../../components/fields";
+import { type FormValues, Select, TextArea } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";
-import { jsonError, jsonObject } from "../../lib/json";
+import { produceBody } from "./produceBody";
 
 const FORMATS = [
   ["text", "Text"],
@@ -15,28 +15,22 @@ const FORMATS = [
   ["null", "Null"],
 ] as const;
 
-type Result = { error_code: number; message: string; partition_id: number; offset: number };
-
-export function ProduceDialog({ topic, onSuccess }: { topic: Topic; onSuccess: () => void }) {
+export function ProduceDialog({
+  topic,
+  onSuccess,
+}: {
+  topic: TopicDetails;
+  onSuccess: () => void;
+}) {
   const url = useClusterUrl() + path`/topics/${topic.name}/records`;
   const keySchema = useLatestSchema(`${topic.name}-key`);
   const valueSchema = useLatestSchema(`${topic.name}-value`);
 
   async function produce(form: FormValues) {
-    const headers = parsePairs("Headers", form.headers).map(({ name, value }) => ({
-      name,
-      value: toBase64(value),
-    }));
-    const body = jsonObject({
-      partition_id: form.partition || undefined,
-      headers: JSON.stringify(headers),
-      // An empty key would send all such records to one partition.
-      key: form.Key ? encode("Key", form, keySchema.data) : undefined,
-      value: encode("Value", form, valueSchema.data),
-    });
-    const result = await request<Result>("POST", url, body);
+    const body = produceBody(form, keySchema.data?.id, valueSchema.data?.id);
+    const result = await request<RecordResult>("POST", url, body);
     // The API is a stream, so a rejected record still has the HTTP status 200.
-    if (result.error_code !== 200) throw ApiError.fromBody(result);
+    if (result.error_code !== 200) throw ApiError.fromCode(result.error_code, result.message ?? "");
     return `Produced offset ${result.offset} in partition ${result.partition_id}.`;
   }
 
@@ -56,7 +50,10 @@ export function ProduceDialog({ topic, onSuccess }: { topic: Topic; onSuccess: (
         <Select
           label="Partition"
           name="partition"
-          options={[["", "Automatic"], ...topic.partitions.map((it) => String(it.id))]}
+          options={[
+            ["", "Automatic"],
+            ...topic.partitions.map((partition) => String(partition.id)),
+          ]}
         />
       </div>
     </FormDialog>
@@ -94,20 +91,4 @@ function PayloadFields({ label, rows, schema, hint }: FieldProps) {
       />
     </div>
   );
-}
-
-/** Returns JSON text. The input is never parsed and written again, so numbers keep their digits. */
-function encode(label: string, form: FormValues, schema?: SubjectVersion) {
-  const [data = "", format] = [form[label], form[`${label} format`]];
-  if (format === "null") return undefined;
-  const error = (format === "json" || format === "schema") && jsonError(data);
-  if (error) throw new Error(`${label} is not valid JSON: ${error}`);
-  if (format === "schema") return jsonObject({ schema_id: String(schema!.id), data });
-  return JSON.stringify(
-    format === "base64" ? { type: "BINARY", data: data.trim() } : { type: "STRING", data },
-  );
-}
-
-function toBase64(text: string) {
-  return btoa(Array.from(new TextEncoder().encode(text), (it) => String.fromCharCode(it)).join(""));
 }

@@ -1,18 +1,19 @@
-import { type KafkaRecord, recordId } from "../../api/records";
+import type { RecordView } from "../../api/generated";
+import { recordId } from "../../api/records";
 
 const MAX_BUFFERED_CHARACTERS = 64 * 1024 * 1024;
 
 /** Keeps the records that arrived last, within a count and a total size. */
 export class RecordBuffer {
   // A resumed scan may repeat the records that came after its last cursor, hence the ids.
-  readonly #entries = new Map<string, { record: KafkaRecord; size: number }>();
+  readonly #entries = new Map<string, { record: RecordView; size: number }>();
   #size = 0;
   dropped = 0;
 
   constructor(readonly maxRecords: number) {}
 
   add(json: string) {
-    const record: KafkaRecord = JSON.parse(json);
+    const record = JSON.parse(json) as RecordView;
     if (this.#entries.has(recordId(record))) return;
     this.#entries.set(recordId(record), { record, size: json.length });
     this.#size += json.length;

@@ -1,7 +1,8 @@
 import { Fragment, useMemo } from "react";
 import { Link } from "react-router";
+import type { Payload, PayloadEncoding, RecordView } from "../../api/generated";
 import { path, query } from "../../api/http";
-import { isJson, type KafkaRecord, type Payload, recordId } from "../../api/records";
+import { isJson, recordId } from "../../api/records";
 import { Code } from "../../components/Code";
 import { Badge } from "../../components/indicators";
 import { SchemaLink } from "../../components/links";
@@ -9,7 +10,7 @@ import { Notice } from "../../components/states";
 import { bytes } from "../../lib/format";
 import { prettyJson } from "../../lib/json";
 
-const ENCODING_NAMES = {
+const ENCODING_NAMES: Record<PayloadEncoding, string> = {
   text: "Text",
   json: "JSON",
   base64: "Base64",
@@ -23,7 +24,7 @@ export function EncodingBadge({ payload }: { payload: Payload }) {
   return <Badge tone={tone}>{ENCODING_NAMES[payload.encoding]}</Badge>;
 }
 
-export function RecordDetails({ topic, record }: { topic: string; record: KafkaRecord }) {
+export function RecordDetails({ topic, record }: { topic: string; record: RecordView }) {
   const { partition, offset, headers } = record;
   const link =
     path`/topics/${topic}` + query({ partition, offset, limit: 1, open: recordId(record) });

@@ -1,6 +1,6 @@
 import { Radio, Search } from "lucide-react";
 import { type ChangeEvent, useState } from "react";
-import type { Topic } from "../../api/cluster";
+import type { TopicDetails } from "../../api/generated";
 import { Input, Select } from "../../components/fields";
 import { timestamp } from "../../lib/format";
 
@@ -37,7 +37,7 @@ const ISOLATIONS = [
   ["read_uncommitted", "Also uncommitted"],
 ] as const;
 
-type Props = { topic: Topic; values: Query; onSubmit: (query: Query) => void };
+type Props = { topic: TopicDetails; values: Query; onSubmit: (query: Query) => void };
 
 export function RecordQuery({ topic, values, onSubmit }: Props) {
   const [draft, setDraft] = useState(() => toDraft(values));
@@ -79,7 +79,7 @@ export function RecordQuery({ topic, values, onSubmit }: Props) {
         )}
         <Select
           label="Partition"
-          options={[["", "All"], ...topic.partitions.map((it) => String(it.id))]}
+          options={[["", "All"], ...topic.partitions.map((partition) => String(partition.id))]}
           {...bind("partition")}
         />
         <Input

@@ -1,6 +1,7 @@
 import { ChevronDown, ChevronRight } from "lucide-react";
 import type { ReactNode } from "react";
-import { isJson, type KafkaRecord, type Payload, recordId } from "../../api/records";
+import type { Payload, RecordView } from "../../api/generated";
+import { isJson, recordId } from "../../api/records";
 import { highlight } from "../../components/Code";
 import { numberColumn, Table } from "../../components/Table";
 import { timestamp } from "../../lib/format";
@@ -9,11 +10,11 @@ import { EncodingBadge, RecordDetails } from "./RecordDetails";
 
 const PREVIEW_LENGTH = 240;
 
-type Props = { topic: string; records: KafkaRecord[]; isNewestFirst: boolean; empty: ReactNode };
+type Props = { topic: string; records: RecordView[]; isNewestFirst: boolean; empty: ReactNode };
 
 export function RecordTable({ topic, records, isNewestFirst, empty }: Props) {
   const [open, setOpen] = useParameter("open");
-  const toggle = (record: KafkaRecord) => {
+  const toggle = (record: RecordView) => {
     const isOpen = open === recordId(record);
     return (
       <button
@@ -27,7 +28,7 @@ export function RecordTable({ topic, records, isNewestFirst, empty }: Props) {
     );
   };
   return (
-    <Table<KafkaRecord>
+    <Table<RecordView>
       label="records"
       hasFilter={false}
       rows={records.toSorted((a, b) => a.offset - b.offset)}
@@ -42,17 +43,17 @@ export function RecordTable({ topic, records, isNewestFirst, empty }: Props) {
         {
           title: "Time",
           kind: "nowrap",
-          value: (it) => it.timestamp_ms,
-          render: (it) => timestamp(it.timestamp_ms),
+          value: (record) => record.timestamp_ms,
+          render: (record) => timestamp(record.timestamp_ms),
         },
-        numberColumn("Partition", (it) => it.partition, String),
-        numberColumn("Offset", (it) => it.offset, String),
-        { title: "Key", kind: "preview", render: (it) => <Preview payload={it.key} /> },
-        { title: "Value", kind: "preview", render: (it) => <Preview payload={it.value} /> },
+        numberColumn("Partition", (record) => record.partition, String),
+        numberColumn("Offset", (record) => record.offset, String),
+        { title: "Key", kind: "preview", render: (record) => <Preview payload={record.key} /> },
+        { title: "Value", kind: "preview", render: (record) => <Preview payload={record.value} /> },
         {
           title: "Format",
           kind: "nowrap",
-          render: (it) => it.value && <EncodingBadge payload={it.value} />,
+          render: (record) => record.value && <EncodingBadge payload={record.value} />,
         },
       ]}
     />

@@ -1,5 +1,8 @@
+// The record browser of a topic. `RecordQuery` writes the search to the URL, and each new search
+// mounts a new `Results`, which runs it with `useScan`.
+
 import { useState } from "react";
-import type { Topic } from "../../api/cluster";
+import type { TopicDetails } from "../../api/generated";
 import { Card } from "../../components/layout";
 import { Empty, ErrorState, Loading, Notice } from "../../components/states";
 import { useParameters } from "../../lib/url";
@@ -8,11 +11,14 @@ import { RecordTable } from "./RecordTable";
 import { ScanStatusBar } from "./ScanStatusBar";
 import { type ScanRequest, useScan } from "./useScan";
 
-export function Records({ topic, produced }: { topic: Topic; produced: number }) {
+export function Records({ topic, produced }: { topic: TopicDetails; produced: number }) {
   const [url, update] = useParameters();
   // Submitting an unchanged form reads the topic again.
   const [submissions, setSubmissions] = useState(0);
-  const entries = Object.entries(QUERY_DEFAULTS).map(([name, it]) => [name, url.get(name) ?? it]);
+  const entries = Object.entries(QUERY_DEFAULTS).map(([name, fallback]) => [
+    name,
+    url.get(name) ?? fallback,
+  ]);
   const values = Object.fromEntries(entries) as typeof QUERY_DEFAULTS;
   const { live, ...parameters } = values;
   if (values.offset || values.timestamp) parameters.from = "";
@@ -21,7 +27,7 @@ export function Records({ topic, produced }: { topic: Topic; produced: number })
   function submit(next: typeof QUERY_DEFAULTS) {
     const changes = Object.entries(QUERY_DEFAULTS).map(([name, fallback]) => {
       const value = next[name as keyof typeof next];
-      return [name, value === fallback ? "" : value];
+      return [name, value === fallback ? "" : value] as const;
     });
     update({ ...Object.fromEntries(changes), page: "", open: "" }, { replace: false });
     setSubmissions(submissions + 1);

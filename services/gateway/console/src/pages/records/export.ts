@@ -1,4 +1,8 @@
-import { isJson, type KafkaRecord, type Payload } from "../../api/records";
+// Exports the loaded records as JSON lines or CSV. The browser builds the file, without another
+// request to the gateway.
+
+import type { Payload, RecordView } from "../../api/generated";
+import { isJson } from "../../api/records";
 import { compactJson, jsonObject } from "../../lib/json";
 
 const CSV_COLUMNS = [
@@ -19,7 +23,7 @@ function payloadJson(payload: Payload | null) {
   return isJson(payload) ? compactJson(payload.data) : JSON.stringify(payload.data);
 }
 
-function headersJson(record: KafkaRecord) {
+function headersJson(record: RecordView) {
   const headers = record.headers.map(({ name, value }) => ({
     name,
     value: value?.data ?? null,
@@ -28,8 +32,8 @@ function headersJson(record: KafkaRecord) {
   return JSON.stringify(headers);
 }
 
-export function toJsonLines(records: KafkaRecord[]) {
-  const line = (record: KafkaRecord) =>
+export function toJsonLines(records: RecordView[]) {
+  const line = (record: RecordView) =>
     jsonObject({
       partition: String(record.partition),
       offset: String(record.offset),
@@ -43,7 +47,7 @@ export function toJsonLines(records: KafkaRecord[]) {
   return records.map((record) => `${line(record)}\n`);
 }
 
-export function toCsv(records: KafkaRecord[]) {
+export function toCsv(records: RecordView[]) {
   const rows = records.map((record) => {
     const { partition, offset, timestamp_ms, key, value } = record;
     const texts = [key?.data, value?.data, headersJson(record), key?.encoding, value?.encoding];

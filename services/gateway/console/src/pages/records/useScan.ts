@@ -1,8 +1,12 @@
-import { useEffect, useState } from "react";
+// A scan is a search or a live tail of a topic. The gateway streams records and progress as
+// server-sent events. Each progress event has a cursor, from which a stopped or failed scan
+// resumes on a new connection.
+
+import { useEffect, useEffectEvent, useState } from "react";
 import { readEvents } from "../../api/events";
+import type { ApiError as ErrorBody, Reason, RecordPage, RecordView } from "../../api/generated";
 import { ApiError, path, query } from "../../api/http";
 import { checkSession } from "../../api/queries";
-import type { KafkaRecord, ScanProgress } from "../../api/records";
 import { RecordBuffer } from "./RecordBuffer";
 
 const MAX_TAIL_RECORDS = 1000;
@@ -12,13 +16,16 @@ const RENDER_INTERVAL_MS = 200;
 
 export type ScanRequest = { topic: string; isTail: boolean; parameters: Record<string, string> };
 
-/** "end", "limit", "bytes" and "time" are the gateway's reasons for ending a search. */
-export type ScanStatus = "running" | "stopped" | "failed" | "end" | "limit" | "bytes" | "time";
+/** A search that the gateway has ended has the reason as its status. */
+export type ScanStatus = "running" | "stopped" | "failed" | Reason;
 
-type Outcome = { status: ScanStatus; progress?: ScanProgress; error?: Error };
+/** The data of a `progress` or `done` event. */
+type Progress = Omit<RecordPage, "records">;
+
+type Outcome = { status: ScanStatus; progress?: Progress; error?: Error };
 
 export type Scan = Outcome & {
-  records: KafkaRecord[];
+  records: RecordView[];
   dropped: number;
   stop: () => void;
   /** Continues after what was scanned, and keeps the records found so far. */
@@ -35,14 +42,21 @@ export function useScan(request: ScanRequest): Scan {
   const [buffer] = useState(
     () => new RecordBuffer(request.isTail ? MAX_TAIL_RECORDS : MAX_SEARCH_RECORDS),
   );
-  const [records, setRecords] = useState<KafkaRecord[]>([]);
+  const [records, setRecords] = useState<RecordView[]>([]);
   const [outcome, setOutcome] = useState<Outcome>({ status: "running" });
   const isRunning = outcome.status === "running";
+
+  // Progress must not restart the scan, so the effect reads it only when a connection opens.
+  const startingPoint = useEffectEvent(() => {
+    const progress = canContinue(request) ? outcome.progress : undefined;
+    return { progress, url: scanUrl(request, progress?.cursor) };
+  });
 
   useEffect(() => {
     if (!isRunning) return;
     const abort = new AbortController();
-    let progress = canContinue(request) ? outcome.progress : undefined;
+    const start = startingPoint();
+    let progress = start.progress;
     const publish = (status: ScanStatus, error?: Error) => {
       if (abort.signal.aborted) return;
       setRecords(buffer.records());
@@ -52,14 +66,14 @@ export function useScan(request: ScanRequest): Scan {
     const timer = setInterval(() => publish("running"), RENDER_INTERVAL_MS);
 
     async function read() {
-      for await (const event of readEvents(scanUrl(request, progress?.cursor), abort.signal)) {
+      for await (const event of readEvents(start.url, abort.signal)) {
         if (event.name === "record") buffer.add(event.data);
-        else if (event.name === "progress") progress = JSON.parse(event.data);
-        else if (event.name === "error") throw ApiError.fromBody(JSON.parse(event.data));
-        else if (event.name === "done") {
-          const done: ScanProgress & { reason: ScanStatus } = JSON.parse(event.data);
-          progress = done;
-          return publish(done.reason);
+        else if (event.name === "error") {
+          const body = JSON.parse(event.data) as ErrorBody;
+          throw ApiError.fromCode(body.error_code, body.message);
+        } else if (event.name === "progress" || event.name === "done") {
+          progress = JSON.parse(event.data) as Progress;
+          if (event.name === "done") return publish(progress.reason!);
         }
       }
       throw new ApiError(0, "The gateway closed the connection.");
@@ -74,7 +88,7 @@ export function useScan(request: ScanRequest): Scan {
       clearInterval(timer);
       abort.abort();
     };
-  }, [isRunning]);
+  }, [isRunning, buffer]);
 
   return {
     ...outcome,

@@ -1,5 +1,6 @@
 import { SlidersHorizontal } from "lucide-react";
 import { useState } from "react";
+import type { ConfigUpdateInput, Level, SubjectConfig } from "../../api/generated";
 import { hasStatus, path, request } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { REGISTRY } from "../../api/registry";
@@ -8,7 +9,7 @@ import { Select } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";
 import { words } from "../../lib/format";
 
-const LEVELS: Record<string, string> = {
+const LEVELS: Record<Level, string> = {
   BACKWARD: "A new version can read data written with the previous version.",
   BACKWARD_TRANSITIVE: "A new version can read data written with any earlier version.",
   FORWARD: "The previous version can read data written with a new version.",
@@ -18,21 +19,19 @@ const LEVELS: Record<string, string> = {
   NONE: "Any valid schema is accepted.",
 };
 
-type Config = { compatibilityLevel: string };
-
 /** Shows and changes the level of a subject, or else the global level. */
 export function CompatibilityButton({ subject }: { subject?: string }) {
   const globalUrl = `${REGISTRY}/config`;
   const url = subject ? globalUrl + path`/${subject}` : globalUrl;
-  const globalLevel = useApi<Config>(globalUrl).data?.compatibilityLevel;
-  const own = useApi<Config>(url);
+  const globalLevel = useApi<SubjectConfig>(globalUrl).data?.compatibilityLevel;
+  const own = useApi<SubjectConfig>(url);
   // A subject without a level of its own responds with 404.
   const ownLevel = hasStatus(own.error, 404) ? "" : own.data?.compatibilityLevel;
   const level = ownLevel || globalLevel;
-  if (ownLevel === undefined || !level) return null;
+  if (ownLevel == null || !level) return null;
   return (
     <ChangeButton icon={SlidersHorizontal} label={`Compatibility: ${words(level)}`}>
-      <LevelDialog url={url} current={ownLevel} inherited={subject && globalLevel} />
+      <LevelDialog url={url} current={ownLevel} inherited={subject ? globalLevel : null} />
     </ChangeButton>
   );
 }
@@ -43,13 +42,14 @@ function LevelDialog({
   inherited,
 }: {
   url: string;
-  current: string;
-  inherited?: string;
+  current: Level | "";
+  inherited?: Level | null;
 }) {
   const [level, setLevel] = useState(current);
   const levels = Object.keys(LEVELS).map((name) => [name, words(name)] as const);
   async function save() {
-    await (level ? request("PUT", url, { compatibility: level }) : request("DELETE", url));
+    if (level) await request("PUT", url, { compatibility: level } satisfies ConfigUpdateInput);
+    else await request("DELETE", url);
     return "Saved the compatibility level.";
   }
   return (
@@ -64,7 +64,7 @@ function LevelDialog({
         options={inherited ? [["", `Global level (${words(inherited)})`], ...levels] : levels}
         hint={LEVELS[level || inherited!]}
         value={level}
-        onChange={(event) => setLevel(event.target.value)}
+        onChange={(event) => setLevel(event.target.value as Level | "")}
       />
     </FormDialog>
   );

@@ -1,5 +1,5 @@
 import { Plus, X } from "lucide-react";
-import type { Reference } from "../../api/registry";
+import type { Reference } from "../../api/generated";
 import { Input } from "../../components/fields";
 
 type Props = { references: Reference[]; onChange: (references: Reference[]) => void };

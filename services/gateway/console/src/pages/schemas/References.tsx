@@ -1,5 +1,6 @@
+import type { Definition, Reference, SubjectVersion } from "../../api/generated";
 import { useApi } from "../../api/queries";
-import { type Reference, type Schema, subjectUrl, type SubjectVersion } from "../../api/registry";
+import { subjectUrl } from "../../api/registry";
 import { Card } from "../../components/layout";
 import { SchemaLink, SubjectLink } from "../../components/links";
 import { Empty, Loaded } from "../../components/states";
@@ -33,7 +34,7 @@ export function References({ schema }: { schema: SubjectVersion }) {
   );
 }
 
-export function OutgoingReferences({ schema }: { schema: Schema }) {
+export function OutgoingReferences({ schema }: { schema: Definition }) {
   return (
     <Card title="Refers to">
       <Table<Reference>
@@ -44,13 +45,15 @@ export function OutgoingReferences({ schema }: { schema: Schema }) {
         rowKey={(reference) => reference.name}
         empty={<Empty title="This schema has no references" />}
         columns={[
-          { title: "Name", kind: "mono", value: (it) => it.name },
+          { title: "Name", kind: "mono", value: (reference) => reference.name },
           {
             title: "Subject",
-            value: (it) => it.subject,
-            render: (it) => <SubjectLink subject={it.subject} version={it.version} />,
+            value: (reference) => reference.subject,
+            render: (reference) => (
+              <SubjectLink subject={reference.subject} version={reference.version} />
+            ),
           },
-          numberColumn("Version", (it) => it.version),
+          numberColumn("Version", (reference) => reference.version),
         ]}
       />
     </Card>

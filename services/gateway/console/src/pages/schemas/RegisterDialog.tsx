@@ -1,27 +1,30 @@
 import { useMutation } from "@tanstack/react-query";
 import { type MouseEvent, useState } from "react";
 import { useNavigate } from "react-router";
+import type {
+  Reference,
+  SchemaId,
+  SchemaRequest,
+  SubjectVersion,
+  Verdict,
+} from "../../api/generated";
 import { path, request } from "../../api/http";
-import {
-  type Reference,
-  REGISTRY,
-  SCHEMA_TYPES,
-  subjectUrl,
-  type SubjectVersion,
-} from "../../api/registry";
+import { REGISTRY, SCHEMA_TYPES, subjectUrl } from "../../api/registry";
 import { type FormValues, formValues, Input, Select, TextArea } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";
 import { Notice } from "../../components/states";
 import { ReferenceFields } from "./ReferenceFields";
 import { schemaText } from "./SchemaText";
 
-type Verdict = { is_compatible: boolean; messages?: string[] };
-
 /** Registers a new version that starts as a copy of `base`, or else a new subject. */
 export function RegisterDialog({ base }: { base?: SubjectVersion }) {
   const navigate = useNavigate();
   const [references, setReferences] = useState<Reference[]>(base?.references ?? []);
-  const body = ({ schema, schemaType }: FormValues) => ({ schema, schemaType, references });
+  const body = ({ schema, schemaType }: FormValues): SchemaRequest => ({
+    schema: schema!,
+    schemaType: schemaType as SchemaRequest["schemaType"],
+    references,
+  });
 
   const check = useMutation({
     mutationFn: (form: FormValues) => {
@@ -37,7 +40,7 @@ export function RegisterDialog({ base }: { base?: SubjectVersion }) {
   async function register(form: FormValues) {
     check.reset();
     const url = `${subjectUrl(form.subject!)}/versions`;
-    const { id } = await request<{ id: number }>("POST", url, body(form));
+    const { id } = await request<SchemaId>("POST", url, body(form));
     void navigate(path`/schemas/${form.subject!}`);
     return `Registered schema ${id}.`;
   }
@@ -94,7 +97,7 @@ function VerdictNotice({ verdict }: { verdict: Verdict }) {
     <Notice tone="bad">
       The schema is not compatible:
       <ul>
-        {verdict.messages?.map((message, index) => (
+        {verdict.messages.map((message, index) => (
           <li key={index}>{message}</li>
         ))}
       </ul>

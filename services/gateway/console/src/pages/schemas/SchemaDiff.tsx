@@ -1,8 +1,11 @@
+// Compares two versions of a subject line by line, after formatting both in the same way.
+
 import { diffArrays } from "diff";
 import { useMemo } from "react";
+import type { SubjectVersion } from "../../api/generated";
 import { path } from "../../api/http";
 import { useApi } from "../../api/queries";
-import { subjectUrl, type SubjectVersion } from "../../api/registry";
+import { subjectUrl } from "../../api/registry";
 import { highlight } from "../../components/Code";
 import { Select } from "../../components/fields";
 import { Card } from "../../components/layout";
@@ -17,7 +20,7 @@ export function SchemaDiff({ schema, versions }: { schema: SubjectVersion; versi
   const others = versions.filter((version) => version !== schema.version);
   const previous = others.findLast((version) => version < schema.version) ?? others[0];
   const [chosen, choose] = useParameter("base");
-  const version = others.find((each) => String(each) === chosen) ?? previous;
+  const version = others.find((other) => String(other) === chosen) ?? previous;
   const base = useApi<SubjectVersion>(
     version ? subjectUrl(schema.subject) + path`/versions/${version}` : null,
   );
@@ -58,20 +61,21 @@ function Lines({ before, after }: { before: SubjectVersion; after: SubjectVersio
   );
   if (!changes) return <Empty title="The versions differ in too many lines to compare" />;
   let [oldNumber, newNumber] = [0, 0];
-  const rows = changes.flatMap(({ added, removed, value }) =>
-    value.map((text) => {
+  const rows = [];
+  for (const { added, removed, value } of changes) {
+    for (const text of value) {
       const Line = added ? "ins" : removed ? "del" : "div";
       if (!added) oldNumber += 1;
       if (!removed) newNumber += 1;
-      return (
+      rows.push(
         <Line key={`${oldNumber}-${newNumber}`}>
           <span className="gutter">{!added && oldNumber}</span>
           <span className="gutter">{!removed && newNumber}</span>
           <span className="gutter">{added ? "+" : removed && "−"}</span>
           <span>{highlight(text, schemaLanguage(after))}</span>
-        </Line>
+        </Line>,
       );
-    }),
-  );
+    }
+  }
   return <div className="diff">{rows}</div>;
 }

@@ -1,6 +1,7 @@
+import type { Definition, VersionName } from "../../api/generated";
 import { path } from "../../api/http";
 import { useApi } from "../../api/queries";
-import { REGISTRY, type Schema, typeName } from "../../api/registry";
+import { REGISTRY, typeName } from "../../api/registry";
 import { Card, Page } from "../../components/layout";
 import { SubjectLink } from "../../components/links";
 import { Empty, Loaded } from "../../components/states";
@@ -9,13 +10,11 @@ import { useSegment } from "../../lib/url";
 import { OutgoingReferences } from "./References";
 import { SchemaText } from "./SchemaText";
 
-type Usage = { subject: string; version: number };
-
 /** A record names only the id of its schema, which may belong to several subjects or to none. */
 export function SchemaIdPage() {
   const id = useSegment(2);
   const url = REGISTRY + path`/schemas/ids/${id}`;
-  const schema = useApi<Schema>(url);
+  const schema = useApi<Definition>(url);
   return (
     <Page
       title={`Schema ${id}`}
@@ -36,24 +35,24 @@ export function SchemaIdPage() {
 }
 
 function Subjects({ url }: { url: string }) {
-  const versions = useApi<Usage[]>(url);
+  const versions = useApi<VersionName[]>(url);
   return (
     <Card>
       <Loaded query={versions}>
         {(data) => (
-          <Table<Usage>
+          <Table<VersionName>
             label="subjects"
             hasFilter={false}
             rows={data}
-            rowKey={(it) => `${it.subject}-${it.version}`}
+            rowKey={(usage) => `${usage.subject}-${usage.version}`}
             empty={<Empty title="No subject that you may read has this schema" />}
             columns={[
               {
                 title: "Subject",
-                value: (it) => it.subject,
-                render: (it) => <SubjectLink subject={it.subject} version={it.version} />,
+                value: (usage) => usage.subject,
+                render: (usage) => <SubjectLink subject={usage.subject} version={usage.version} />,
               },
-              numberColumn("Version", (it) => it.version),
+              numberColumn("Version", (usage) => usage.version),
             ]}
           />
         )}

@@ -1,17 +1,17 @@
-import type { Schema } from "../../api/registry";
+import type { Definition } from "../../api/generated";
 import { Code } from "../../components/Code";
 import { Card } from "../../components/layout";
 import { prettyJson } from "../../lib/json";
 
-export function schemaLanguage(schema: Schema) {
+export function schemaLanguage(schema: Definition) {
   return schema.schemaType === "PROTOBUF" ? "protobuf" : "json";
 }
 
-export function schemaText(schema: Schema) {
+export function schemaText(schema: Definition) {
   return schemaLanguage(schema) === "json" ? prettyJson(schema.schema) : schema.schema.trimEnd();
 }
 
-export function SchemaText({ schema }: { schema: Schema }) {
+export function SchemaText({ schema }: { schema: Definition }) {
   return (
     <Card title="Definition">
       <div className="card-body">

@@ -1,7 +1,8 @@
 import { Plus, Trash2 } from "lucide-react";
 import { useNavigate } from "react-router";
+import type { SubjectVersion } from "../../api/generated";
 import { request } from "../../api/http";
-import { subjectUrl, type SubjectVersion } from "../../api/registry";
+import { subjectUrl } from "../../api/registry";
 import { ChangeButton } from "../../components/ChangeButton";
 import { Checkbox, type FormValues, Select } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";

@@ -1,6 +1,7 @@
+import type { SubjectVersion } from "../../api/generated";
 import { path } from "../../api/http";
 import { useApi } from "../../api/queries";
-import { subjectUrl, type SubjectVersion, typeName } from "../../api/registry";
+import { subjectUrl, typeName } from "../../api/registry";
 import { Select } from "../../components/fields";
 import { Tile, Tiles } from "../../components/indicators";
 import { Page, Tabs } from "../../components/layout";

@@ -1,6 +1,7 @@
 import { Plus } from "lucide-react";
+import type { SubjectVersion } from "../../api/generated";
 import { useApi } from "../../api/queries";
-import { REGISTRY, type SubjectVersion, typeName } from "../../api/registry";
+import { REGISTRY, typeName } from "../../api/registry";
 import { ChangeButton } from "../../components/ChangeButton";
 import { Badge } from "../../components/indicators";
 import { Card, Page } from "../../components/layout";
@@ -13,12 +14,16 @@ import { RegisterDialog } from "./RegisterDialog";
 const COLUMNS: Column<SubjectVersion>[] = [
   {
     title: "Subject",
-    value: (it) => it.subject,
-    render: (it) => <SubjectLink subject={it.subject} />,
+    value: (schema) => schema.subject,
+    render: (schema) => <SubjectLink subject={schema.subject} />,
   },
-  { title: "Format", value: typeName, render: (it) => <Badge tone="info">{typeName(it)}</Badge> },
-  numberColumn("Latest version", (it) => it.version),
-  numberColumn("Schema id", (it) => it.id, String),
+  {
+    title: "Format",
+    value: typeName,
+    render: (schema) => <Badge tone="info">{typeName(schema)}</Badge>,
+  },
+  numberColumn("Latest version", (schema) => schema.version),
+  numberColumn("Schema id", (schema) => schema.id, String),
 ];
 
 export function SubjectsPage() {
@@ -40,7 +45,7 @@ export function SubjectsPage() {
               label="subjects"
               rows={data}
               columns={COLUMNS}
-              rowKey={(it) => it.subject}
+              rowKey={(schema) => schema.subject}
               empty={
                 <Empty title="No schemas">
                   Serializers register their schemas when they first produce.

@@ -1,4 +1,5 @@
 import { Plus, Trash2 } from "lucide-react";
+import type { KafkaAclList, KafkaAclResource } from "../../api/generated";
 import { request } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { useClusterUrl } from "../../api/session";
@@ -21,33 +22,31 @@ const FIELDS = [
   "pattern_type",
 ] as const;
 
-type Acl = Record<(typeof FIELDS)[number], string>;
-
 /** The query that matches exactly this ACL. */
-function aclFilter(acl: Acl) {
+function aclFilter(acl: KafkaAclResource) {
   return `?${new URLSearchParams(FIELDS.map((field) => [field, acl[field]]))}`;
 }
 
-const COLUMNS: Column<Acl>[] = [
-  { title: "Principal", value: (it) => it.principal },
+const COLUMNS: Column<KafkaAclResource>[] = [
+  { title: "Principal", value: (acl) => acl.principal },
   {
     title: "Permission",
-    value: (it) => it.permission,
+    value: (acl) => acl.permission,
     render: ({ permission }) => (
       <Badge tone={permission === "ALLOW" ? "good" : "bad"}>{words(permission)}</Badge>
     ),
   },
-  { title: "Operation", value: (it) => words(it.operation) },
-  { title: "Resource", value: (it) => words(it.resource_type) },
-  { title: "Name", kind: "mono", value: (it) => it.resource_name },
-  { title: "Pattern", value: (it) => words(it.pattern_type) },
-  { title: "Host", kind: "mono", value: (it) => it.host },
+  { title: "Operation", value: (acl) => words(acl.operation) },
+  { title: "Resource", value: (acl) => words(acl.resource_type) },
+  { title: "Name", kind: "mono", value: (acl) => acl.resource_name },
+  { title: "Pattern", value: (acl) => words(acl.pattern_type) },
+  { title: "Host", kind: "mono", value: (acl) => acl.host },
   { title: "Actions", kind: "controls", render: (acl) => <DeleteButton acl={acl} /> },
 ];
 
 export function AclsPage() {
   const url = `${useClusterUrl()}/acls`;
-  const acls = useApi<{ data: Acl[] }>(url);
+  const acls = useApi<KafkaAclList>(url);
   const create = (
     <ChangeButton kind="primary" icon={Plus} label="Create ACL">
       <CreateAclDialog url={url} />
@@ -76,7 +75,7 @@ export function AclsPage() {
   );
 }
 
-function DeleteButton({ acl }: { acl: Acl }) {
+function DeleteButton({ acl }: { acl: KafkaAclResource }) {
   const url = `${useClusterUrl()}/acls${aclFilter(acl)}`;
   return (
     <ChangeButton kind="icon" icon={Trash2} label="Delete ACL">

@@ -1,14 +1,8 @@
 import { useState } from "react";
+import type { Quotas } from "../../api/generated";
 import { type FormValues, Input, Select } from "../../components/fields";
 import { FormDialog } from "../../components/FormDialog";
-import {
-  describeEntity,
-  ENTITY_TYPES,
-  type EntityType,
-  LIMITS,
-  type Quota,
-  saveQuota,
-} from "./quotas";
+import { describeEntity, ENTITY_TYPES, type EntityType, LIMITS, saveQuota } from "./quotas";
 
 const SCOPES = [
   ["user", "A user"],
@@ -18,13 +12,14 @@ const SCOPES = [
 ] as const;
 
 /** Edits `quota`, or creates one. */
-export function QuotaDialog({ quota }: { quota?: Quota }) {
+export function QuotaDialog({ quota }: { quota?: Quotas }) {
   const [scope, setScope] = useState("user");
   const types = (quota ? Object.keys(quota.entity) : scope.split(",")) as EntityType[];
   const limits = LIMITS.filter((limit) => Boolean(limit.isForIp) === types.includes("ip"));
 
   async function save(form: FormValues) {
-    const entity = quota?.entity ?? Object.fromEntries(types.map((it) => [it, form[it] || null]));
+    const entity =
+      quota?.entity ?? Object.fromEntries(types.map((type) => [type, form[type] || null]));
     const changed = limits.filter(({ name }) => form[name] || quota?.values[name] !== undefined);
     if (!changed.length) throw new Error("Set at least one limit.");
     await saveQuota(
@@ -69,7 +64,7 @@ export function QuotaDialog({ quota }: { quota?: Quota }) {
           min={0}
           step="any"
           placeholder="No limit"
-          defaultValue={quota?.values[name]}
+          defaultValue={quota?.values[name] ?? ""}
         />
       ))}
     </FormDialog>

@@ -1,4 +1,5 @@
 import { Pencil, Plus, Trash2 } from "lucide-react";
+import type { Quotas } from "../../api/generated";
 import { useApi } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
 import { FormDialog } from "../../components/FormDialog";
@@ -7,14 +8,14 @@ import { Empty, Loaded } from "../../components/states";
 import { type Column, numberColumn, Table } from "../../components/Table";
 import { UNKNOWN } from "../../lib/format";
 import { QuotaDialog } from "./QuotaDialog";
-import { describeEntity, LIMITS, type Quota, saveQuota } from "./quotas";
+import { describeEntity, LIMITS, saveQuota } from "./quotas";
 
-const COLUMNS: Column<Quota>[] = [
-  { title: "Applies to", value: (it) => describeEntity(it.entity) },
+const COLUMNS: Column<Quotas>[] = [
+  { title: "Applies to", value: (quota) => describeEntity(quota.entity) },
   ...LIMITS.map(({ name, title, format }) =>
-    numberColumn<Quota>(
+    numberColumn<Quotas>(
       title,
-      (it) => it.values[name] ?? null,
+      (quota) => quota.values[name] ?? null,
       (value) => (value === null ? UNKNOWN : format(value)),
     ),
   ),
@@ -22,7 +23,7 @@ const COLUMNS: Column<Quota>[] = [
 ];
 
 export function QuotasPage() {
-  const quotas = useApi<Quota[]>("/api/quotas");
+  const quotas = useApi<Quotas[]>("/api/quotas");
   const create = (
     <ChangeButton kind="primary" icon={Plus} label="Create quota">
       <QuotaDialog />
@@ -51,7 +52,7 @@ export function QuotasPage() {
   );
 }
 
-function Controls({ quota }: { quota: Quota }) {
+function Controls({ quota }: { quota: Quotas }) {
   async function remove() {
     await saveQuota(
       quota.entity,

@@ -1,5 +1,6 @@
 import { KeyRound, Plus, Trash2 } from "lucide-react";
 import { Link } from "react-router";
+import type { NewPassword, ScramName, User } from "../../api/generated";
 import { path, query, request } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
@@ -10,12 +11,10 @@ import { Card, Page } from "../../components/layout";
 import { Empty, Loaded } from "../../components/states";
 import { type Column, Table } from "../../components/Table";
 
-const MECHANISMS = ["SCRAM-SHA-512", "SCRAM-SHA-256"];
-
-type User = { name: string; credentials: { mechanism: string; iterations: number }[] };
+const MECHANISMS: ScramName[] = ["SCRAM-SHA-512", "SCRAM-SHA-256"];
 
 const COLUMNS: Column<User>[] = [
-  { title: "User", value: (it) => it.name },
+  { title: "User", value: (user) => user.name },
   {
     title: "Mechanisms",
     render: ({ credentials }) => (
@@ -81,12 +80,14 @@ function Controls({ user }: { user: User }) {
 }
 
 function PasswordDialog({ user, existing }: { user?: User; existing?: User[] }) {
-  async function save({ name = user!.name, password, mechanism }: FormValues) {
+  async function save({ name = user!.name, ...form }: FormValues) {
     // The API would replace the password of an existing user.
-    if (existing?.some((it) => it.name === name)) throw new Error(`User ${name} already exists.`);
+    if (existing?.some((other) => other.name === name))
+      throw new Error(`User ${name} already exists.`);
     // An old password must not remain valid with another mechanism.
-    for (const each of user?.credentials.map((it) => it.mechanism) ?? [mechanism]) {
-      await request("PUT", path`/api/users/${name}`, { password, mechanism: each });
+    for (const { mechanism } of user?.credentials ?? [{ mechanism: form.mechanism as ScramName }]) {
+      const body: NewPassword = { password: form.password!, mechanism };
+      await request("PUT", path`/api/users/${name}`, body);
     }
     return user ? `Changed the password of ${name}.` : `Created user ${name}.`;
   }

@@ -1,3 +1,7 @@
+// The kinds of client quota. A quota applies to an entity: a user, a client id, both together, or
+// an IP address.
+
+import type { Quotas, QuotasInput } from "../../api/generated";
 import { request } from "../../api/http";
 import { byteRate, compact } from "../../lib/format";
 
@@ -5,8 +9,7 @@ export const ENTITY_TYPES = { user: "User", "client-id": "Client id", ip: "IP ad
 export type EntityType = keyof typeof ENTITY_TYPES;
 
 /** A null name stands for the default of its type. */
-export type Entity = Partial<Record<EntityType, string | null>>;
-export type Quota = { entity: Entity; values: Record<string, number> };
+type Entity = Quotas["entity"];
 
 const perSecond = (value: number) => `${compact(value)}/s`;
 
@@ -41,5 +44,6 @@ export function describeEntity(entity: Entity) {
 
 /** A null value removes that limit. */
 export function saveQuota(entity: Entity, values: [string, number | null][]) {
-  return request("PUT", "/api/quotas", { entity, values: Object.fromEntries(values) });
+  const body: QuotasInput = { entity, values: Object.fromEntries(values) };
+  return request("PUT", "/api/quotas", body);
 }

@@ -1,6 +1,6 @@
 import { Plus } from "lucide-react";
 import { Link } from "react-router";
-import type { Partition, Topic } from "../../api/cluster";
+import type { PartitionDetails, TopicDetails } from "../../api/generated";
 import { ChangeButton } from "../../components/ChangeButton";
 import { Badge, StateBadge } from "../../components/indicators";
 import { Card } from "../../components/layout";
@@ -9,21 +9,25 @@ import { type Column, numberColumn, Table } from "../../components/Table";
 import { bytes } from "../../lib/format";
 import { AddPartitionsDialog } from "./dialogs";
 
-const COLUMNS: Column<Partition>[] = [
+const COLUMNS: Column<PartitionDetails>[] = [
   {
     title: "Partition",
-    value: (it) => it.id,
+    value: (partition) => partition.id,
     render: ({ id }) => <Link to={`?partition=${id}`}>Partition {id}</Link>,
   },
   {
     title: "Leader",
-    value: (it) => it.leader,
-    render: (it) =>
-      it.leader === null ? <StateBadge state="offline" /> : <BrokerLink id={it.leader} />,
+    value: (partition) => partition.leader,
+    render: (partition) =>
+      partition.leader === null ? (
+        <StateBadge state="offline" />
+      ) : (
+        <BrokerLink id={partition.leader} />
+      ),
   },
   {
     title: "Replicas",
-    value: (it) => it.in_sync.length - it.replicas.length,
+    value: (partition) => partition.in_sync.length - partition.replicas.length,
     render: ({ replicas, in_sync }) => (
       <span className="inline">
         {replicas.map((id) => (
@@ -34,12 +38,12 @@ const COLUMNS: Column<Partition>[] = [
       </span>
     ),
   },
-  numberColumn("Start offset", (it) => it.start_offset),
-  numberColumn("End offset", (it) => it.end_offset),
-  numberColumn("Size", (it) => it.size_bytes, bytes),
+  numberColumn("Start offset", (partition) => partition.start_offset),
+  numberColumn("End offset", (partition) => partition.end_offset),
+  numberColumn("Size", (partition) => partition.size_bytes, bytes),
 ];
 
-export function Partitions({ topic }: { topic: Topic }) {
+export function Partitions({ topic }: { topic: TopicDetails }) {
   const add = (
     <ChangeButton icon={Plus} label="Add partitions">
       <AddPartitionsDialog topic={topic} />

@@ -1,6 +1,6 @@
 import { Send, Trash2 } from "lucide-react";
 import { useState } from "react";
-import type { Topic } from "../../api/cluster";
+import type { TopicDetails } from "../../api/generated";
 import { path } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { useClusterUrl } from "../../api/session";
@@ -18,7 +18,7 @@ import { Partitions } from "./Partitions";
 
 export function TopicPage() {
   const name = useSegment(1);
-  const topic = useApi<Topic>(path`/api/topics/${name}`);
+  const topic = useApi<TopicDetails>(path`/api/topics/${name}`);
   const configsUrl = useClusterUrl() + path`/topics/${name}/configs`;
   // Each produced record repeats the search, so that the record appears.
   const [produced, setProduced] = useState(0);
@@ -52,16 +52,18 @@ export function TopicPage() {
   );
 }
 
-function TopicTiles({ topic: { partitions } }: { topic: Topic }) {
+function TopicTiles({ topic: { partitions } }: { topic: TopicDetails }) {
   // Compaction and transaction markers make this an upper bound.
   const records = partitions.map(({ start_offset: start, end_offset: end }) =>
     start === null || end === null ? null : end - start,
   );
-  const underReplicated = partitions.filter((it) => it.in_sync.length < it.replicas.length).length;
+  const underReplicated = partitions.filter(
+    (partition) => partition.in_sync.length < partition.replicas.length,
+  ).length;
   return (
     <Tiles>
       <Tile label="Records (estimate)" value={count(sum(records))} />
-      <Tile label="Size" value={bytes(sum(partitions.map((it) => it.size_bytes)))} />
+      <Tile label="Size" value={bytes(sum(partitions.map((partition) => partition.size_bytes)))} />
       <Tile label="Partitions" value={count(partitions.length)} />
       <Tile label="Replication factor" value={count(partitions[0]?.replicas.length)} />
       <Tile

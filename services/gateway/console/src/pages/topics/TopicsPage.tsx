@@ -1,5 +1,5 @@
 import { Plus } from "lucide-react";
-import type { TopicSummary } from "../../api/cluster";
+import type { TopicSummary } from "../../api/generated";
 import { useApi } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
 import { Checkbox } from "../../components/fields";
@@ -19,18 +19,18 @@ function health(topic: TopicSummary) {
 const COLUMNS: Column<TopicSummary>[] = [
   {
     title: "Name",
-    value: (it) => it.name,
-    render: (it) => (
+    value: (topic) => topic.name,
+    render: (topic) => (
       <span className="inline">
-        <TopicLink name={it.name} />
-        {it.is_internal && <Badge>Internal</Badge>}
+        <TopicLink name={topic.name} />
+        {topic.is_internal && <Badge>Internal</Badge>}
       </span>
     ),
   },
-  { title: "Health", value: health, render: (it) => <StateBadge state={health(it)} /> },
-  numberColumn("Partitions", (it) => it.partitions),
-  numberColumn("Replicas", (it) => it.replication_factor),
-  numberColumn("Size", (it) => it.size_bytes, bytes),
+  { title: "Health", value: health, render: (topic) => <StateBadge state={health(topic)} /> },
+  numberColumn("Partitions", (topic) => topic.partitions),
+  numberColumn("Replicas", (topic) => topic.replication_factor),
+  numberColumn("Size", (topic) => topic.size_bytes, bytes),
 ];
 
 export function TopicsPage() {
@@ -50,18 +50,18 @@ export function TopicsPage() {
 function TopicList({ all }: { all: TopicSummary[] }) {
   const [showsInternal, setShowsInternal] = useParameter("internal");
   const topics = all.filter((topic) => showsInternal || !topic.is_internal);
-  const underReplicated = sum(topics.map((it) => it.under_replicated)) ?? 0;
+  const underReplicated = sum(topics.map((topic) => topic.under_replicated)) ?? 0;
   return (
     <>
       <Tiles>
         <Tile label="Topics" value={count(topics.length)} />
-        <Tile label="Partitions" value={count(sum(topics.map((it) => it.partitions)) ?? 0)} />
+        <Tile label="Partitions" value={count(sum(topics.map((topic) => topic.partitions)) ?? 0)} />
         <Tile
           label="Under-replicated"
           value={count(underReplicated)}
           tone={underReplicated ? "warn" : "good"}
         />
-        <Tile label="Size" value={bytes(sum(topics.map((it) => it.size_bytes)))} />
+        <Tile label="Size" value={bytes(sum(topics.map((topic) => topic.size_bytes)))} />
       </Tiles>
       <Card>
         <Table

@@ -1,6 +1,6 @@
 import { useState } from "react";
 import { useNavigate } from "react-router";
-import type { Topic } from "../../api/cluster";
+import type { CreateTopic, PartitionCount, TopicDetails } from "../../api/generated";
 import { path, request } from "../../api/http";
 import { useClusterUrl } from "../../api/session";
 import { type FormValues, Input, parsePairs, Select, TextArea } from "../../components/fields";
@@ -24,11 +24,14 @@ export function CreateTopicDialog() {
   async function create({ name, partitions, replicas, settings, ...selected }: FormValues) {
     const configs = Object.entries(selected).map(([name, value]) => ({ name, value }));
     await request("POST", url, {
-      topic_name: name,
+      topic_name: name!,
       partitions_count: partitions ? Number(partitions) : undefined,
       replication_factor: replicas ? Number(replicas) : undefined,
-      configs: [...configs.filter((it) => it.value), ...parsePairs("Other settings", settings)],
-    });
+      configs: [
+        ...configs.filter((config) => config.value),
+        ...parsePairs("Other settings", settings),
+      ],
+    } satisfies CreateTopic);
     return `Created topic ${name}.`;
   }
   return (
@@ -74,11 +77,11 @@ export function CreateTopicDialog() {
   );
 }
 
-export function AddPartitionsDialog({ topic }: { topic: Topic }) {
+export function AddPartitionsDialog({ topic }: { topic: TopicDetails }) {
   const url = useClusterUrl() + path`/topics/${topic.name}`;
   const minimum = topic.partitions.length + 1;
   async function add({ total }: FormValues) {
-    await request("PATCH", url, { partitions_count: Number(total) });
+    await request("PATCH", url, { partitions_count: Number(total) } satisfies PartitionCount);
     return `${topic.name} now has ${plural(Number(total), "partition")}.`;
   }
   return (
@@ -109,7 +112,7 @@ export function DeleteTopicDialog({ name }: { name: string }) {
       isDestructive
       canSubmit={typed === name}
       submit={() => request("DELETE", url).then(() => `Deleted topic ${name}.`)}
-      onSuccess={() => navigate("/topics")}
+      onSuccess={() => void navigate("/topics")}
     >
       <p>
         This permanently deletes <strong>{name}</strong> and all of its records.

@@ -1,5 +1,5 @@
 import { Ban } from "lucide-react";
-import type { TopicPartition } from "../../api/cluster";
+import type { PartitionRef, TransactionDetails } from "../../api/generated";
 import { path, request } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { ChangeButton } from "../../components/ChangeButton";
@@ -11,19 +11,11 @@ import { Empty, Loaded } from "../../components/states";
 import { numberColumn, Table } from "../../components/Table";
 import { duration, timestamp } from "../../lib/format";
 import { useSegment } from "../../lib/url";
-import type { TransactionSummary } from "./TransactionsPage";
-
-type Transaction = TransactionSummary & {
-  producer_epoch: number;
-  timeout_ms: number;
-  start_time_ms: number | null;
-  partitions: TopicPartition[];
-};
 
 export function TransactionPage() {
   const id = useSegment(1);
   const url = path`/api/transactions/${id}`;
-  const transaction = useApi<Transaction>(url);
+  const transaction = useApi<TransactionDetails>(url);
   const started = transaction.data?.start_time_ms;
   const abort = (
     <ChangeButton
@@ -57,7 +49,7 @@ export function TransactionPage() {
   );
 }
 
-function Details({ transaction }: { transaction: Transaction }) {
+function Details({ transaction }: { transaction: TransactionDetails }) {
   return (
     <>
       <Tiles>
@@ -68,19 +60,19 @@ function Details({ transaction }: { transaction: Transaction }) {
         <Tile label="Coordinator" value={<BrokerLink id={transaction.coordinator} />} />
       </Tiles>
       <Card title="Partitions in the transaction">
-        <Table<TopicPartition>
+        <Table<PartitionRef>
           label="partitions"
           hasFilter={false}
           rows={transaction.partitions}
-          rowKey={(it) => `${it.topic}-${it.partition}`}
+          rowKey={(partition) => `${partition.topic}-${partition.partition}`}
           empty={<Empty title="No partitions" />}
           columns={[
             {
               title: "Topic",
-              value: (it) => it.topic,
-              render: (it) => <TopicLink name={it.topic} />,
+              value: (partition) => partition.topic,
+              render: (partition) => <TopicLink name={partition.topic} />,
             },
-            numberColumn("Partition", (it) => it.partition, String),
+            numberColumn("Partition", (partition) => partition.partition, String),
           ]}
         />
       </Card>

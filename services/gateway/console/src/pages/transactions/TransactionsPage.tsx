@@ -1,4 +1,5 @@
 import { Link } from "react-router";
+import type { TransactionSummary } from "../../api/generated";
 import { path } from "../../api/http";
 import { useApi } from "../../api/queries";
 import { StateBadge } from "../../components/indicators";
@@ -7,26 +8,23 @@ import { BrokerLink } from "../../components/links";
 import { Empty, Loaded } from "../../components/states";
 import { type Column, numberColumn, Table } from "../../components/Table";
 
-export type TransactionSummary = {
-  id: string;
-  state: string;
-  coordinator: number;
-  producer_id: number;
-};
-
 const COLUMNS: Column<TransactionSummary>[] = [
   {
     title: "Transactional id",
-    value: (it) => it.id,
+    value: (transaction) => transaction.id,
     render: ({ id }) => <Link to={path`/transactions/${id}`}>{id}</Link>,
   },
-  { title: "State", value: (it) => it.state, render: (it) => <StateBadge state={it.state} /> },
+  {
+    title: "State",
+    value: (transaction) => transaction.state,
+    render: (transaction) => <StateBadge state={transaction.state} />,
+  },
   {
     title: "Coordinator",
-    value: (it) => it.coordinator,
-    render: (it) => <BrokerLink id={it.coordinator} />,
+    value: (transaction) => transaction.coordinator,
+    render: (transaction) => <BrokerLink id={transaction.coordinator} />,
   },
-  numberColumn("Producer id", (it) => it.producer_id, String),
+  numberColumn("Producer id", (transaction) => transaction.producer_id, String),
 ];
 
 export function TransactionsPage() {
