@@ -21,7 +21,6 @@ use millrace_security::ListenerSecurity;
 use millrace_tls::Certificates;
 use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::time::Instant;
