@@ -27,14 +27,14 @@ const HELP_ON_STDOUT: [&str; 2] = ["kafka-cluster", "kafka-storage"];
 /// Parses the arguments. `--help` and `--version` return a [`Failure`] that holds their output.
 pub fn parse<T: Parser>(args: &[String]) -> Result<T, Failure> {
     let mut command = T::command()
-        .no_binary_name(true)
         .version(env!("CARGO_PKG_VERSION"))
         .propagate_version(true)
         .disable_help_subcommand(true)
         .mut_args(relax)
         .mut_subcommands(|subcommand| subcommand.mut_args(relax));
     command.build();
-    let normalized = normalize(&command, args);
+    let mut normalized = normalize(&command, args);
+    normalized.insert(0, command.get_name().to_owned());
     command
         .try_get_matches_from_mut(normalized)
         .and_then(|matches| T::from_arg_matches(&matches))

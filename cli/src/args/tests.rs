@@ -50,6 +50,13 @@ async fn every_tool_passes_the_debug_assertions_of_clap() {
     }
 }
 
+#[tokio::test]
+async fn usage_of_a_subcommand_names_the_tool() {
+    let result = crate::storage::run(&["format".to_owned()], &mut Vec::new()).await;
+    let error = result.expect_err("missing options").stderr;
+    assert!(error.contains("Usage: kafka-storage format "), "{error}");
+}
+
 #[test]
 fn value_follows_a_space_or_equals_sign() {
     for (line, topic) in [
