@@ -76,7 +76,7 @@ def test_v2_rejects_missing_schemas_and_values_that_do_not_match(rest, cluster, 
     invalid = post({"value": ORDER | {"item": 5}}, value_schema=form.schema)
     invalid.assert_error(422, 42203, "records[1].value")
     assert "item" in invalid.json["message"]
-    assert 400 <= post({"value": ORDER}, value_schema_id=999_999).status < 500
+    post({"value": ORDER}, value_schema_id=999_999).assert_error(422, 42207)
     assert messages(cluster, topic) == []
 
 

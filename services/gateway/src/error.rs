@@ -3,7 +3,7 @@
 //! A handler returns an [`ApiError`], and the client receives an [`ErrorBody`] such as
 //! `{"error_code": 40401, "message": "topic a does not exist"}`. The numbers follow Confluent's
 //! APIs, because clients act on them. Each API has its own numbering: 40401 is a missing topic in
-//! the REST Proxy, and a missing subject in the schema registry.
+//! version 2 of the REST Proxy API, and a missing subject in the schema registry.
 
 use axum::Json;
 use axum::http::StatusCode;

@@ -83,8 +83,9 @@ impl Registry {
         }
     }
 
-    /// Returns a state that contains the schema `id`. An id keeps its schema, so catching up with
-    /// the topic is necessary only if the local state lacks the id.
+    /// Returns a state that contains the schema `id`. It catches up with the topic only if the
+    /// local state lacks the id, because an id keeps its schema. The exception is an id that is
+    /// permanently deleted and then imported, for which a lagging replica returns the old schema.
     async fn state_with(&self, id: i32) -> Result<Arc<State>> {
         let mut state = self.local_state()?;
         if state.by_id(id).is_err() {

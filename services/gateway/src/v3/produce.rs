@@ -58,7 +58,8 @@ struct RecordHeader {
     value: Option<Box<RawValue>>,
 }
 
-/// A key or value. Without a type or a schema, it is encoded with the subject's latest schema.
+/// A key or value. Unless it selects a schema or a schemaless type, it is encoded with the
+/// subject's latest schema.
 #[derive(Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 struct RecordData {
