@@ -6,7 +6,10 @@ import shutil
 import signal
 import subprocess
 from concurrent.futures import ThreadPoolExecutor
+from functools import partial
+from http.server import SimpleHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
+from threading import Thread
 
 import pytest
 from harness.installed import REPOSITORY, cache_directory, execute, service_class_path
@@ -70,6 +73,39 @@ def test_tampered_download_is_rejected(mirror, cache, pattern):
     assert "Checksum validation failed" in result.stderr
     assert any(digest in result.stderr for digest in digests)
     assert [*cache.rglob(pattern), *cache.glob("streams-*")] == []
+
+
+def test_missing_pom_does_not_shorten_the_class_path(mirror, cache):
+    for path in list(mirror.rglob("flink-statebackend-rocksdb-*.pom")):
+        path.unlink()
+
+    result = run([LAUNCHER, "--help"], check=False)
+
+    assert result.returncode == 1
+    assert "flink-statebackend-rocksdb" in result.stderr
+    assert "MAVEN_REPOSITORY" in result.stderr
+    assert list(cache.glob("streams-*")) == []
+
+
+def test_interrupted_download_is_retried(mirror, cache, monkeypatch):
+    interrupted = []
+
+    class Handler(SimpleHTTPRequestHandler):
+        def copyfile(self, source, output):
+            if not interrupted and Path(self.path).match("avro-1*.jar"):
+                interrupted.append(self.path)
+                output.write(source.read(100))
+            else:
+                super().copyfile(source, output)
+
+    with ThreadingHTTPServer(("127.0.0.1", 0), partial(Handler, directory=mirror)) as server:
+        Thread(target=server.serve_forever, daemon=True).start()
+        monkeypatch.setenv("MAVEN_REPOSITORY", f"http://127.0.0.1:{server.server_port}")
+        try:
+            assert "usage:" in execute(LAUNCHER, "--help")
+        finally:
+            server.shutdown()
+    assert interrupted
 
 
 def test_download_without_a_checked_in_checksum_is_rejected(mirror, cache):
