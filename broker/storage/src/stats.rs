@@ -31,7 +31,8 @@ pub struct LogDirStats {
     /// Bytes of records sealed, and the number of runs created.
     pub sealed_bytes: u64,
     pub sealed_runs: u64,
-    /// Bytes ingested into column families: sealed and compacted runs, including their indexes.
+    /// Bytes ingested into column families: sealed, compacted, imported and moved runs, including
+    /// their indexes.
     pub column_family_bytes: u64,
     /// Bytes of records that retention dropped from column families.
     pub expired_bytes: u64,

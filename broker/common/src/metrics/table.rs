@@ -200,7 +200,7 @@ metrics! {
         "Sealed runs (contiguous ranges of a partition's records) moved from the shared log into \
          column families.",
     COLUMN_FAMILY_WRITTEN: Counter "millrace_column_family_written_bytes" ["directory"]
-        "Bytes written to column families by sealing and log compaction, including indexes.",
+        "Bytes written to column families by sealing, compaction and replica copies, with indexes.",
     EXPIRED_BYTES: Counter "millrace_expired_bytes" ["directory"]
         "Bytes of records deleted from column families by retention.",
     ERASURE_DELAY: Gauge "millrace_erasure_delay_seconds" []

@@ -42,10 +42,6 @@ impl GroupTable {
         self.online.write().extend(groups);
     }
 
-    pub(super) fn remove(&self, id: GroupId) -> Option<Arc<GroupStorage>> {
-        self.online.write().remove(&id)
-    }
-
     pub(super) fn remove_all(&self, ids: &BTreeSet<GroupId>) {
         self.online.write().retain(|id, _| !ids.contains(id));
     }

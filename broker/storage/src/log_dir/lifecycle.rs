@@ -145,12 +145,16 @@ impl LogDir {
             (keys::arriving(id), None),
             (keys::deleting(id), Some(Vec::new())),
         ]);
+        // Hold the group's lock from before its rows disappear until it is marked as deleted.
+        // Otherwise a reader would take the missing rows for a lack of aborted transactions.
+        let group = self.groups.get(id).ok();
+        let sealed = group.as_ref().map(|group| group.sealed.lock());
         rows.commit(&changes)?;
-        self.groups.cache_label(id, None);
-        let group = self.groups.remove(id);
-        if let Some(group) = group {
-            group.sealed.lock().deleted = true;
+        if let Some(mut sealed) = sealed {
+            sealed.deleted = true;
         }
+        self.groups.cache_label(id, None);
+        self.groups.remove_all(&BTreeSet::from([id]));
         self.groups.remove_incoming(id);
         self.runs.finish_deletion(id)
     }

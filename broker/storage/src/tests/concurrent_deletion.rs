@@ -7,6 +7,7 @@ use crate::log_dir::LogDir;
 use crate::read::{self, ReadRange};
 use crate::{aborted, export};
 use millrace_common::ids::Offset;
+use std::time::Duration;
 
 /// The threads' order is not controlled, so a single round can miss a bug.
 const ROUNDS: usize = 200;
@@ -41,6 +42,31 @@ fn aborted_transactions_are_not_omitted() {
     assert_complete_until_deleted(|log_dir| {
         Ok(aborted::in_range(log_dir, group(1), Offset(0), END, Vec::new())?.len())
     });
+}
+
+#[test]
+fn aborted_transactions_are_not_omitted_while_a_group_is_discarded() {
+    let (harness, complete) = sealed();
+    let log_dir = harness.log_dir.clone();
+    let storage = log_dir.groups.get(group(1)).expect("the group exists");
+    let (sender, answer) = std::sync::mpsc::channel();
+    // At this flush, the rows are already gone.
+    harness.column_families.before_next_flush(move || {
+        let is_blocked = storage.sealed.is_locked();
+        let reader = std::thread::spawn(move || {
+            let found = aborted::in_range(&log_dir, group(1), Offset(0), END, Vec::new());
+            sender.send(found).expect("the test is waiting");
+        });
+        if !is_blocked {
+            reader.join().expect("read");
+        }
+    });
+    harness.log_dir.discard(group(1)).expect("discard");
+    let answer = answer.recv_timeout(Duration::from_secs(60));
+    match answer.expect("the read finishes") {
+        Ok(found) => assert_eq!(found.len(), complete.len()),
+        Err(error) => assert!(matches!(error, Error::UnknownGroup(_)), "{error}"),
+    }
 }
 
 #[test]

@@ -440,6 +440,15 @@ fn imported_records_are_readable_after_the_snapshot_and_not_reimported() {
 }
 
 #[test]
+fn imported_bytes_count_as_ingested() {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    import::import_run(&harness.log_dir, group(1), import(0, 5), None).expect("import");
+    let (runs, _) = harness.log_dir.groups.sealed_runs(group(1)).expect("runs");
+    assert!(harness.log_dir.stats().column_family_bytes >= runs[0].bytes);
+}
+
+#[test]
 fn imported_records_are_not_sealed_again() {
     let harness = Harness::new();
     harness.create(&[1]);

@@ -98,6 +98,11 @@ impl FakeColumnFamilies {
         self.state.lock().fails_flush = true;
     }
 
+    /// Calls `hook` at the start of the next flush, to observe an operation halfway.
+    pub fn before_next_flush(&self, hook: impl FnOnce() + Send + 'static) {
+        self.state.lock().before_flush = Some(Box::new(hook));
+    }
+
     /// Limits the total size of all column families.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.state.lock().capacity = bytes;
@@ -229,6 +234,10 @@ impl ColumnFamilies for FakeColumnFamilies {
     }
 
     fn flush(&self) -> Result<(), Error> {
+        let hook = self.state.lock().before_flush.take();
+        if let Some(hook) = hook {
+            hook();
+        }
         let mut state = self.begin_mutation(ColumnFamily::Rows)?;
         state.check_capacity(0)?;
         if std::mem::take(&mut state.fails_flush) {
