@@ -85,9 +85,10 @@ fn format_versions(versions: &Versions) -> String {
 }
 
 fn format_range(min: i16, max: i16) -> String {
-    match min == max {
-        true => min.to_string(),
-        false => format!("{min} to {max}"),
+    if min == max {
+        min.to_string()
+    } else {
+        format!("{min} to {max}")
     }
 }
 

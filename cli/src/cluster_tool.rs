@@ -54,9 +54,10 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     match args.command {
         ClusterCommand::ClusterId => {
             let cluster = client.describe_cluster(false).await?;
-            match cluster.cluster_id.is_empty() {
-                false => writeln!(out, "Cluster ID: {}", cluster.cluster_id)?,
-                true => writeln!(out, "The broker did not report a cluster ID.")?,
+            if !cluster.cluster_id.is_empty() {
+                writeln!(out, "Cluster ID: {}", cluster.cluster_id)?
+            } else {
+                writeln!(out, "The broker did not report a cluster ID.")?
             }
             Ok(())
         }

@@ -131,9 +131,10 @@ fn parse(text: &str) -> Result<Vec<TopicPartition>, String> {
         }
         partitions.push(tp);
     }
-    match partitions.is_empty() {
-        true => Err("the election file lists no partitions".to_owned()),
-        false => Ok(partitions),
+    if partitions.is_empty() {
+        Err("the election file lists no partitions".to_owned())
+    } else {
+        Ok(partitions)
     }
 }
 

@@ -96,14 +96,15 @@ fn format_dir(dir: &LogDir, topics: &BTreeSet<&str>) -> String {
             )
         })
         .collect();
-    let error = match dir.error.is_none() {
-        true => Value::Null,
-        false => json!(
+    let error = if dir.error.is_none() {
+        Value::Null
+    } else {
+        json!(
             exception_for_code(dir.error)
                 .rsplit('.')
                 .next()
                 .unwrap_or_default()
-        ),
+        )
     };
     format!(
         "{{\"partitions\":[{}],\"error\":{error},\"logDir\":{}}}",

@@ -51,12 +51,13 @@ impl AdminServer {
 }
 
 async fn readyz(State(admin): State<AdminServer>) -> (StatusCode, &'static str) {
-    match admin.is_ready.load(Ordering::Acquire) {
-        true => (StatusCode::OK, "ready\n"),
-        false => (
+    if admin.is_ready.load(Ordering::Acquire) {
+        (StatusCode::OK, "ready\n")
+    } else {
+        (
             StatusCode::SERVICE_UNAVAILABLE,
             "the API server has not responded yet\n",
-        ),
+        )
     }
 }
 

@@ -68,9 +68,10 @@ impl EventPublisher {
             note.truncate(note.floor_char_boundary(MAX_NOTE_BYTES));
         }
         let event = Event {
-            type_: match info.is_warning {
-                true => EventType::Warning,
-                false => EventType::Normal,
+            type_: if info.is_warning {
+                EventType::Warning
+            } else {
+                EventType::Normal
             },
             reason: info.reason.clone(),
             note: Some(note),

@@ -241,9 +241,10 @@ impl LeaderElector {
                 if status.is_conflict() || status.is_already_exists() =>
             {
                 self.read(requested_at).await?;
-                match self.holder() == Some(&self.candidate.identity) {
-                    true => Ok(ElectionResult::Retry),
-                    false => Ok(ElectionResult::Standby),
+                if self.holder() == Some(&self.candidate.identity) {
+                    Ok(ElectionResult::Retry)
+                } else {
+                    Ok(ElectionResult::Standby)
                 }
             }
             Err(error) => Err(error),
@@ -318,9 +319,10 @@ fn claimed_spec(before: &LeaseSpec, me: &str) -> LeaseSpec {
     LeaseSpec {
         holder_identity: Some(me.to_owned()),
         lease_duration_seconds: i32::try_from(LEASE_DURATION.as_secs()).ok(),
-        acquire_time: match is_mine {
-            true => before.acquire_time.clone(),
-            false => Some(now.clone()),
+        acquire_time: if is_mine {
+            before.acquire_time.clone()
+        } else {
+            Some(now.clone())
         },
         renew_time: Some(now),
         lease_transitions: Some(transitions.saturating_add(i32::from(!is_mine))),

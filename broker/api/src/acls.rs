@@ -19,9 +19,10 @@ pub const ACL_RESPONSE_BYTES: usize = 512;
 impl Broker {
     pub(super) fn check_authorizer_enabled(&self) -> Result<(), ApiError> {
         let reason = "ACLs are disabled on this broker; set authorizer.class.name to enable them.";
-        match self.static_config.has_authorizer() {
-            true => Ok(()),
-            false => Err(ApiError::new(ErrorCode::SecurityDisabled, reason)),
+        if self.static_config.has_authorizer() {
+            Ok(())
+        } else {
+            Err(ApiError::new(ErrorCode::SecurityDisabled, reason))
         }
     }
 }

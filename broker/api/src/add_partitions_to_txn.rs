@@ -103,16 +103,15 @@ async fn add(
             .extend(&topic.partitions);
     }
     let coordinators = &ctx.broker.transactions;
-    let missing = match verify_only {
-        true => {
-            coordinators
-                .request(id, |it, _| it.verify(id, producer, &partitions))
-                .await
-        }
-        false => coordinators
+    let missing = if verify_only {
+        coordinators
+            .request(id, |it, _| it.verify(id, producer, &partitions))
+            .await
+    } else {
+        coordinators
             .add_partitions(id, producer, &partitions)
             .await
-            .map(|_| Partitions::new()),
+            .map(|_| Partitions::new())
     };
     let knows_producer_fenced = ctx.version >= FIRST_VERSION_WITH_PRODUCER_FENCED;
     results(topics, |topic, index| match &missing {

@@ -254,9 +254,10 @@ fn plan_topic(
     let config = ctx.broker.config();
     let topic = image.topic(name);
     let before = topic.map(|topic| topic.configs.clone()).unwrap_or_default();
-    let settings = match alteration.changes.is_replace() {
-        true => TopicSettings::default(),
-        false => TopicSettings::from_stored(pairs(&before)).0,
+    let settings = if alteration.changes.is_replace() {
+        TopicSettings::default()
+    } else {
+        TopicSettings::from_stored(pairs(&before)).0
     };
     let altered = settings
         .alter(alteration.changes.list(), &config)
@@ -294,9 +295,10 @@ fn plan_broker(
     };
     let image = ctx.broker.metadata.image();
     let before = image.configs(&resource).cloned().unwrap_or_default();
-    let settings = match alteration.changes.is_replace() {
-        true => DynamicSettings::default(),
-        false => DynamicSettings::from_stored(pairs(&before), level).0,
+    let settings = if alteration.changes.is_replace() {
+        DynamicSettings::default()
+    } else {
+        DynamicSettings::from_stored(pairs(&before), level).0
     };
     let altered = settings
         .alter(alteration.changes.list(), level)
@@ -337,9 +339,10 @@ fn plan_group(
     let resource = ConfigResource::Group(name.to_owned());
     let image = ctx.broker.metadata.image();
     let before = image.configs(&resource).cloned().unwrap_or_default();
-    let settings = match alteration.changes.is_replace() {
-        true => GroupSettings::default(),
-        false => GroupSettings::from_stored(pairs(&before)).0,
+    let settings = if alteration.changes.is_replace() {
+        GroupSettings::default()
+    } else {
+        GroupSettings::from_stored(pairs(&before)).0
     };
     let altered = settings
         .alter(alteration.changes.list(), &ctx.broker.config())
@@ -361,9 +364,10 @@ fn plan_client_metrics(
     let resource = ConfigResource::ClientMetrics(name.to_owned());
     let image = ctx.broker.metadata.image();
     let before = image.configs(&resource).cloned().unwrap_or_default();
-    let settings = match alteration.changes.is_replace() {
-        true => ClientMetricsSettings::default(),
-        false => ClientMetricsSettings::from_stored(pairs(&before)),
+    let settings = if alteration.changes.is_replace() {
+        ClientMetricsSettings::default()
+    } else {
+        ClientMetricsSettings::from_stored(pairs(&before))
     };
     let altered = settings
         .alter(alteration.changes.list())

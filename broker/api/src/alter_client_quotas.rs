@@ -22,9 +22,10 @@ pub async fn handle(
     if !alterations.is_empty() {
         let change = MetadataCommand::ChangeQuotas(alterations);
         let broker = &ctx.broker;
-        let changed = match request.validate_only {
-            true => broker.preview_metadata(&broker.metadata.image(), change),
-            false => ctx.change_metadata(change, ctx.deadline(0)).await,
+        let changed = if request.validate_only {
+            broker.preview_metadata(&broker.metadata.image(), change)
+        } else {
+            ctx.change_metadata(change, ctx.deadline(0)).await
         };
         match changed {
             // Apply the new quotas now instead of waiting for the metadata watcher.

@@ -23,12 +23,12 @@ pub async fn handle(
     request: AlterUserScramCredentialsRequest,
 ) -> Reply<AlterUserScramCredentialsResponse> {
     let (changed, validated) = validate(&request, &ctx.broker.metadata.image().scram);
-    let applied = match changed.upserted.is_empty() && changed.deleted.is_empty() {
-        true => Ok(()),
-        false => ctx
-            .change_metadata(MetadataCommand::ChangeScram(changed), ctx.deadline(0))
+    let applied = if changed.upserted.is_empty() && changed.deleted.is_empty() {
+        Ok(())
+    } else {
+        ctx.change_metadata(MetadataCommand::ChangeScram(changed), ctx.deadline(0))
             .await
-            .map(drop),
+            .map(drop)
     };
     let results = validated.into_iter().map(|(user, validated)| {
         let result = AlterUserScramCredentialsResult::default().with_user(text(user));
@@ -77,9 +77,10 @@ fn validate<'a>(
 }
 
 fn add(changes: &mut ScramChanged, record: ScramRecord, is_deletion: bool) -> Result<(), ApiError> {
-    let (list, other) = match is_deletion {
-        true => (&mut changes.deleted, &changes.upserted),
-        false => (&mut changes.upserted, &changes.deleted),
+    let (list, other) = if is_deletion {
+        (&mut changes.deleted, &changes.upserted)
+    } else {
+        (&mut changes.upserted, &changes.deleted)
     };
     if !other.is_empty()
         || list

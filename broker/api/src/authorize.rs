@@ -33,9 +33,10 @@ impl RequestContext {
         kind: ResourceType,
         name: &str,
     ) -> Result<(), ErrorCode> {
-        match self.may(operation, kind, name) {
-            true => Ok(()),
-            false => Err(self.deny(operation, kind, name)),
+        if self.may(operation, kind, name) {
+            Ok(())
+        } else {
+            Err(self.deny(operation, kind, name))
         }
     }
 
@@ -75,9 +76,10 @@ impl RequestContext {
 
     /// Authorizes the creation of a topic, by a right on the cluster or on the topic.
     pub(super) fn authorize_creation(&self, topic: &str) -> Result<(), ErrorCode> {
-        match self.may_on_cluster(Operation::Create) {
-            true => Ok(()),
-            false => self.authorize(Operation::Create, ResourceType::Topic, topic),
+        if self.may_on_cluster(Operation::Create) {
+            Ok(())
+        } else {
+            self.authorize(Operation::Create, ResourceType::Topic, topic)
         }
     }
 
@@ -101,9 +103,10 @@ impl RequestContext {
 
     /// Like [`RequestContext::operations`]. Without Describe, no operation is reported.
     pub(super) fn cluster_operations(&self) -> i32 {
-        match self.may_on_cluster(Operation::Describe) {
-            true => self.operations(ResourceType::Cluster, CLUSTER_NAME),
-            false => 0,
+        if self.may_on_cluster(Operation::Describe) {
+            self.operations(ResourceType::Cluster, CLUSTER_NAME)
+        } else {
+            0
         }
     }
 

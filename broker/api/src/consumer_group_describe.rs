@@ -116,9 +116,10 @@ fn member(described: DescribedConsumer, catalog: &TopicCatalog, version: i16) ->
     member.assignment = assignment(&described.assignment, catalog);
     member.target_assignment = assignment(&described.target, catalog);
     if version >= FIRST_VERSION_WITH_MEMBER_TYPE {
-        member.member_type = match described.is_classic {
-            true => MEMBER_TYPE_CLASSIC,
-            false => MEMBER_TYPE_CONSUMER,
+        member.member_type = if described.is_classic {
+            MEMBER_TYPE_CLASSIC
+        } else {
+            MEMBER_TYPE_CONSUMER
         };
     }
     member

@@ -19,12 +19,12 @@ pub async fn handle(ctx: &RequestContext, request: CreateAclsRequest) -> Reply<C
         Ok(())
     };
     let validated: Vec<Result<(), ApiError>> = request.creations.iter().map(validate).collect();
-    let created = match acls.is_empty() {
-        true => Ok(()),
-        false => ctx
-            .change_metadata(MetadataCommand::CreateAcls(acls), ctx.deadline(0))
+    let created = if acls.is_empty() {
+        Ok(())
+    } else {
+        ctx.change_metadata(MetadataCommand::CreateAcls(acls), ctx.deadline(0))
             .await
-            .map(drop),
+            .map(drop)
     };
     let results = validated
         .into_iter()

@@ -122,9 +122,10 @@ async fn add(
             FIRST_STRICT_QUOTA_VERSION,
         )?;
     }
-    match validate_only {
-        true => ctx.broker.preview_metadata(image, command).map(drop),
-        false => ctx.change_metadata(command, deadline).await.map(drop),
+    if validate_only {
+        ctx.broker.preview_metadata(image, command).map(drop)
+    } else {
+        ctx.change_metadata(command, deadline).await.map(drop)
     }
 }
 

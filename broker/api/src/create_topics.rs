@@ -135,9 +135,10 @@ async fn create(
         ctx.broker.preview_metadata(image, command.clone())?;
         ctx.charge_mutations(partitions, FIRST_STRICT_QUOTA_VERSION)?;
     }
-    let output = match validate_only {
-        true => ctx.broker.preview_metadata(image, command)?,
-        false => ctx.change_metadata(command, deadline).await?,
+    let output = if validate_only {
+        ctx.broker.preview_metadata(image, command)?
+    } else {
+        ctx.change_metadata(command, deadline).await?
     };
     match output {
         MetadataOutput::Topic(topic) => {

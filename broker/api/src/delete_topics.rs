@@ -32,9 +32,10 @@ pub async fn handle(
     }));
     let mut response = DeleteTopicsResponse::default();
     if !ctx.broker.config().delete_topic_enable {
-        let error = match ctx.version >= FIRST_VERSION_WITH_DISABLED_ERROR {
-            true => ErrorCode::TopicDeletionDisabled,
-            false => ErrorCode::InvalidRequest,
+        let error = if ctx.version >= FIRST_VERSION_WITH_DISABLED_ERROR {
+            ErrorCode::TopicDeletionDisabled
+        } else {
+            ErrorCode::InvalidRequest
         };
         let reject = |topic| result(topic, Err(ApiError::new(error, ""))).with_error_message(None);
         response.responses = requested.into_iter().map(reject).collect();

@@ -32,14 +32,15 @@ pub async fn handle(
     };
     let is_all = request.topics.is_empty();
     let is_visible = |name: &&str| ctx.may(Operation::Describe, ResourceType::Topic, name);
-    let mut named: BTreeSet<&str> = match is_all {
-        true => image
+    let mut named: BTreeSet<&str> = if is_all {
+        image
             .topics
             .keys()
             .map(String::as_str)
             .filter(is_visible)
-            .collect(),
-        false => request.topics.iter().map(|topic| &**topic.name).collect(),
+            .collect()
+    } else {
+        request.topics.iter().map(|topic| &**topic.name).collect()
     };
     let (first, first_partition) = match &request.cursor {
         Some(cursor) => (&**cursor.topic_name, cursor.partition_index),

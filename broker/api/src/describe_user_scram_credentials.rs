@@ -26,12 +26,13 @@ pub async fn handle(
         .map(|user| user.name.as_str())
         .collect();
     let duplicated = duplicates(requested.iter().copied());
-    let users: BTreeSet<&str> = match requested.is_empty() {
-        true => credentials
+    let users: BTreeSet<&str> = if requested.is_empty() {
+        credentials
             .iter()
             .map(|record| record.user.as_str())
-            .collect(),
-        false => requested.into_iter().collect(),
+            .collect()
+    } else {
+        requested.into_iter().collect()
     };
     let mut response = DescribeUserScramCredentialsResponse::default();
     for user in users {

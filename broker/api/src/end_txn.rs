@@ -12,9 +12,10 @@ const FIRST_V2_VERSION: i16 = 5;
 pub async fn handle(ctx: &RequestContext, request: EndTxnRequest) -> Reply<EndTxnResponse> {
     let id = request.transactional_id.as_str();
     let producer = transactions::producer(request.producer_id, request.producer_epoch);
-    let protocol = match injected::is_active(InjectedBug::SkipEpochBump) {
-        true => Protocol::V1,
-        false => Protocol::of(ctx.version, FIRST_V2_VERSION),
+    let protocol = if injected::is_active(InjectedBug::SkipEpochBump) {
+        Protocol::V1
+    } else {
+        Protocol::of(ctx.version, FIRST_V2_VERSION)
     };
     let ended = ctx.broker.transaction_step(id, |transactions, step| {
         transactions.end(step, id, producer, request.committed, protocol)

@@ -122,13 +122,14 @@ fn authorize(ctx: &RequestContext, request: &InitProducerIdRequest) -> Result<()
     }
     // The right to write to some topic is enough for an idempotent producer (KIP-679).
     let acls = ctx.broker.metadata.acls();
-    match ctx
+    if ctx
         .caller
         .access
         .allows_any(&acls, Operation::Write, ResourceType::Topic)
     {
-        true => Ok(()),
-        false => ctx.authorize_cluster(Operation::IdempotentWrite),
+        Ok(())
+    } else {
+        ctx.authorize_cluster(Operation::IdempotentWrite)
     }
 }
 

@@ -329,10 +329,10 @@ fn encode<M: messages::traits::Encodable>(
         let parts = framing.into_iter().map(FramePart::Ready).zip(records);
         parts.flat_map(<[FramePart; 2]>::from).collect()
     };
-    let frame = match lengths.is_empty() {
-        true => encode_response(api, version, correlation_id, response).map(ResponseFrame::from),
-        false => encode_response_framing(api, version, correlation_id, response, &lengths)
-            .map(interleave),
+    let frame = if lengths.is_empty() {
+        encode_response(api, version, correlation_id, response).map(ResponseFrame::from)
+    } else {
+        encode_response_framing(api, version, correlation_id, response, &lengths).map(interleave)
     };
     frame.map_err(|error| {
         // A broker bug: the handler built a response that this version cannot represent.

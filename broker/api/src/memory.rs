@@ -252,14 +252,15 @@ impl RequestContext {
         };
         // Doubling keeps the number of waits small for a response that grows entry by entry.
         let wanted = (before + bytes).max(2 * before);
-        let _waiting = match pools.responses.is_available(wanted) {
-            true => None,
-            false => Some(
+        let _waiting = if pools.responses.is_available(wanted) {
+            None
+        } else {
+            Some(
                 pools
                     .waiting_responses
                     .try_add(before + allocated_bytes)
                     .ok_or(MemoryError::Overloaded)?,
-            ),
+            )
         };
         let reservation = pools.responses.reserve(wanted).await;
         self.memory.lock().response = SizedReservation::new(reservation, wanted);

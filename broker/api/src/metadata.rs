@@ -191,9 +191,12 @@ fn invalid_request_response(topics: &[MetadataRequestTopic]) -> MetadataResponse
 fn deduplicate(topics: &[MetadataRequestTopic]) -> Vec<&MetadataRequestTopic> {
     let by_id = topics.iter().any(|topic| !topic.topic_id.is_nil());
     let mut seen = HashSet::new();
-    let unique = topics.iter().filter(|topic| match by_id {
-        true => !topic.topic_id.is_nil() && seen.insert((Some(topic.topic_id), None)),
-        false => seen.insert((None, topic.name.as_deref())),
+    let unique = topics.iter().filter(|topic| {
+        if by_id {
+            !topic.topic_id.is_nil() && seen.insert((Some(topic.topic_id), None))
+        } else {
+            seen.insert((None, topic.name.as_deref()))
+        }
     });
     unique.collect()
 }
@@ -388,9 +391,12 @@ impl TopicMetadataBuilder<'_> {
             .get(topic.partitions[index as usize].group);
         let announced = announced.filter(|lead| self.cluster.may_be_up(lead.broker));
         let local_is_offline = hosted.is_some() && healthy.is_none();
-        let is_offline = |id: &i32| match *id == me {
-            true => local_is_offline,
-            false => !self.cluster.is_up(*id),
+        let is_offline = |id: &i32| {
+            if *id == me {
+                local_is_offline
+            } else {
+                !self.cluster.is_up(*id)
+            }
         };
         let offline: Vec<i32> = replicas.iter().copied().filter(is_offline).collect();
         response.offline_replicas = ids(&offline);

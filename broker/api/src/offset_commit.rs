@@ -79,9 +79,10 @@ pub async fn handle(
         }
         response.topics.push(topic_response);
     }
-    let results = match positions.is_empty() {
-        true => Ok(Vec::new()),
-        false => commit(ctx, &request, partitions).await,
+    let results = if positions.is_empty() {
+        Ok(Vec::new())
+    } else {
+        commit(ctx, &request, partitions).await
     };
     for (topic, partition, index) in positions {
         let error = match &results {

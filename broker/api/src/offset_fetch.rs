@@ -177,9 +177,10 @@ async fn fetch(
             .filter_map(|(name, partitions)| {
                 let mut result = OffsetFetchResponseTopics::default();
                 let current_id = current_topic_id(&hosting, name);
-                match by_id {
-                    true => result.topic_id = current_id?,
-                    false => result.name = TopicName(StrBytes::from_string(name.to_string())),
+                if by_id {
+                    result.topic_id = current_id?
+                } else {
+                    result.name = TopicName(StrBytes::from_string(name.to_string()))
                 }
                 let current = partitions
                     .iter()
@@ -233,13 +234,16 @@ async fn committed(
     let hosting = ctx.broker.replicas.hosted();
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let requested: Option<HashSet<Name>> = request.topics.as_ref().map(|topics| {
-        let found = topics.iter().filter_map(|topic| match by_id {
-            true => Some(
-                resolve_topic(&hosting, &topic.name, &topic.topic_id, true)
-                    .ok()?
-                    .0,
-            ),
-            false => Some(Name::from(topic.name.as_str())),
+        let found = topics.iter().filter_map(|topic| {
+            if by_id {
+                Some(
+                    resolve_topic(&hosting, &topic.name, &topic.topic_id, true)
+                        .ok()?
+                        .0,
+                )
+            } else {
+                Some(Name::from(topic.name.as_str()))
+            }
         });
         found.collect()
     });
@@ -253,9 +257,10 @@ async fn committed(
     let fetched = coordinator.read(|state_machine| {
         let fetched =
             state_machine.fetch(group, request.member_id.as_deref(), request.member_epoch);
-        let pending = match require_stable {
-            true => state_machine.pending().partitions(group),
-            false => BTreeSet::new(),
+        let pending = if require_stable {
+            state_machine.pending().partitions(group)
+        } else {
+            BTreeSet::new()
         };
         fetched.map(|topics| (topics.map(copy).unwrap_or_default(), pending))
     });
@@ -273,15 +278,12 @@ fn fetch_topic<'a>(
     seen: &mut HashSet<(&'a str, Uuid, i32)>,
 ) -> OffsetFetchResponseTopics {
     let mut result = OffsetFetchResponseTopics::default();
-    let found: Result<Name, ErrorCode> = match by_id {
-        true => {
-            result.topic_id = topic.topic_id;
-            resolve_topic(hosting, &topic.name, &topic.topic_id, true).map(|(name, _)| name)
-        }
-        false => {
-            result.name = topic.name.clone();
-            Ok(Name::from(topic.name.as_str()))
-        }
+    let found: Result<Name, ErrorCode> = if by_id {
+        result.topic_id = topic.topic_id;
+        resolve_topic(hosting, &topic.name, &topic.topic_id, true).map(|(name, _)| name)
+    } else {
+        result.name = topic.name.clone();
+        Ok(Name::from(topic.name.as_str()))
     };
     let found = access.and(found);
     let current_id = found

@@ -23,9 +23,10 @@ pub async fn handle(
     let hosting = ctx.broker.replicas.hosted();
     let mut response = OffsetForLeaderEpochResponse::default();
     for topic in request.topics {
-        let found = match ctx.may_on_cluster(Operation::ClusterAction) {
-            true => topics::find(&hosting, &topic.topic, &Default::default(), false),
-            false => ctx.find_topic(Operation::Describe, &hosting, &topic.topic),
+        let found = if ctx.may_on_cluster(Operation::ClusterAction) {
+            topics::find(&hosting, &topic.topic, &Default::default(), false)
+        } else {
+            ctx.find_topic(Operation::Describe, &hosting, &topic.topic)
         };
         let ends = topic
             .partitions

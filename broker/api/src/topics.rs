@@ -53,11 +53,12 @@ pub fn find<'a>(
     id: &Uuid,
     by_id: bool,
 ) -> Result<&'a Arc<HostedTopic>, ErrorCode> {
-    match by_id {
-        true => hosting.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId),
-        false => hosting
+    if by_id {
+        hosting.topic_by_id(id).ok_or(ErrorCode::UnknownTopicId)
+    } else {
+        hosting
             .topic(name)
-            .ok_or(ErrorCode::UnknownTopicOrPartition),
+            .ok_or(ErrorCode::UnknownTopicOrPartition)
     }
 }
 
@@ -69,9 +70,10 @@ pub fn leader_replica(
     client_epoch: i32,
 ) -> Result<LocalReplica, ErrorCode> {
     let replica = local_replica(topic, partition, client_epoch)?;
-    match replica.positions.is_serving_leader() {
-        true => Ok(replica),
-        false => Err(ErrorCode::NotLeaderOrFollower),
+    if replica.positions.is_serving_leader() {
+        Ok(replica)
+    } else {
+        Err(ErrorCode::NotLeaderOrFollower)
     }
 }
 
@@ -92,9 +94,10 @@ pub fn readable_replica(
         }
         Role::Leaderless => false,
     };
-    match is_readable {
-        true => Ok(replica),
-        false => Err(ErrorCode::NotLeaderOrFollower),
+    if is_readable {
+        Ok(replica)
+    } else {
+        Err(ErrorCode::NotLeaderOrFollower)
     }
 }
 

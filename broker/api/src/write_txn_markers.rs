@@ -16,9 +16,10 @@ pub async fn handle(
 ) -> Reply<WriteTxnMarkersResponse> {
     let (broker, deadline) = (&ctx.broker, ctx.deadline(0));
     let mut response = WriteTxnMarkersResponse::default();
-    let access = match ctx.may_on_cluster(Operation::Alter) {
-        true => Ok(()),
-        false => ctx.authorize_cluster(Operation::ClusterAction),
+    let access = if ctx.may_on_cluster(Operation::Alter) {
+        Ok(())
+    } else {
+        ctx.authorize_cluster(Operation::ClusterAction)
     };
     for requested in request.markers {
         let marker = Marker {

@@ -88,15 +88,16 @@ impl EntryHeader {
         } else {
             Some(varint::get(&mut rest).ok_or(malformed)?)
         };
-        match rest.is_empty() {
-            true => Ok(Some(EntryHeader {
+        if rest.is_empty() {
+            Ok(Some(EntryHeader {
                 kind,
                 base_offset: Offset(varint::unzigzag(base)),
                 offset_count: offsets,
                 max_timestamp_ms: varint::unzigzag(timestamp),
                 append_time_ms: append_time.map(varint::unzigzag),
-            })),
-            false => Err(malformed),
+            }))
+        } else {
+            Err(malformed)
         }
     }
 }

@@ -182,9 +182,10 @@ impl<'a> SettingsReader<'a> {
     pub fn report_invalid(&mut self, name: &str, message: String) {
         let given = self.static_value(name);
         let is_sensitive = table::broker_setting(name).is_some_and(|row| row.is_sensitive());
-        let shown = match is_sensitive {
-            true => "[hidden]".to_owned(),
-            false => self.text(name),
+        let shown = if is_sensitive {
+            "[hidden]".to_owned()
+        } else {
+            self.text(name)
         };
         self.report(ConfigProblem {
             origin: given.map(|given| given.origin.clone()),

@@ -166,9 +166,10 @@ impl DynamicSettings {
             let suggestions = similar_names(name, table::broker_settings().map(|row| row.name));
             return Err(DynamicConfigError::Unknown {
                 name: name.to_owned(),
-                suggestion: match suggestions.is_empty() {
-                    true => String::new(),
-                    false => format!("; did you mean {}?", suggestions.join(" or ")),
+                suggestion: if suggestions.is_empty() {
+                    String::new()
+                } else {
+                    format!("; did you mean {}?", suggestions.join(" or "))
                 },
             });
         };

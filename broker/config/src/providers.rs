@@ -41,15 +41,16 @@ impl ProviderKind {
 /// Checks a setting whose name starts with [`PREFIX`]. Parameters only restrict what a provider may
 /// read for others, so they have no effect on the broker's own file.
 pub(super) fn check_definition(name: &str, value: &str) -> Result<(), String> {
-    match name.contains(".param.")
+    if name.contains(".param.")
         || (name.ends_with(".class") && ProviderKind::from_class(value).is_some())
     {
-        true => Ok(()),
-        false => Err(format!(
+        Ok(())
+    } else {
+        Err(format!(
             "only the classes EnvVarConfigProvider, FileConfigProvider and DirectoryConfigProvider \
-             of {} are supported",
+         of {} are supported",
             PACKAGE.trim_end_matches('.')
-        )),
+        ))
     }
 }
 

@@ -228,9 +228,10 @@ pub(super) fn peer_address(peers: &[Listener], advertised: &[Listener]) -> Optio
     let listener = advertised.iter().find(|other| other.name == first.name);
     let listener = listener.unwrap_or(first);
     Some(HostPort {
-        host: match is_wildcard(&listener.host) {
-            true => String::new(),
-            false => listener.host.clone(),
+        host: if is_wildcard(&listener.host) {
+            String::new()
+        } else {
+            listener.host.clone()
         },
         port: listener.port,
     })

@@ -95,9 +95,10 @@ impl ParsedSources {
                     path: file.path.clone(),
                     line: entry.line,
                 };
-                let value = match entry.name.starts_with(providers::PREFIX) {
-                    true => providers::check_definition(&entry.name, &entry.value).map(|()| None),
-                    false => providers.resolve(&entry.value).map(Some),
+                let value = if entry.name.starts_with(providers::PREFIX) {
+                    providers::check_definition(&entry.name, &entry.value).map(|()| None)
+                } else {
+                    providers.resolve(&entry.value).map(Some)
                 };
                 match value {
                     Ok(Some(value)) => parsed.add_by_name(&entry.name, &value, origin),

@@ -44,9 +44,10 @@ pub(super) fn for_peers(
 ) -> Option<TlsSettings> {
     let is_required = reader.text(CLIENT_AUTH).as_deref() == Some("required");
     let has_secret = !reader.reader.items(quorum::SECRETS).is_empty();
-    let is_mutual = match protocol.uses_sasl() {
-        true => is_required && reader.own(CLIENT_AUTH).is_some(),
-        false => is_required || !has_secret,
+    let is_mutual = if protocol.uses_sasl() {
+        is_required && reader.own(CLIENT_AUTH).is_some()
+    } else {
+        is_required || !has_secret
     };
     let client_auth = if is_mutual {
         ClientAuth::Required

@@ -315,20 +315,20 @@ impl<M: CoordinatorMachine> Coordinator<M> {
             }
         }
         // An earlier append may have failed even though the last one succeeded.
-        match self.has_failed() {
-            true => Err(ErrorCode::NotCoordinator),
-            false => Ok(()),
+        if self.has_failed() {
+            Err(ErrorCode::NotCoordinator)
+        } else {
+            Ok(())
         }
     }
 }
 
 /// Logs a failed append. A leader change is routine, since clients rediscover their coordinator.
 fn log_append_error(error: &AppendError) {
-    match is_leader_change(error) {
-        true => {
-            tracing::info!(%error, "records not appended because the coordinator is moving")
-        }
-        false => tracing::warn!(%error, "failed to append coordinator records"),
+    if is_leader_change(error) {
+        tracing::info!(%error, "records not appended because the coordinator is moving")
+    } else {
+        tracing::warn!(%error, "failed to append coordinator records")
     }
 }
 

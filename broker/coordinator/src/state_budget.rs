@@ -50,9 +50,10 @@ impl StateBudget {
         }
         let mut estimate = self.estimate.lock();
         let fits = |estimate: &Estimate| estimate.bytes + growth_bytes <= self.limit_bytes;
-        let max_age = match fits(&estimate) {
-            true => MAX_MEASUREMENT_AGE,
-            false => MIN_MEASUREMENT_AGE,
+        let max_age = if fits(&estimate) {
+            MAX_MEASUREMENT_AGE
+        } else {
+            MIN_MEASUREMENT_AGE
         };
         if estimate.measured_at.is_none_or(|at| now >= at + max_age) {
             *estimate = Estimate {

@@ -58,9 +58,10 @@ pub(crate) fn assignment_bytes(assignment: &[u8]) -> usize {
 impl JoinParams {
     /// Returns the cost of the member that this request describes.
     pub fn member_bytes(&self, group: &str) -> usize {
-        let id = match self.member_id.is_empty() {
-            true => &self.new_member_id,
-            false => &self.member_id,
+        let id = if self.member_id.is_empty() {
+            &self.new_member_id
+        } else {
+            &self.member_id
         };
         member_bytes(group, id, &self.instance_id, &self.client) + protocols_bytes(&self.protocols)
     }

@@ -196,9 +196,10 @@ impl MetadataHandle {
         let mut images = self.image.clone();
         let is_done = images.wait_for(|image| is_applied(image, command));
         let is_done = async { tokio::time::timeout(IMAGE_LAG_TIMEOUT, is_done).await };
-        match maybe_applied && matches!(is_done.await, Ok(Ok(_))) {
-            true => Ok(MetadataOutput::Done),
-            false => Err(error),
+        if maybe_applied && matches!(is_done.await, Ok(Ok(_))) {
+            Ok(MetadataOutput::Done)
+        } else {
+            Err(error)
         }
     }
 

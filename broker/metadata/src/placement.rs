@@ -45,17 +45,19 @@ pub fn place(
             .values()
             .filter(|it| !it.is_dedicated_controller);
         let (wanted, brokers) = (replicas, all.len());
-        return Err(match registered.count() == brokers {
-            true => PlacementRejection::TooFewBrokers { wanted, brokers },
-            false => PlacementRejection::TooFewUncordoned { wanted, brokers },
+        return Err(if registered.count() == brokers {
+            PlacementRejection::TooFewBrokers { wanted, brokers }
+        } else {
+            PlacementRejection::TooFewUncordoned { wanted, brokers }
         });
     }
     let is_down = |(id, _): &(BrokerId, _)| down.contains(id);
     let (spare, order): (Vec<_>, Vec<_>) = all.into_iter().partition(is_down);
     // The requesting broker is alive, so all brokers can only be down if it has been unregistered.
-    let (spare, order) = match order.is_empty() {
-        true => (order, spare),
-        false => (spare, order),
+    let (spare, order) = if order.is_empty() {
+        (order, spare)
+    } else {
+        (spare, order)
     };
     let brokers = order.len();
     let rack_count = BTreeSet::from_iter(order.iter().map(|(_, rack)| rack)).len();

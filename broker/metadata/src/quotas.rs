@@ -103,12 +103,13 @@ impl QuotaEntity {
             client_id: record.client_id.as_ref().map(QuotaName::from_record),
             ip: record.ip.as_ref().map(QuotaName::from_record),
         };
-        match entity == QuotaEntity::default() {
-            true => Err(MetadataFault(
+        if entity == QuotaEntity::default() {
+            Err(MetadataFault(
                 "the metadata has quotas for an entity type that this release does not support"
                     .to_owned(),
-            )),
-            false => Ok(entity),
+            ))
+        } else {
+            Ok(entity)
         }
     }
 

@@ -60,16 +60,14 @@ pub(super) fn decide(
         return Err(MetadataRejection::PartitionChanged);
     }
     let mut last_peer = election.peer;
-    let peers = current
-        .replicas
-        .iter()
-        .map(|broker| match *broker == survivor {
-            true => election.peer,
-            false => {
-                last_peer += 1;
-                last_peer
-            }
-        });
+    let peers = current.replicas.iter().map(|broker| {
+        if *broker == survivor {
+            election.peer
+        } else {
+            last_peer += 1;
+            last_peer
+        }
+    });
     let peers = peers.collect();
     Ok(Some(Partition {
         peers,

@@ -98,9 +98,10 @@ impl Rate {
     /// the limit. As in Kafka, the rate is assumed to fall as if the measured period grew.
     pub fn excess_ms(&mut self, windows: QuotaWindows, limit: f64, now_ms: u64) -> u64 {
         let (rate, period_ms) = self.measure(windows, now_ms);
-        match rate > limit {
-            true => ((rate - limit) / limit * period_ms as f64).round() as u64,
-            false => 0,
+        if rate > limit {
+            ((rate - limit) / limit * period_ms as f64).round() as u64
+        } else {
+            0
         }
     }
 

@@ -162,9 +162,10 @@ impl QuotaTable {
     }
 
     pub fn has(&self, kind: QuotaKind) -> bool {
-        match kind.is_per_ip() {
-            true => self.default_address.is_some() || !self.addresses.is_empty(),
-            false => self.kinds.contains_key(&kind),
+        if kind.is_per_ip() {
+            self.default_address.is_some() || !self.addresses.is_empty()
+        } else {
+            self.kinds.contains_key(&kind)
         }
     }
 

@@ -41,9 +41,10 @@ impl TokenBucket {
     /// Returns the time until the debt is repaid, or 0 if there is none.
     pub fn debt_ms(&mut self, windows: QuotaWindows, limit: f64, now_ms: u64) -> u64 {
         self.refill(windows, limit, now_ms);
-        match self.balance < 0.0 {
-            true => (-self.balance / limit * 1_000.0).round() as u64,
-            false => 0,
+        if self.balance < 0.0 {
+            (-self.balance / limit * 1_000.0).round() as u64
+        } else {
+            0
         }
     }
 

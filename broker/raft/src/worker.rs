@@ -417,9 +417,10 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             let is_worker_busy = dirty.len() >= BUSY_GROUPS_THRESHOLD;
             for group in dirty {
                 self.advance(group, is_worker_busy);
-                let should_submit = match self.in_flight.is_empty() {
-                    true => self.open_batch.bytes >= IDLE_SUBMIT_BYTES,
-                    false => self.open_batch.bytes >= BUSY_SUBMIT_BYTES,
+                let should_submit = if self.in_flight.is_empty() {
+                    self.open_batch.bytes >= IDLE_SUBMIT_BYTES
+                } else {
+                    self.open_batch.bytes >= BUSY_SUBMIT_BYTES
                 };
                 if should_submit {
                     self.submit();

@@ -53,9 +53,10 @@ impl DeferredRead {
         }
         // Later batches must not take the place of removed ones, because the response lists only
         // the aborted transactions of the planned range.
-        match remaining == 0 && from == self.end_offset() {
-            true => Ok(parts),
-            false => Err(DeferredReadError::Changed(self.planned.position())),
+        if remaining == 0 && from == self.end_offset() {
+            Ok(parts)
+        } else {
+            Err(DeferredReadError::Changed(self.planned.position()))
         }
     }
 }

@@ -90,9 +90,10 @@ impl Engine {
     /// Reports whether a snapshot reached `peer`. The report is never dropped, because raft sends
     /// that peer nothing else until it arrives.
     pub fn snapshot_sent(&self, group: GroupId, peer: PeerId, delivered: bool) {
-        let status = match delivered {
-            true => SnapshotStatus::Finish,
-            false => SnapshotStatus::Failure,
+        let status = if delivered {
+            SnapshotStatus::Finish
+        } else {
+            SnapshotStatus::Failure
         };
         if group == metadata::GROUP {
             if let Some((_, host)) = self.metadata_host() {

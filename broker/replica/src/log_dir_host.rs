@@ -208,16 +208,17 @@ impl LogDirHost {
                 handle.persisted(0, Err(error));
             }
         });
-        let metadata = match options.metadata_directory.as_deref() == Some(path) {
-            true => Some(MetadataHost::open(
+        let metadata = if options.metadata_directory.as_deref() == Some(path) {
+            Some(MetadataHost::open(
                 &name,
                 &log_dir,
                 &log_thread,
                 options,
                 others_are_empty,
                 failure,
-            )?),
-            false => None,
+            )?)
+        } else {
+            None
         };
         let max_entry_bytes = log_dir
             .log
@@ -368,16 +369,15 @@ impl LogDirHost {
             .groups
             .start_state(group)
             .map_err(|error| self.storage_error(error))?;
-        let machine = match start.state_machine.is_empty() {
-            true => Partition::new(config, self.max_entry_bytes),
-            false => {
-                Partition::from_snapshot_row(config, self.max_entry_bytes, &start.state_machine)
-                    .map_err(|error| {
-                        let reason = error.to_string();
-                        self.corrupt.insert(group, &reason);
-                        Error::Group { group, reason }
-                    })?
-            }
+        let machine = if start.state_machine.is_empty() {
+            Partition::new(config, self.max_entry_bytes)
+        } else {
+            Partition::from_snapshot_row(config, self.max_entry_bytes, &start.state_machine)
+                .map_err(|error| {
+                    let reason = error.to_string();
+                    self.corrupt.insert(group, &reason);
+                    Error::Group { group, reason }
+                })?
         };
         Ok((machine, start.applied, start.log))
     }

@@ -60,9 +60,10 @@ impl MetadataHost {
                  another broker has the metadata, and otherwise `millrace metadata restore`",
             ));
         }
-        let machine = match is_new {
-            true => MetadataStateMachine::new(),
-            false => read_machine(path, log_dir)?,
+        let machine = if is_new {
+            MetadataStateMachine::new()
+        } else {
+            read_machine(path, log_dir)?
         };
         let machine = machine.with_limits(options.metadata_limits);
         let image = machine.watch();
@@ -224,10 +225,11 @@ fn read_machine(path: &str, log_dir: &LogDir) -> Result<MetadataStateMachine, Er
         .groups
         .start_state(GROUP)
         .map_err(|error| storage_error(path, error))?;
-    match start.state_machine.is_empty() {
-        true => Ok(MetadataStateMachine::new()),
-        false => MetadataStateMachine::from_snapshot_row(&start.state_machine)
-            .map_err(|fault| group_error(&fault.to_string())),
+    if start.state_machine.is_empty() {
+        Ok(MetadataStateMachine::new())
+    } else {
+        MetadataStateMachine::from_snapshot_row(&start.state_machine)
+            .map_err(|fault| group_error(&fault.to_string()))
     }
 }
 

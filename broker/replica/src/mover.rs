@@ -279,12 +279,11 @@ impl MoverState {
                 .tail_bytes(group)
                 .map_err(move_error)?;
             if tail_bytes <= MAX_SWITCHOVER_BYTES {
-                match switch(source, target, shared)? {
-                    true => {
-                        self.moved_bytes.fetch_add(tail_bytes, Ordering::Relaxed);
-                        return Ok(());
-                    }
-                    false => std::thread::sleep(RETRY_INTERVAL),
+                if switch(source, target, shared)? {
+                    self.moved_bytes.fetch_add(tail_bytes, Ordering::Relaxed);
+                    return Ok(());
+                } else {
+                    std::thread::sleep(RETRY_INTERVAL)
                 }
             } else {
                 self.seal(endpoint, group)?;
@@ -384,12 +383,13 @@ fn log_failure(failure: &MoveError) {
 fn check_free_space(target: &storage::log_dir::LogDir, bytes: u64) -> Result<(), MoveError> {
     let min_free_bytes = target.options().min_free_bytes;
     let free_bytes = target.space.free_bytes().unwrap_or(u64::MAX);
-    match target.space.has_free_space() && free_bytes >= bytes.saturating_add(min_free_bytes) {
-        true => Ok(()),
-        false => Err(MoveError::Failed(format!(
+    if target.space.has_free_space() && free_bytes >= bytes.saturating_add(min_free_bytes) {
+        Ok(())
+    } else {
+        Err(MoveError::Failed(format!(
             "the target directory has {free_bytes} bytes free, but needs {bytes} for the copy plus \
-             a reserve of {min_free_bytes}"
-        ))),
+         a reserve of {min_free_bytes}"
+        )))
     }
 }
 

@@ -110,12 +110,13 @@ impl Database {
     pub fn check_free_space(&self, min_free_bytes: u64) -> Result<(), Error> {
         let free_bytes =
             free_bytes(&self.path).map_err(|error| self.io_error(error.to_string()))?;
-        match free_bytes < min_free_bytes {
-            true => Err(Error::Full {
+        if free_bytes < min_free_bytes {
+            Err(Error::Full {
                 path: self.path.display().to_string(),
                 free_bytes,
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 
@@ -390,9 +391,10 @@ fn to_error(path: &Path, error: rocksdb::Error) -> Error {
     let corrupt = error.kind() == ErrorKind::Corruption;
     let path = path.display().to_string();
     let reason = error.into_string();
-    match corrupt {
-        true => Error::Corrupt { path, reason },
-        false => Error::Io { path, reason },
+    if corrupt {
+        Error::Corrupt { path, reason }
+    } else {
+        Error::Io { path, reason }
     }
 }
 

@@ -39,9 +39,12 @@ impl RocksColumnFamilies {
 
     /// Runs a write and reports its error if that is fatal.
     pub(super) fn write<T>(&self, write: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
-        write().inspect_err(|error| match is_disk_failure(error) {
-            true => self.report(error),
-            false => self.check_background_errors(),
+        write().inspect_err(|error| {
+            if is_disk_failure(error) {
+                self.report(error)
+            } else {
+                self.check_background_errors()
+            }
         })
     }
 

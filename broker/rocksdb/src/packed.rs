@@ -125,9 +125,10 @@ impl PackedFamily {
             let needed = database.disk_bytes(cf)? + MIN_FREE_BYTES_FOR_RUNS;
             Ok(database.check_free_space(needed).is_ok())
         })?;
-        match fits && self.has_garbage.load(Ordering::Relaxed) {
-            true => self.compact(),
-            false => Ok(()),
+        if fits && self.has_garbage.load(Ordering::Relaxed) {
+            self.compact()
+        } else {
+            Ok(())
         }
     }
 

@@ -242,13 +242,14 @@ fn addresses_of(hello: &Hello, from: Option<SocketAddr>) -> Vec<PeerAddress> {
 
 fn check_cluster(context: &PeerContext, hello: &Hello) -> Result<(), ConnectionRejection> {
     let ours = &context.settings.cluster_id;
-    match hello.cluster_id == *ours {
-        true => Ok(()),
-        false => Err(ConnectionRejection::WrongCluster {
+    if hello.cluster_id == *ours {
+        Ok(())
+    } else {
+        Err(ConnectionRejection::WrongCluster {
             ours: ours.clone(),
             theirs: hello.cluster_id.clone(),
             broker: hello.broker,
-        }),
+        })
     }
 }
 

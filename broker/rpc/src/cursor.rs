@@ -82,9 +82,10 @@ impl<'a> Cursor<'a> {
     /// remaining input can hold them.
     pub(super) fn count(&mut self, unit: usize, field: &'static str) -> Result<usize, DecodeError> {
         let count = usize::try_from(self.varint(field)?).unwrap_or(usize::MAX);
-        match count > self.rest.len() / unit.max(1) {
-            true => malformed(field, "count exceeds the remaining bytes"),
-            false => Ok(count),
+        if count > self.rest.len() / unit.max(1) {
+            malformed(field, "count exceeds the remaining bytes")
+        } else {
+            Ok(count)
         }
     }
 }
@@ -92,8 +93,9 @@ impl<'a> Cursor<'a> {
 /// Returns a part of a frame for long-term use. It shares the frame's buffer only if it is at least
 /// half of it. Otherwise it is copied, so that a few bytes do not invisibly pin a large frame.
 pub(super) fn share_or_copy(frame: &Bytes, part: &[u8]) -> Bytes {
-    match part.len() >= frame.len() / 2 && !part.is_empty() {
-        true => frame.slice_ref(part),
-        false => Bytes::copy_from_slice(part),
+    if part.len() >= frame.len() / 2 && !part.is_empty() {
+        frame.slice_ref(part)
+    } else {
+        Bytes::copy_from_slice(part)
     }
 }

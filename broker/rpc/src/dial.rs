@@ -217,16 +217,17 @@ impl Dialer<'_> {
         let is_expected_broker = hello.broker == self.peer.id
             && hello.cluster_id == self.context.settings.cluster_id
             && hello.instance != self.context.instance;
-        match is_expected_broker {
-            true => Ok(OutboundConnection {
+        if is_expected_broker {
+            Ok(OutboundConnection {
                 stream,
                 hello,
                 frame_mac,
-            }),
-            false => Err(HandshakeError::Rejected(format!(
+            })
+        } else {
+            Err(HandshakeError::Rejected(format!(
                 "unexpectedly reached broker {} of cluster {}",
                 hello.broker, hello.cluster_id
-            ))),
+            )))
         }
     }
 

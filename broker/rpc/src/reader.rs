@@ -80,9 +80,10 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 return Err(ReadError::IdleTimeout(idle_timeout));
             };
             if read? == 0 {
-                return match self.buffer.is_empty() {
-                    true => Ok(None),
-                    false => Err(ReadError::Truncated),
+                return if self.buffer.is_empty() {
+                    Ok(None)
+                } else {
+                    Err(ReadError::Truncated)
                 };
             }
         }
@@ -97,12 +98,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         if bytes < OVERHEAD_BYTES {
             return Err(ReadError::TooShort(bytes - 4));
         }
-        match bytes > self.max_frame_bytes {
-            true => Err(ReadError::TooLong {
+        if bytes > self.max_frame_bytes {
+            Err(ReadError::TooLong {
                 bytes,
                 limit: self.max_frame_bytes,
-            }),
-            false => Ok(Some(bytes)),
+            })
+        } else {
+            Ok(Some(bytes))
         }
     }
 
@@ -135,17 +137,13 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         }
         let code = frame[HEADER_BYTES - 1];
         let kind = FrameKind::from_code(code).ok_or(ReadError::UnknownKind(code))?;
-        let body = match bytes > SMALL_FRAME_BYTES && self.buffer.len() == bytes {
-            true => {
-                let frame =
-                    std::mem::replace(&mut self.buffer, BytesMut::with_capacity(BUFFER_BYTES));
-                frame.freeze().slice(HEADER_BYTES..bytes - MAC_BYTES)
-            }
-            false => {
-                let body = Bytes::copy_from_slice(&frame[HEADER_BYTES..bytes - MAC_BYTES]);
-                self.buffer.advance(bytes);
-                body
-            }
+        let body = if bytes > SMALL_FRAME_BYTES && self.buffer.len() == bytes {
+            let frame = std::mem::replace(&mut self.buffer, BytesMut::with_capacity(BUFFER_BYTES));
+            frame.freeze().slice(HEADER_BYTES..bytes - MAC_BYTES)
+        } else {
+            let body = Bytes::copy_from_slice(&frame[HEADER_BYTES..bytes - MAC_BYTES]);
+            self.buffer.advance(bytes);
+            body
         };
         Ok(IncomingFrame { kind, body })
     }

@@ -119,9 +119,10 @@ pub(super) async fn request(
         return Err(RpcError::TooLong);
     }
     if queue.push(frame, Some(instance)).is_err() {
-        return Err(match queue.instance() == Some(instance) {
-            true => RpcError::Busy,
-            false => RpcError::NotConnected,
+        return Err(if queue.instance() == Some(instance) {
+            RpcError::Busy
+        } else {
+            RpcError::NotConnected
         });
     }
     match tokio::time::timeout(timeout, receiver).await {

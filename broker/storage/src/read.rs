@@ -66,9 +66,10 @@ pub fn cached(log_dir: &LogDir, group: GroupId, range: ReadRange) -> Result<Opti
     };
     let is_cached = |(_, entry): &(Offset, EntryRef)| matches!(entry, EntryRef::Cached(_));
     let bytes: u64 = entries.iter().map(|(_, entry)| entry.len()).sum();
-    match bytes <= MAX_INLINE_READ_BYTES && !entries.is_empty() && entries.iter().all(is_cached) {
-        true => read_tail(&group, &entries, range),
-        false => Ok(None),
+    if bytes <= MAX_INLINE_READ_BYTES && !entries.is_empty() && entries.iter().all(is_cached) {
+        read_tail(&group, &entries, range)
+    } else {
+        Ok(None)
     }
 }
 

@@ -186,9 +186,10 @@ impl MoveId {
     pub fn decode(row: &[u8]) -> Result<MoveId, RowError> {
         let mut row = verify_row(row)?;
         let id = get_u64(&mut row)?;
-        match row.is_empty() {
-            true => Ok(MoveId(id)),
-            false => Err(RowError::Malformed),
+        if row.is_empty() {
+            Ok(MoveId(id))
+        } else {
+            Err(RowError::Malformed)
         }
     }
 }

@@ -26,9 +26,10 @@ impl Marker {
             is_control: true,
             ..BatchSettings::default()
         });
-        let key = match self.is_commit {
-            true => ControlType::Commit,
-            false => ControlType::Abort,
+        let key = if self.is_commit {
+            ControlType::Commit
+        } else {
+            ControlType::Abort
         };
         let value = EndMarker { coordinator_epoch };
         builder.push(now_ms, Some(&key.encode_key()), Some(&value.encode()));

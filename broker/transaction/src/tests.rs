@@ -238,9 +238,10 @@ fn reserved_epoch_is_never_given_to_a_producer() {
             harness.add(producer(1, i16::MAX)),
             Err(ProducerFenced.into())
         );
-        let next = match aborts {
-            true => harness.end(old, false, Protocol::V2),
-            false => harness.init(Some(old)),
+        let next = if aborts {
+            harness.end(old, false, Protocol::V2)
+        } else {
+            harness.init(Some(old))
         };
         assert_eq!(next, Ok(producer(2, 0)));
     }

@@ -51,9 +51,10 @@ pub enum Protocol {
 impl Protocol {
     /// Returns the protocol of a request, for an API that uses V2 from `first_v2_version` on.
     pub fn of(version: i16, first_v2_version: i16) -> Protocol {
-        match version >= first_v2_version {
-            true => Protocol::V2,
-            false => Protocol::V1,
+        if version >= first_v2_version {
+            Protocol::V2
+        } else {
+            Protocol::V1
         }
     }
 }
@@ -145,13 +146,12 @@ impl Transaction {
 
     /// Returns true if the last epoch bump, or the change of producer ID, replaced `producer`.
     pub(crate) fn directly_follows(&self, producer: ProducerEpoch) -> bool {
-        match producer.id == self.producer.id {
-            true => i32::from(producer.epoch) + 1 == i32::from(self.producer.epoch),
-            false => {
-                self.previous_id == Some(producer.id)
-                    && producer.epoch == ProducerEpoch::LAST
-                    && self.producer.epoch == 0
-            }
+        if producer.id == self.producer.id {
+            i32::from(producer.epoch) + 1 == i32::from(self.producer.epoch)
+        } else {
+            self.previous_id == Some(producer.id)
+                && producer.epoch == ProducerEpoch::LAST
+                && self.producer.epoch == 0
         }
     }
 

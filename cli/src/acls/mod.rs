@@ -68,12 +68,13 @@ async fn remove(client: &Client, args: &AclsArgs, out: &mut Output) -> Result<()
         if !args.force && !confirm(&prompt, &mut io::stdin().lock(), out)? {
             continue;
         }
-        let filters = match entries.is_empty() {
-            true => vec![AclFilter::for_pattern(&pattern)],
-            false => entries
+        let filters = if entries.is_empty() {
+            vec![AclFilter::for_pattern(&pattern)]
+        } else {
+            entries
                 .iter()
                 .map(|entry| AclFilter::for_entry(&pattern, entry))
-                .collect(),
+                .collect()
         };
         client.delete_acls(&filters).await?;
     }
@@ -82,9 +83,10 @@ async fn remove(client: &Client, args: &AclsArgs, out: &mut Output) -> Result<()
 
 /// The wording is Kafka's, because scripts wait for it before they reply.
 fn removal_prompt(pattern: &ResourcePattern, entries: &BTreeSet<AclEntry>) -> String {
-    let action = match entries.is_empty() {
-        true => "delete all ACLs for".to_owned(),
-        false => format!("remove ACLs: \n {} from", entry_lines(entries)),
+    let action = if entries.is_empty() {
+        "delete all ACLs for".to_owned()
+    } else {
+        format!("remove ACLs: \n {} from", entry_lines(entries))
     };
     format!("Are you sure you want to {action} resource filter `{pattern}`? (y/n)")
 }

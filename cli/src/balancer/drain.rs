@@ -86,9 +86,10 @@ fn progress(nodes: &[BalancerNode], has_bar: bool) -> String {
     }
     let text = format!("{} of {total} replicas moved", total - left);
     let filled = "#".repeat(((total - left) * BAR_WIDTH / total) as usize);
-    match has_bar {
-        true => format!("[{filled:-<0$}] {text}", BAR_WIDTH as usize),
-        false => text,
+    if has_bar {
+        format!("[{filled:-<0$}] {text}", BAR_WIDTH as usize)
+    } else {
+        text
     }
 }
 

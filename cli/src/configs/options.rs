@@ -158,9 +158,10 @@ pub fn parse_pairs(text: &str) -> Result<Vec<(String, String)>, String> {
             .unwrap_or(value);
         pairs.push((name.trim().to_owned(), value.to_owned()));
     }
-    match pairs.is_empty() {
-        true => Err("the list is empty: expected at least one key=value".to_owned()),
-        false => Ok(pairs),
+    if pairs.is_empty() {
+        Err("the list is empty: expected at least one key=value".to_owned())
+    } else {
+        Ok(pairs)
     }
 }
 

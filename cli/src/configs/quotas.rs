@@ -91,13 +91,14 @@ fn validate_quota_names(kind: EntityType, names: &[&str]) -> Result<(), Failure>
         .filter(|name| !quota_names(kind).contains(name))
         .copied()
         .collect();
-    match unknown.is_empty() {
-        true => Ok(()),
-        false => Err(Failure::on_stderr(format!(
+    if unknown.is_empty() {
+        Ok(())
+    } else {
+        Err(Failure::on_stderr(format!(
             "unknown quotas for {}: {}",
             kind.plural(),
             unknown.join(", ")
-        ))),
+        )))
     }
 }
 

@@ -42,11 +42,12 @@ impl LineReader {
         };
         let marker = reader.null_marker.as_deref();
         let check_differs_from_marker = |name: &str, separator: &str| -> Result<(), Failure> {
-            match marker == Some(separator) {
-                true => Err(Failure::on_stderr(format!(
+            if marker == Some(separator) {
+                Err(Failure::on_stderr(format!(
                     "{name} must differ from null.marker"
-                ))),
-                false => Ok(()),
+                )))
+            } else {
+                Ok(())
             }
         };
         if reader.headers_delimiter == reader.headers_separator {

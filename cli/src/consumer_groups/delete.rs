@@ -66,11 +66,10 @@ pub async fn offsets(
     let mut partitions = BTreeSet::new();
     let mut topics = Vec::new();
     for topic in &args.topic {
-        match topic.contains(':') {
-            true => {
-                partitions.extend(plan::parse_partitions(topic).map_err(GroupCommandError::Usage)?)
-            }
-            false => topics.push(topic.as_str()),
+        if topic.contains(':') {
+            partitions.extend(plan::parse_partitions(topic).map_err(GroupCommandError::Usage)?)
+        } else {
+            topics.push(topic.as_str())
         }
     }
     if !topics.is_empty() {

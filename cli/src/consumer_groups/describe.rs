@@ -224,9 +224,10 @@ fn format_offsets(group: &str, rows: &[OffsetRow], verbose: bool) -> String {
             host,
             client,
         ] = row;
-        let epoch = match verbose {
-            true => format!("{epoch:15} "),
-            false => String::new(),
+        let epoch = if verbose {
+            format!("{epoch:15} ")
+        } else {
+            String::new()
         };
         output.push_str(&format!(
             "\n{group:groups$} {topic:topics$} {partition:10} {epoch}{offset:15} {end:15} {lag:15} \
@@ -242,9 +243,10 @@ fn format_members(group: &DescribedGroup, verbose: bool) -> String {
     let instances: Vec<String> = members.iter().map(instance).collect();
     let assignments: Vec<String> = members.iter().map(format_assignment).collect();
     let has_instances = instances.iter().any(|instance| !instance.is_empty());
-    let groups = match members.is_empty() {
-        true => 15,
-        false => column_width_of(15, std::iter::once(group.name.as_str())),
+    let groups = if members.is_empty() {
+        15
+    } else {
+        column_width_of(15, std::iter::once(group.name.as_str()))
     };
     let ids = column_width_of(15, members.iter().map(|member| member.id.as_str()));
     let names = column_width_of(17, instances.iter().map(String::as_str));
@@ -253,9 +255,10 @@ fn format_members(group: &DescribedGroup, verbose: bool) -> String {
     let current = column_width_of(20, assignments.iter().map(String::as_str));
     let row = |cells: [&str; 6], epochs: [&str; 4]| {
         let [group, id, instance, host, client, partitions] = cells;
-        let instance = match has_instances {
-            true => format!("{instance:names$} "),
-            false => String::new(),
+        let instance = if has_instances {
+            format!("{instance:names$} ")
+        } else {
+            String::new()
         };
         let mut row = format!(
             "{group:groups$} {id:ids$} {instance}{host:hosts$} {client:clients$} {partitions:15} "
@@ -330,9 +333,10 @@ fn format_state(group: &DescribedGroup, verbose: bool) -> String {
                state: &str,
                epochs: [&str; 2],
                members: &str| {
-        let epochs = match verbose {
-            true => format!("{:15} {:25} ", epochs[0], epochs[1]),
-            false => String::new(),
+        let epochs = if verbose {
+            format!("{:15} {:25} ", epochs[0], epochs[1])
+        } else {
+            String::new()
         };
         format!(
             "\n{group:groups$} {coordinator:coordinators$} {assignor:20} {state:20} \

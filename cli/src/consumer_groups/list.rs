@@ -17,9 +17,10 @@ pub async fn consumer_groups(
 ) -> Result<Vec<ListedGroup>, Error> {
     let filter = GroupFilter {
         states,
-        types: match types.is_empty() {
-            true => CONSUMER_TYPES.map(str::to_owned).to_vec(),
-            false => types,
+        types: if types.is_empty() {
+            CONSUMER_TYPES.map(str::to_owned).to_vec()
+        } else {
+            types
         },
     };
     let mut groups = client.list_groups(&filter).await?;

@@ -31,9 +31,10 @@ pub fn parse_datetime_ms(text: &str) -> Result<i64, String> {
     let Some((_, time)) = text.split_once('T') else {
         return Err("java.text.ParseException: --to-datetime needs a date and a time, as in 2025-01-31T12:00:00.000".to_owned());
     };
-    let zoned = match time.contains(['+', '-', 'Z']) {
-        true => text.to_owned(),
-        false => format!("{text}Z"),
+    let zoned = if time.contains(['+', '-', 'Z']) {
+        text.to_owned()
+    } else {
+        format!("{text}Z")
     };
     match zoned.parse::<Timestamp>() {
         Ok(timestamp) => Ok(timestamp.as_millisecond()),

@@ -120,9 +120,10 @@ fn dependencies(args: &FeaturesArgs, out: &mut Output) -> Result<(), Failure> {
     }
     for text in &args.feature {
         let (name, level) = parse_level(text)?;
-        let label = match name == METADATA_VERSION {
-            true => format!("{name}={level} ({})", versions::level_text(&name, level)),
-            false => format!("{name}={level}"),
+        let label = if name == METADATA_VERSION {
+            format!("{name}={level} ({})", versions::level_text(&name, level))
+        } else {
+            format!("{name}={level}")
         };
         match versions::dependency(&name, level).map_err(Failure::on_stderr)? {
             None => writeln!(out, "{label} has no dependencies.")?,
@@ -176,11 +177,12 @@ fn target_levels(
             levels.extend(others.map(|(name, level)| (name.to_owned(), level)));
         }
     }
-    match levels.is_empty() {
-        true => Err(Failure::on_stderr(format!(
+    if levels.is_empty() {
+        Err(Failure::on_stderr(format!(
             "nothing to {command}: add --feature"
-        ))),
-        false => Ok(levels),
+        )))
+    } else {
+        Ok(levels)
     }
 }
 

@@ -102,9 +102,10 @@ pub fn dependency(feature: &str, level: i16) -> Result<Option<i16>, String> {
     let newest = match FEATURES.iter().find(|(name, _)| *name == feature) {
         Some((_, steps)) => steps.iter().map(|(_, level)| *level).max().unwrap_or(0),
         None if feature == METADATA_VERSION => {
-            return match RELEASES.iter().any(|(known, ..)| *known == level) {
-                true => Ok(None),
-                false => Err(format!("metadata.version has no level {level}")),
+            return if RELEASES.iter().any(|(known, ..)| *known == level) {
+                Ok(None)
+            } else {
+                Err(format!("metadata.version has no level {level}"))
             };
         }
         None => return Err(format!("there is no feature named {feature}")),

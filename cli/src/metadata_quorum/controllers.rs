@@ -79,11 +79,12 @@ fn node_id(settings: &Properties) -> Result<i32, Failure> {
         )));
     }
     let roles = settings.get("process.roles").unwrap_or_default();
-    match roles.contains("controller") {
-        true => Ok(id),
-        false => Err(Failure::on_stderr(format!(
+    if roles.contains("controller") {
+        Ok(id)
+    } else {
+        Err(Failure::on_stderr(format!(
             "process.roles must include controller. {CONFIG_HINT}"
-        ))),
+        )))
     }
 }
 

@@ -91,9 +91,10 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     }
     config.apply(&properties)?;
     if properties.get("auto.offset.reset").is_none() {
-        config.reset = match args.from_latest {
-            true => OffsetReset::Latest,
-            false => OffsetReset::Earliest,
+        config.reset = if args.from_latest {
+            OffsetReset::Latest
+        } else {
+            OffsetReset::Earliest
         };
     }
     let subscription = match args.include {
@@ -131,9 +132,10 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             writeln!(out, "{name:<60} : {:.3}", number as f64)?;
         }
     }
-    match read.is_interrupted {
-        true => Err(Failure::silent(130)),
-        false => Ok(()),
+    if read.is_interrupted {
+        Err(Failure::silent(130))
+    } else {
+        Ok(())
     }
 }
 

@@ -145,9 +145,10 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             writeln!(out, "{name:<60} : {:.3}", number as f64)?;
         }
     }
-    match is_interrupted {
-        true => Err(Failure::silent(130)),
-        false => Ok(()),
+    if is_interrupted {
+        Err(Failure::silent(130))
+    } else {
+        Ok(())
     }
 }
 

@@ -64,12 +64,13 @@ pub fn read_payloads(path: &Path, delimiter: &str) -> Result<Vec<Bytes>, Failure
     let payloads: Vec<Bytes> = parts
         .map(|part| Bytes::copy_from_slice(part.as_bytes()))
         .collect();
-    match payloads.is_empty() {
-        true => Err(Failure::on_stderr(format!(
+    if payloads.is_empty() {
+        Err(Failure::on_stderr(format!(
             "{} contains no payloads",
             path.display()
-        ))),
-        false => Ok(payloads),
+        )))
+    } else {
+        Ok(payloads)
     }
 }
 

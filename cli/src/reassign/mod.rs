@@ -40,9 +40,12 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         list_active(&client, out).await
     };
     // Kafka's tool prints its errors on standard output.
-    result.map_err(|failure| match failure.stderr.is_empty() {
-        true => failure,
-        false => Failure::on_stdout(format!("Error: {}", failure.stderr)),
+    result.map_err(|failure| {
+        if failure.stderr.is_empty() {
+            failure
+        } else {
+            Failure::on_stdout(format!("Error: {}", failure.stderr))
+        }
     })
 }
 

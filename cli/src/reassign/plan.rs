@@ -64,12 +64,13 @@ pub fn parse(text: &str) -> Result<ReassignmentPlan, String> {
     if plan.is_empty() {
         return Err("the plan lists no partitions".to_owned());
     }
-    match duplicates.is_empty() {
-        true => Ok(plan),
-        false => Err(format!(
+    if duplicates.is_empty() {
+        Ok(plan)
+    } else {
+        Err(format!(
             "partitions listed more than once in the plan: {}",
             duplicates.into_iter().collect::<Vec<_>>().join(",")
-        )),
+        ))
     }
 }
 

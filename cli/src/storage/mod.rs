@@ -239,9 +239,10 @@ fn format(args: &FormatArgs, out: &mut Output) -> Result<(), Failure> {
     }
     for directory in to_format {
         let is_metadata_dir = *directory == directories.metadata_dir;
-        let kind = match is_metadata_dir {
-            true => quorum.directory_label,
-            false => "data directory",
+        let kind = if is_metadata_dir {
+            quorum.directory_label
+        } else {
+            "data directory"
         };
         writeln!(out, "Formatting {kind} {}.", directory.display())?;
         // `meta.properties` marks the directory as formatted, so it is written last.

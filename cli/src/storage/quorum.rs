@@ -38,13 +38,14 @@ impl InitialQuorum {
         let initial = args.initial_controllers.as_deref();
         let (is_standalone, joins_later) = (args.standalone, args.no_initial_controllers);
         if is_set("controller.quorum.voters") {
-            return match is_standalone || initial.is_some() {
-                true => Err(Failure::on_stderr(
+            return if is_standalone || initial.is_some() {
+                Err(Failure::on_stderr(
                     "--standalone and --initial-controllers create a dynamic quorum, but \
-                     controller.quorum.voters defines a static one; remove the option, or replace \
-                     that setting with controller.quorum.bootstrap.servers",
-                )),
-                false => Ok(InitialQuorum::UNSPECIFIED),
+                 controller.quorum.voters defines a static one; remove the option, or replace \
+                 that setting with controller.quorum.bootstrap.servers",
+                ))
+            } else {
+                Ok(InitialQuorum::UNSPECIFIED)
             };
         }
         let is_controller = is_controller(properties);
@@ -105,13 +106,14 @@ impl InitialQuorum {
         has_bootstrap_servers: bool,
     ) -> Result<InitialQuorum, Failure> {
         let Some((host, port)) = controller_endpoint(properties)? else {
-            return match has_bootstrap_servers {
-                true => Err(Failure::on_stderr(
+            return if has_bootstrap_servers {
+                Err(Failure::on_stderr(
                     "--standalone needs a controller listener: none of controller.listener.names \
                      is defined in listeners",
-                )),
+                ))
+            } else {
                 // A single-node cluster does not need a controller listener.
-                false => Ok(InitialQuorum::UNSPECIFIED),
+                Ok(InitialQuorum::UNSPECIFIED)
             };
         };
         let directory_id = uuid::random();

@@ -117,8 +117,9 @@ async fn delete_topics(client: &Client, names: &[String]) -> Result<(), GroupCom
             errors.push(format!("cannot delete {name}: {}", describe_error(&error)));
         }
     }
-    match errors.is_empty() {
-        true => Ok(()),
-        false => Err(GroupCommandError::Failed(errors.join("\n"))),
+    if errors.is_empty() {
+        Ok(())
+    } else {
+        Err(GroupCommandError::Failed(errors.join("\n")))
     }
 }

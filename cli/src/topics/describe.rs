@@ -39,13 +39,12 @@ pub async fn run(
                 require_match(&names, pattern, args.if_exists)?;
             }
             let limit = args.partition_size_limit_per_response;
-            let topics = match names.is_empty() {
-                true => Vec::new(),
-                false => {
-                    client
-                        .describe_topics(&names, limit.unwrap_or(DEFAULT_PARTITIONS_PER_RESPONSE))
-                        .await?
-                }
+            let topics = if names.is_empty() {
+                Vec::new()
+            } else {
+                client
+                    .describe_topics(&names, limit.unwrap_or(DEFAULT_PARTITIONS_PER_RESPONSE))
+                    .await?
             };
             // A topic may have been deleted since it was listed.
             topics

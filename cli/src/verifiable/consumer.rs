@@ -103,9 +103,10 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     )?;
     print_event(out, "shutdown_complete", &[])?;
     closed.map_err(|error| Failure::on_stderr(describe_error(&error)))?;
-    match was_signaled {
-        true => Err(Failure::silent(StopSignal::Terminate.exit_code())),
-        false => Ok(()),
+    if was_signaled {
+        Err(Failure::silent(StopSignal::Terminate.exit_code()))
+    } else {
+        Ok(())
     }
 }
 
@@ -213,9 +214,10 @@ impl VerifiableConsumer {
                 ("partitions", json_array(&summaries)),
             ],
         )?;
-        match self.commit_manually {
-            true => self.commit(&read, out).await,
-            false => Ok(()),
+        if self.commit_manually {
+            self.commit(&read, out).await
+        } else {
+            Ok(())
         }
     }
 

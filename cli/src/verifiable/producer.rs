@@ -139,9 +139,10 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             ("avg_throughput", json(acked as f64 / seconds)),
         ],
     )?;
-    match was_signaled {
-        true => Err(Failure::silent(StopSignal::Terminate.exit_code())),
-        false => Ok(()),
+    if was_signaled {
+        Err(Failure::silent(StopSignal::Terminate.exit_code()))
+    } else {
+        Ok(())
     }
 }
 

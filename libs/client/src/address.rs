@@ -42,18 +42,20 @@ impl Address {
             .map(str::trim)
             .filter(|part| !part.is_empty());
         let addresses: Vec<Address> = parts.map(Address::parse).collect::<Result<_, _>>()?;
-        match addresses.is_empty() {
-            true => Err(InvalidAddress(text.to_owned())),
-            false => Ok(addresses),
+        if addresses.is_empty() {
+            Err(InvalidAddress(text.to_owned()))
+        } else {
+            Ok(addresses)
         }
     }
 }
 
 impl fmt::Display for Address {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self.host.contains(':') {
-            true => write!(f, "[{}]:{}", self.host, self.port),
-            false => write!(f, "{}:{}", self.host, self.port),
+        if self.host.contains(':') {
+            write!(f, "[{}]:{}", self.host, self.port)
+        } else {
+            write!(f, "{}:{}", self.host, self.port)
         }
     }
 }

@@ -106,9 +106,10 @@ fn explain_rejection(error: &Error, peer: &str) -> String {
         } => format!(
             "the {peer}'s certificate is for {}, but it is reached at {}: reissue it with that \
              host in subjectAltName",
-            match presented.is_empty() {
-                true => "no host".to_owned(),
-                false => presented.join(", "),
+            if presented.is_empty() {
+                "no host".to_owned()
+            } else {
+                presented.join(", ")
             },
             expected.to_str()
         ),

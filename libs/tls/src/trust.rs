@@ -123,12 +123,13 @@ impl TrustStore {
 
     /// Loads the system's roots now if they are selected, and fails if there are none.
     pub(crate) fn require_certificates(&self) -> Result<(), TlsLoadError> {
-        match self.trusted().all.is_empty() {
-            true => Err(TlsLoadError {
+        if self.trusted().all.is_empty() {
+            Err(TlsLoadError {
                 place: "ssl.truststore.location".to_owned(),
                 reason: LoadFailure::NoSystemRoots,
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 

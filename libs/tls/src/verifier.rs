@@ -115,9 +115,10 @@ fn tls12_signature(
         .filter(|(scheme, _)| *scheme == signed.scheme)
         .flat_map(|(_, candidates)| *candidates)
         .any(|algorithm| x509::is_signed(&key, *algorithm, message, signed.signature()));
-    match is_valid {
-        true => Ok(HandshakeSignatureValid::assertion()),
-        false => Err(CertificateError::BadSignature.into()),
+    if is_valid {
+        Ok(HandshakeSignatureValid::assertion())
+    } else {
+        Err(CertificateError::BadSignature.into())
     }
 }
 

@@ -249,9 +249,10 @@ fn condition(field: &Field, message: &Message) -> Option<String> {
 
 fn field_doc(field: &Field, message: &Message) -> String {
     let Versions { first, last } = field.versions.intersect(message.versions());
-    let mut doc = match first == last {
-        true => format!("Version {first}"),
-        false => format!("Versions {first} to {last}"),
+    let mut doc = if first == last {
+        format!("Version {first}")
+    } else {
+        format!("Versions {first} to {last}")
     };
     let null = field.null.intersect(message.versions());
     if null != Versions::NONE {
@@ -289,13 +290,15 @@ fn rust_type(field: &Field) -> String {
         ("bytes" | "records", None) => "Bytes",
         (structure, None) => structure,
     };
-    let full_type = match field.is_array {
-        true => format!("Vec<{item}>"),
-        false => item.to_string(),
+    let full_type = if field.is_array {
+        format!("Vec<{item}>")
+    } else {
+        item.to_string()
     };
-    match is_nullable(field) {
-        true => format!("Option<{full_type}>"),
-        false => full_type,
+    if is_nullable(field) {
+        format!("Option<{full_type}>")
+    } else {
+        full_type
     }
 }
 

@@ -67,9 +67,10 @@ impl ApiKey {
 
     /// Returns the API's position in the generated tables.
     pub(crate) fn index(self) -> usize {
-        match self.is_extension() {
-            true => KAFKA_API_COUNT + (self as usize - FIRST_EXTENSION as usize),
-            false => self as usize,
+        if self.is_extension() {
+            KAFKA_API_COUNT + (self as usize - FIRST_EXTENSION as usize)
+        } else {
+            self as usize
         }
     }
 

@@ -154,9 +154,10 @@ pub fn encode_response_framing<M: Encodable>(
     for (position, &length) in positions.into_iter().zip(payload_lengths) {
         let position = body_start + position;
         framing.put_slice(&frame[at..position]);
-        match is_flexible {
-            true => varint::put_unsigned(&mut framing, length as u64 + 1),
-            false => framing.put_i32(length as i32),
+        if is_flexible {
+            varint::put_unsigned(&mut framing, length as u64 + 1)
+        } else {
+            framing.put_i32(length as i32)
         }
         if length > 0 {
             ends.push(framing.len());

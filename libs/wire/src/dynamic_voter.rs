@@ -91,9 +91,10 @@ impl FromStr for DynamicVoter {
 impl fmt::Display for DynamicVoter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let directory = uuid::to_text(self.directory_id);
-        match self.host.contains(':') {
-            true => write!(f, "{}@[{}]:{}:{directory}", self.id, self.host, self.port),
-            false => write!(f, "{}@{}:{}:{directory}", self.id, self.host, self.port),
+        if self.host.contains(':') {
+            write!(f, "{}@[{}]:{}:{directory}", self.id, self.host, self.port)
+        } else {
+            write!(f, "{}@{}:{}:{directory}", self.id, self.host, self.port)
         }
     }
 }

@@ -216,14 +216,15 @@ impl ByteSource for SliceSource<'_> {
 
     fn ensure_available(&self, claimed: usize) -> Result<(), ScanError> {
         let remaining = self.bytes.len() - self.at;
-        match claimed <= remaining {
-            true => Ok(()),
-            false => Err(RecordErrorKind::Truncated {
+        if claimed <= remaining {
+            Ok(())
+        } else {
+            Err(RecordErrorKind::Truncated {
                 field: "length",
                 claimed,
                 remaining,
             }
-            .into()),
+            .into())
         }
     }
 

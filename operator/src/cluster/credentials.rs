@@ -74,9 +74,10 @@ pub async fn sync(
     };
     let mut keystores = inputs.build();
     keystores.problems.extend(sync.problems);
-    let mut files = match is_rolled_out {
-        true => SecretData::new(),
-        false => current.data.clone(),
+    let mut files = if is_rolled_out {
+        SecretData::new()
+    } else {
+        current.data.clone()
     };
     files.extend(keystores.files.clone());
     let version = store.write(&current, &files, Default::default()).await?;

@@ -211,9 +211,10 @@ fn own_keystore(
         ..ClientTlsSettings::default()
     })?;
     // A certificate from a public CA comes without `ca.crt`.
-    match data.get(TRUSTED_KEY).is_none_or(Vec::is_empty) {
-        true => Ok((keystore, Vec::new())),
-        false => Ok((keystore, Authority::trusted(data)?)),
+    if data.get(TRUSTED_KEY).is_none_or(Vec::is_empty) {
+        Ok((keystore, Vec::new()))
+    } else {
+        Ok((keystore, Authority::trusted(data)?))
     }
 }
 

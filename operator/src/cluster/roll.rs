@@ -69,9 +69,10 @@ pub fn classify_pods<'a>(
         if pod.revision == *revision {
             continue;
         }
-        match pod.is_running {
-            true => states.outdated.insert(*id),
-            false => states.outdated_stopped.insert(*id),
+        if pod.is_running {
+            states.outdated.insert(*id)
+        } else {
+            states.outdated_stopped.insert(*id)
         };
     }
     states
@@ -131,9 +132,10 @@ fn choose_batch(states: &PodStates, impact: RestartImpact) -> RollAction {
     // stayed up, so the result is unsafe to use.
     let lists = [&impact.restartable, &impact.down, &impact.unregistered];
     let is_counted = |id: &i32| lists.iter().any(|list| list.contains(id));
-    let mut batch = match states.terminating.iter().all(is_counted) {
-        true => states.outdated.clone(),
-        false => BTreeSet::new(),
+    let mut batch = if states.terminating.iter().all(is_counted) {
+        states.outdated.clone()
+    } else {
+        BTreeSet::new()
     };
     batch.retain(|id| impact.restartable.contains(id));
     // The brokers approve nothing for a node that has never joined, or while they have no active
@@ -147,9 +149,10 @@ fn choose_batch(states: &PodStates, impact: RestartImpact) -> RollAction {
     );
     let mut blocked_by = impact.blocked_by;
     blocked_by.retain(|blocker| states.outdated.contains(&blocker.broker));
-    match batch.is_empty() {
-        true => RollAction::Blocked(blocked_by),
-        false => RollAction::Restart(batch),
+    if batch.is_empty() {
+        RollAction::Blocked(blocked_by)
+    } else {
+        RollAction::Restart(batch)
     }
 }
 

@@ -97,9 +97,10 @@ impl Outcome {
         };
         conditions::set(all, READY, kind.is_none(), reason, message, generation, at);
         for other in [RECONCILING, STALLED] {
-            match kind == Some(other) {
-                true => conditions::set(all, other, true, reason, message, generation, at),
-                false => conditions::clear(all, other),
+            if kind == Some(other) {
+                conditions::set(all, other, true, reason, message, generation, at)
+            } else {
+                conditions::clear(all, other)
             }
         }
     }

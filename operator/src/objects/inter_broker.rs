@@ -17,13 +17,15 @@ impl TlsMode {
     /// Returns the mode for new pods. `Off` and `Required` cannot talk to each other, so all pods
     /// pass through `Optional`.
     pub fn next(wants_tls: bool, mut running: impl Iterator<Item = TlsMode>) -> TlsMode {
-        let (target, opposite) = match wants_tls {
-            true => (TlsMode::Required, TlsMode::Off),
-            false => (TlsMode::Off, TlsMode::Required),
+        let (target, opposite) = if wants_tls {
+            (TlsMode::Required, TlsMode::Off)
+        } else {
+            (TlsMode::Off, TlsMode::Required)
         };
-        match running.any(|mode| mode == opposite) {
-            true => TlsMode::Optional,
-            false => target,
+        if running.any(|mode| mode == opposite) {
+            TlsMode::Optional
+        } else {
+            target
         }
     }
 

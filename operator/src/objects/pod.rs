@@ -185,9 +185,10 @@ fn default_anti_affinity(plan: &ClusterPlan<'_>) -> Value {
 /// scheduled where its volume is, even if racks have been added since.
 fn default_rack_spread(plan: &ClusterPlan<'_>, pool: &PlannedPool, topology_key: &str) -> Value {
     // Brokers and dedicated controllers must each be in every rack.
-    let peers = match pool.spec.is_broker() && pool.spec.is_controller() {
-        true => names::selector(&plan.name()),
-        false => names::pool_selector(&plan.name(), &pool.spec.name),
+    let peers = if pool.spec.is_broker() && pool.spec.is_controller() {
+        names::selector(&plan.name())
+    } else {
+        names::pool_selector(&plan.name(), &pool.spec.name)
     };
     json!({
         "maxSkew": 1,

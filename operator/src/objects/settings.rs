@@ -83,9 +83,10 @@ pub fn overrides(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Vec<String> {
     let host = plan.pod_host("$(POD_NAME)");
     let advertised = security::listeners(plan, pool).into_iter().map(|listener| {
         let name = listener.name;
-        match plan.assigned_listeners().any(|it| it.port == listener.port) {
-            true => format!("{name}://$({})", pod::address_variable(&name)),
-            false => format!("{name}://{host}:{}", listener.port),
+        if plan.assigned_listeners().any(|it| it.port == listener.port) {
+            format!("{name}://$({})", pod::address_variable(&name))
+        } else {
+            format!("{name}://{host}:{}", listener.port)
         }
     });
     let advertised = advertised.collect::<Vec<_>>().join(",");

@@ -134,9 +134,10 @@ impl Authority {
             return Ok(chain);
         }
         let trusted = Certificate::from_secret(data, TRUSTED_KEY)?;
-        match trusted.len() <= MAX_TRUSTED {
-            true => Ok(trusted),
-            false => Err(Error::TooManyTrusted),
+        if trusted.len() <= MAX_TRUSTED {
+            Ok(trusted)
+        } else {
+            Err(Error::TooManyTrusted)
         }
     }
 

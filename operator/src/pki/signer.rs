@@ -65,9 +65,10 @@ impl Signer {
         params.use_authority_key_identifier_extension = true;
         let issued = Certificate::from(params.signed_by(key, &Issuer::new(issuer_params, self))?);
         // Validators compare names byte by byte, and `rcgen` cannot express every name.
-        match issued.names_issuer(issuer) {
-            true => Ok(issued),
-            false => Err(Error::UnsupportedSubject),
+        if issued.names_issuer(issuer) {
+            Ok(issued)
+        } else {
+            Err(Error::UnsupportedSubject)
         }
     }
 }

@@ -68,9 +68,10 @@ async fn describe(client: &Client, name: &str) -> Result<Option<TopicState>, Err
     let leaderless = leaderless.map(|partition| partition.id).collect();
     // Skip the request if all replicas are in sync, since a reassignment usually implies that some
     // are not.
-    let reassignments = match out_of_sync.is_empty() {
-        true => BTreeMap::new(),
-        false => reassignments(client, name).await?,
+    let reassignments = if out_of_sync.is_empty() {
+        BTreeMap::new()
+    } else {
+        reassignments(client, name).await?
     };
     let partitions = (0..).zip(topic.partitions).map(|(index, mut partition)| {
         let removing = reassignments.get(&index).map_or(&[][..], |it| &it.removing);

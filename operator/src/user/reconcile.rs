@@ -57,9 +57,10 @@ impl From<kube::Error> for Interruption {
 
 impl From<millrace_client::Error> for Interruption {
     fn from(error: millrace_client::Error) -> Interruption {
-        match error.is_retriable() {
-            true => Interruption::Retry(Error::Kafka(error)),
-            false => Outcome::rejected("RejectedByCluster", error.to_string()).into(),
+        if error.is_retriable() {
+            Interruption::Retry(Error::Kafka(error))
+        } else {
+            Outcome::rejected("RejectedByCluster", error.to_string()).into()
         }
     }
 }

@@ -39,9 +39,10 @@ impl From<millrace_client::Error> for Error {
             Some(IllegalGeneration | RebalanceInProgress | UnknownMemberId)
         );
         let message = format!("Kafka: {error}");
-        match error.is_retriable() || has_left_group {
-            true => Error::Retriable(message),
-            false => Error::Fatal(message),
+        if error.is_retriable() || has_left_group {
+            Error::Retriable(message)
+        } else {
+            Error::Fatal(message)
         }
     }
 }

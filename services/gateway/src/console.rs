@@ -52,9 +52,10 @@ async fn serve(State(gateway): State<Arc<Gateway>>, uri: Uri) -> Result<Response
         _ => "text/plain; charset=utf-8",
     };
     // The name of an asset contains a hash of its content.
-    let caching = match is_asset {
-        true => "public, max-age=31536000, immutable",
-        false => "no-cache",
+    let caching = if is_asset {
+        "public, max-age=31536000, immutable"
+    } else {
+        "no-cache"
     };
     let headers = [(CONTENT_TYPE, content_type), (CACHE_CONTROL, caching)];
     Ok((headers, content).into_response())

@@ -40,9 +40,10 @@ async fn claims(State(gateway): State<Arc<Gateway>>, path: PathParams) -> Status
             .is_some_and(|registry| registry.is_writer()),
         key => gateway.consumers.contains(key),
     };
-    match is_claimed {
-        true => StatusCode::NO_CONTENT,
-        false => StatusCode::NOT_FOUND,
+    if is_claimed {
+        StatusCode::NO_CONTENT
+    } else {
+        StatusCode::NOT_FOUND
     }
 }
 

@@ -252,11 +252,11 @@ fn authorize(
     key: &PartitionKey,
     limits: &FetchLimits,
 ) -> Result<(), ErrorCode> {
-    match plan.is_consumer {
-        true => ctx.authorize_topic(Operation::Read, &key.name, &key.id, limits.by_id),
-        false => ctx
-            .authorize_cluster(Operation::ClusterAction)
-            .map_err(|_| ErrorCode::TopicAuthorizationFailed),
+    if plan.is_consumer {
+        ctx.authorize_topic(Operation::Read, &key.name, &key.id, limits.by_id)
+    } else {
+        ctx.authorize_cluster(Operation::ClusterAction)
+            .map_err(|_| ErrorCode::TopicAuthorizationFailed)
     }
 }
 
@@ -267,12 +267,11 @@ async fn await_more(partitions: &[PartitionLookup], limits: &FetchLimits, deadli
         .filter_map(|partition| partition.wait_past(limits))
         .map(Box::pin)
         .collect();
-    match waits.is_empty() {
-        true => tokio::time::sleep_until(deadline).await,
-        false => {
-            // The caller looks up the partitions again, so the reason for waking does not matter.
-            let _ = tokio::time::timeout_at(deadline, select_all(waits)).await;
-        }
+    if waits.is_empty() {
+        tokio::time::sleep_until(deadline).await
+    } else {
+        // The caller looks up the partitions again, so the reason for waking does not matter.
+        let _ = tokio::time::timeout_at(deadline, select_all(waits)).await;
     }
 }
 
@@ -311,15 +310,19 @@ fn build_response(
             FramePart::Ready(records) if should_copy => data.records = Some(records),
             records => separate_records.push(records),
         }
-        let is_same = |topic: &FetchableTopicResponse| match by_id {
-            true => topic.topic_id == key.id,
-            false => topic.topic == key.name,
+        let is_same = |topic: &FetchableTopicResponse| {
+            if by_id {
+                topic.topic_id == key.id
+            } else {
+                topic.topic == key.name
+            }
         };
         if !response.responses.last().is_some_and(is_same) {
             let mut topic = FetchableTopicResponse::default();
-            match by_id {
-                true => topic.topic_id = key.id,
-                false => topic.topic = key.name.clone(),
+            if by_id {
+                topic.topic_id = key.id
+            } else {
+                topic.topic = key.name.clone()
             }
             response.responses.push(topic);
         }

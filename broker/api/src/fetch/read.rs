@@ -60,12 +60,11 @@ impl LookupEnv<'_> {
         let key = &target.key;
         let topic = topics::find(self.hosting, &key.name, &key.id, limits.by_id)?;
         let epoch = target.partition.current_leader_epoch;
-        match limits.allow_follower {
-            true => {
-                let cluster = self.broker.replicas.cluster();
-                topics::readable_replica(cluster, topic, key.partition, epoch)
-            }
-            false => topics::leader_replica(topic, key.partition, epoch),
+        if limits.allow_follower {
+            let cluster = self.broker.replicas.cluster();
+            topics::readable_replica(cluster, topic, key.partition, epoch)
+        } else {
+            topics::leader_replica(topic, key.partition, epoch)
         }
     }
 
@@ -355,13 +354,14 @@ struct PartitionRead {
 
 impl ResponseProgress {
     fn concurrent_reads(&self, next: &[PartitionLookup], limits: &FetchLimits) -> usize {
-        match self.is_first
+        if self.is_first
             || !next
                 .first()
                 .is_some_and(|lookup| lookup.has_records(limits))
         {
-            true => 1,
-            false => concurrent_reads(next.iter().map(|lookup| lookup.max_bytes), self.remaining),
+            1
+        } else {
+            concurrent_reads(next.iter().map(|lookup| lookup.max_bytes), self.remaining)
         }
     }
 
@@ -375,9 +375,10 @@ impl ResponseProgress {
         let bytes = part.record_bytes() as u64;
         self.has_deferred_records |= matches!(part.records, FramePart::Deferred(_));
         self.is_first &= bytes == 0;
-        self.remaining = match fills_response {
-            true => 0,
-            false => self.remaining.saturating_sub(bytes),
+        self.remaining = if fills_response {
+            0
+        } else {
+            self.remaining.saturating_sub(bytes)
         };
         part
     }
@@ -533,9 +534,12 @@ async fn read(
         max_bytes,
         ..
     } = range;
-    let fitting = |records: Bytes| match records.len() as u64 > max_bytes && !progress.is_first {
-        true => FramePart::default(),
-        false => FramePart::Ready(records),
+    let fitting = |records: Bytes| {
+        if records.len() as u64 > max_bytes && !progress.is_first {
+            FramePart::default()
+        } else {
+            FramePart::Ready(records)
+        }
     };
     let prefetch = ctx.caller.read_ahead.take(range);
     if let Some(records) = replica.handle.read_cached(from, mark, max_bytes) {

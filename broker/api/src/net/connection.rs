@@ -136,20 +136,19 @@ async fn read_all<R: AsyncRead + Unpin>(
         // Do not reserve memory while an earlier request that may wait for a long time, such as a
         // Fetch, keeps this one from starting.
         drop(pipeline_lock.read().await);
-        let (mut request, memory) = match length > frame::UNRESERVED_BYTES {
-            true => {
-                let key = frame::read_api_key(&mut reader).await?;
-                let frames = &broker.memory.for_api(i16::from_be_bytes(key)).frames;
-                let arrived = key.len() + arrived(&reader);
-                frame::read_body(
-                    &mut AsyncReadExt::chain(&key[..], &mut reader),
-                    length,
-                    arrived,
-                    frames,
-                )
-                .await?
-            }
-            false => frame::read_body(&mut reader, length, 0, &broker.memory.data.frames).await?,
+        let (mut request, memory) = if length > frame::UNRESERVED_BYTES {
+            let key = frame::read_api_key(&mut reader).await?;
+            let frames = &broker.memory.for_api(i16::from_be_bytes(key)).frames;
+            let arrived = key.len() + arrived(&reader);
+            frame::read_body(
+                &mut AsyncReadExt::chain(&key[..], &mut reader),
+                length,
+                arrived,
+                frames,
+            )
+            .await?
+        } else {
+            frame::read_body(&mut reader, length, 0, &broker.memory.data.frames).await?
         };
         let header = decode_request_header(&mut request);
         let is_pipelined = header
@@ -158,13 +157,14 @@ async fn read_all<R: AsyncRead + Unpin>(
         // A connection has only one request at a time that is not pipelined. If that request is
         // small, it counts as connection overhead.
         let memory = (is_pipelined || length > frame::UNRESERVED_BYTES).then_some(memory);
-        let pipeline_guard = match is_pipelined {
-            true => PipelineGuard::Shared {
+        let pipeline_guard = if is_pipelined {
+            PipelineGuard::Shared {
                 _guard: pipeline_lock.clone().read_owned().await,
-            },
-            false => PipelineGuard::Exclusive {
+            }
+        } else {
+            PipelineGuard::Exclusive {
                 _guard: pipeline_lock.clone().write_owned().await,
-            },
+            }
         };
         // The previous request may have muted the connection in the meantime.
         if !wait_until_unmuted(&broker, &caller, &limits, stop).await? {
@@ -370,10 +370,11 @@ async fn write(
         }
         let step = CONTENDED_WRITE_TIMEOUT.min(write_timeout);
         let progress = async {
-            match chunk.has_remaining() {
-                true => writer.write_buf(&mut chunk).await.map(Some),
+            if chunk.has_remaining() {
+                writer.write_buf(&mut chunk).await.map(Some)
+            } else {
                 // TLS buffers what the socket has not accepted yet.
-                false => writer.flush().await.map(|()| None),
+                writer.flush().await.map(|()| None)
             }
         };
         match tokio::time::timeout(step, progress).await {

@@ -130,9 +130,10 @@ pub async fn read_body(
     fill(socket, &mut frame, reserved, None).await?;
     let mut reservation = budget.reserve(reserved).await;
     while reserved < bytes {
-        reserved = match reserved < FULL_RESERVATION_THRESHOLD_BYTES {
-            true => bytes.min(2 * reserved),
-            false => bytes,
+        reserved = if reserved < FULL_RESERVATION_THRESHOLD_BYTES {
+            bytes.min(2 * reserved)
+        } else {
+            bytes
         };
         // To avoid deadlock, release the reservation before waiting for a larger one.
         drop(reservation);

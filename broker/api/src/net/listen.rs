@@ -130,9 +130,10 @@ impl BoundListener {
             let admitted = limits
                 .admit(&broker.config(), address.ip())
                 .and_then(|mut slot| {
-                    match listener.security.has_handshake() {
-                        true => slot.begin_authentication(closing.clone()),
-                        false => slot.establish(&broker.config(), &listener.security)?,
+                    if listener.security.has_handshake() {
+                        slot.begin_authentication(closing.clone())
+                    } else {
+                        slot.establish(&broker.config(), &listener.security)?
                     }
                     Ok(slot)
                 });

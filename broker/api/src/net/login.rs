@@ -165,11 +165,12 @@ impl<'a> Handshake<'a> {
             } else {
                 // This framing has no errors, so a failure only closes the connection.
                 let message = session.authenticate(&request).await.auth_bytes;
-                match session.has_failed() {
-                    true => Bytes::new(),
-                    false => [&(message.len() as u32).to_be_bytes()[..], &message]
+                if session.has_failed() {
+                    Bytes::new()
+                } else {
+                    [&(message.len() as u32).to_be_bytes()[..], &message]
                         .concat()
-                        .into(),
+                        .into()
                 }
             };
             socket.write_all(&response).await?;
@@ -250,9 +251,10 @@ async fn read_frame(mut socket: &mut dyn Socket, max_bytes: usize) -> Result<Byt
         Err(_) => return Err(LoginError::Closed),
     };
     let mut frame = Vec::new();
-    match socket.take(length as u64).read_to_end(&mut frame).await? == length {
-        true => Ok(frame.into()),
-        false => Err(LoginError::Closed),
+    if socket.take(length as u64).read_to_end(&mut frame).await? == length {
+        Ok(frame.into())
+    } else {
+        Err(LoginError::Closed)
     }
 }
 

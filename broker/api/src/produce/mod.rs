@@ -83,11 +83,11 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
         ctx.authorize(Operation::Write, ResourceType::TransactionalId, id)
             .is_ok()
     });
-    let access =
-        match transactional_id.is_none() && transactional::has_transactional_batch(&request) {
-            true => Err(ErrorCode::TransactionalIdAuthorizationFailed),
-            false => Ok(()),
-        };
+    let access = if transactional_id.is_none() && transactional::has_transactional_batch(&request) {
+        Err(ErrorCode::TransactionalIdAuthorizationFailed)
+    } else {
+        Ok(())
+    };
     let mut transactional = TransactionalAppends::new(transactional_id, ctx.version);
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
     let mut backpressure_deadline = None;

@@ -84,9 +84,10 @@ impl ProduceRejection {
         response.error_code = code(self.code);
         response.base_offset = NO_OFFSET;
         response.log_append_time_ms = NO_TIMESTAMP;
-        response.log_start_offset = match self.include_log_start {
-            true => log_start.unwrap_or(NO_OFFSET),
-            false => NO_OFFSET,
+        response.log_start_offset = if self.include_log_start {
+            log_start.unwrap_or(NO_OFFSET)
+        } else {
+            NO_OFFSET
         };
         response.error_message = self.send_reason.then(|| text(self.reason));
         let records = self
@@ -121,15 +122,19 @@ impl From<ProducedRecordsError> for ProduceRejection {
                     RecordFault::NoKey => false,
                 };
                 // As in Kafka, a timestamp error takes precedence over other record errors.
-                let (code, reason) = match records.reported.iter().any(|record| is_timestamp_fault(&record.fault))
+                let (code, reason) = if records
+                    .reported
+                    .iter()
+                    .any(|record| is_timestamp_fault(&record.fault))
                 {
-                    true => (
-                        ErrorCode::InvalidTimestamp,
-                        "The batch contains at least one record with an invalid timestamp for this \
-                         topic."
-                            .to_owned(),
-                    ),
-                    false => (ErrorCode::InvalidRecord, summary(&records)),
+                    (
+                    ErrorCode::InvalidTimestamp,
+                    "The batch contains at least one record with an invalid timestamp for this \
+                     topic."
+                        .to_owned(),
+                )
+                } else {
+                    (ErrorCode::InvalidRecord, summary(&records))
                 };
                 ProduceRejection {
                     records: Some(records),

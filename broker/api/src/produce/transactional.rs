@@ -105,11 +105,12 @@ impl TransactionalAppends {
         let protocol = Protocol::of(version, FIRST_V2_VERSION);
         let skips = protocol == Protocol::V1
             && injected::is_active(InjectedBug::SkipTransactionVerification);
-        let guard = match skips {
-            true => TransactionGuard::None,
-            false => TransactionGuard::Verified {
+        let guard = if skips {
+            TransactionGuard::None
+        } else {
+            TransactionGuard::Verified {
                 is_v2: protocol == Protocol::V2,
-            },
+            }
         };
         let mut latest = ctx.caller.deferred_appends.0.lock();
         latest.take_if(|latest| latest.try_recv() != Err(TryRecvError::Empty));

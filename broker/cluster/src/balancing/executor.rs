@@ -106,9 +106,10 @@ impl Term {
         let Some(age) = self.planned_at.map(|at| at.elapsed()) else {
             return true;
         };
-        match self.queue.is_empty() {
-            true => age >= self.interval() || (self.is_converging && self.started.is_idle()),
-            false => age >= self.interval().saturating_mul(PLAN_TTL_INTERVALS),
+        if self.queue.is_empty() {
+            age >= self.interval() || (self.is_converging && self.started.is_idle())
+        } else {
+            age >= self.interval().saturating_mul(PLAN_TTL_INTERVALS)
         }
     }
 }

@@ -178,9 +178,10 @@ impl Reassembly {
             return ChunkOutcome::Rejected;
         }
         self.received.extend_from_slice(&chunk);
-        match self.received.len() as u64 == total {
-            true => ChunkOutcome::Complete(std::mem::take(self).received.into()),
-            false => ChunkOutcome::Incomplete,
+        if self.received.len() as u64 == total {
+            ChunkOutcome::Complete(std::mem::take(self).received.into())
+        } else {
+            ChunkOutcome::Incomplete
         }
     }
 }

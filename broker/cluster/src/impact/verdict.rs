@@ -177,11 +177,10 @@ impl ClusterReport {
                     }
                 }
             }
-            match impact.blocked_by_count == blocked_before {
-                true => impact.restartable.push(*broker),
-                false => {
-                    restarting.remove(broker);
-                }
+            if impact.blocked_by_count == blocked_before {
+                impact.restartable.push(*broker)
+            } else {
+                restarting.remove(broker);
             }
         }
         impact.safe = impact.blocked_by_count == 0;
@@ -236,9 +235,12 @@ impl ClusterReport {
             replicas => replicas / 2 + 1,
         };
         // Waiting helps only if the partition can tolerate losing a replica when healthy.
-        let or_outage = |required: usize, reason: String| match partition.replicas > required {
-            true => Effect::Blocked(reason),
-            false => Effect::Outage(reason),
+        let or_outage = |required: usize, reason: String| {
+            if partition.replicas > required {
+                Effect::Blocked(reason)
+            } else {
+                Effect::Outage(reason)
+            }
         };
         let Some((_, led)) = self.leaders.get(&partition.group) else {
             let reason = "it has no leader, or its leader does not know the ISR yet";

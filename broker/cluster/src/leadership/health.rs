@@ -109,9 +109,10 @@ impl DiskHealth {
         if !report.may_have_losses {
             self.wiped.lock().remove(&from);
         }
-        let before = match report.is_slow {
-            true => self.slow.lock().insert(from, report),
-            false => self.slow.lock().remove(&from),
+        let before = if report.is_slow {
+            self.slow.lock().insert(from, report)
+        } else {
+            self.slow.lock().remove(&from)
         };
         report.is_leaving && !before.is_some_and(|before| before.is_leaving)
     }
@@ -135,13 +136,13 @@ impl DiskHealth {
 
     /// Returns true if `broker`, which may be this broker (`me`), is shutting down.
     pub(crate) fn is_leaving(&self, broker: BrokerId, me: BrokerId) -> bool {
-        match broker == me {
-            true => self.is_leaving.load(Ordering::Relaxed),
-            false => self
-                .slow
+        if broker == me {
+            self.is_leaving.load(Ordering::Relaxed)
+        } else {
+            self.slow
                 .lock()
                 .get(&broker)
-                .is_some_and(|report| report.is_leaving),
+                .is_some_and(|report| report.is_leaving)
         }
     }
 
@@ -185,13 +186,14 @@ impl Leadership {
         let write_duration = engine.current_write_duration();
         let (is_stalled, is_full) = (write_duration >= STALL_THRESHOLD, !engine.has_free_space());
         if self.health.update(is_stalled || is_full, Instant::now()) {
-            match is_stalled || is_full {
-                true => tracing::warn!(
+            if is_stalled || is_full {
+                tracing::warn!(
                     is_full,
                     write_duration = ?write_duration,
                     "log directory stalled or full; transferring its leaderships"
-                ),
-                false => tracing::info!("all log directories are healthy again"),
+                )
+            } else {
+                tracing::info!("all log directories are healthy again")
             }
         }
         if !is_stalled && !is_full {
@@ -203,9 +205,10 @@ impl Leadership {
             let is_stuck = |handle: &PartitionHandle| {
                 handle.current_write_duration() >= STALL_THRESHOLD || !handle.has_free_space()
             };
-            let targets = match is_full || write_duration >= HANG_THRESHOLD {
-                true => TransferTargets::NotStuck,
-                false => TransferTargets::Healthy,
+            let targets = if is_full || write_duration >= HANG_THRESHOLD {
+                TransferTargets::NotStuck
+            } else {
+                TransferTargets::Healthy
             };
             self.transfer_partition_leaderships(&engine, attempt, is_stuck, targets);
             if engine.metadata_write_duration() >= STALL_THRESHOLD {

@@ -107,13 +107,12 @@ impl Leadership {
             group: partition.group,
             to,
         };
-        match leader.broker == self.context.me {
-            true => self.transfer(&transfer),
-            false => {
-                self.context
-                    .peers()
-                    .notify(leader.broker, TRANSFER_LEADERSHIP, encode(&transfer));
-            }
+        if leader.broker == self.context.me {
+            self.transfer(&transfer)
+        } else {
+            self.context
+                .peers()
+                .notify(leader.broker, TRANSFER_LEADERSHIP, encode(&transfer));
         }
         Ok(broker)
     }

@@ -96,9 +96,10 @@ impl Quorum {
                 .iter()
                 .map(|controller| controller.id)
                 .min();
-            let voters = match first == Some(self.context.me) {
-                true => self.initial_voters().await?,
-                false => Vec::new(),
+            let voters = if first == Some(self.context.me) {
+                self.initial_voters().await?
+            } else {
+                Vec::new()
             };
             tracing::info!(?voters, "creating the metadata replica");
             let engine = engine.clone();

@@ -82,13 +82,10 @@ impl Quorum {
             progress.peer == status.peer || self.context.is_connected(progress.peer)
         };
         for progress in &status.progress {
-            match is_alive(progress) {
-                true => {
-                    down_since.remove(&progress.peer);
-                }
-                false => {
-                    down_since.entry(progress.peer).or_insert(now);
-                }
+            if is_alive(progress) {
+                down_since.remove(&progress.peer);
+            } else {
+                down_since.entry(progress.peer).or_insert(now);
             }
         }
         self.record_log_positions(&status, last_recorded, down_since)
@@ -205,13 +202,13 @@ impl Quorum {
 
     /// Returns whether a node is up and may be chosen as a voter.
     pub(crate) fn may_vote(&self, broker: BrokerId) -> bool {
-        let is_controller = match broker == self.context.me {
-            true => self.context.is_controller,
-            false => self
-                .context
+        let is_controller = if broker == self.context.me {
+            self.context.is_controller
+        } else {
+            self.context
                 .up()
                 .get(&broker)
-                .is_some_and(|info| info.is_controller),
+                .is_some_and(|info| info.is_controller)
         };
         let image = self.context.metadata.get().map(|metadata| metadata.image());
         is_controller

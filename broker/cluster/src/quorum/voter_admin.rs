@@ -216,11 +216,12 @@ impl Quorum {
             .progress
             .iter()
             .find(|replica_progress| replica_progress.peer == replica);
-        match progress.is_some_and(|replica_progress| is_caught_up(replica_progress, status)) {
-            true => Ok(replica),
-            false => retriable(format!(
+        if progress.is_some_and(|replica_progress| is_caught_up(replica_progress, status)) {
+            Ok(replica)
+        } else {
+            retriable(format!(
                 "broker {broker} has not caught up with the metadata log yet"
-            )),
+            ))
         }
     }
 }

@@ -51,9 +51,10 @@ pub fn decide_bootstrap(
             _ => missing.push(*broker),
         }
     }
-    match missing.is_empty() {
-        true => BootstrapDecision::Bootstrap(voters),
-        false => BootstrapDecision::Wait(missing),
+    if missing.is_empty() {
+        BootstrapDecision::Bootstrap(voters)
+    } else {
+        BootstrapDecision::Wait(missing)
     }
 }
 

@@ -98,12 +98,13 @@ impl Reconciler {
         retried.extend(self.hosted.strays.iter().copied());
         let changes = Changes::find(image, &self.hosted, &config, &retried, is_full);
         let changed = &changes.updated;
-        let local = match is_full || !self.hosted.is_complete || self.hosted.has_deferred {
-            true => self.local_groups(),
-            false => changes
+        let local = if is_full || !self.hosted.is_complete || self.hosted.has_deferred {
+            self.local_groups()
+        } else {
+            changes
                 .groups()
                 .filter(|group| self.engine.has_replica(*group) || self.engine.is_corrupt(*group))
-                .collect(),
+                .collect()
         };
         // Throttle a new replica before it starts.
         self.apply_throttles(image, &changes, &config);
@@ -522,9 +523,10 @@ impl Reconciler {
                 config.leader_throttled.clone(),
                 config.follower_throttled.clone(),
             );
-            match lists.0.is_empty() && lists.1.is_empty() {
-                true => self.throttled_topics.remove(&topic.id),
-                false => self.throttled_topics.insert(topic.id, lists),
+            if lists.0.is_empty() && lists.1.is_empty() {
+                self.throttled_topics.remove(&topic.id)
+            } else {
+                self.throttled_topics.insert(topic.id, lists)
             };
         }
         let me = self.broker;

@@ -220,14 +220,15 @@ pub(super) fn unpack(
         }
         entries.push((entry, data));
     }
-    match at > next {
-        true => Err(MalformedRequest::Order(at)),
-        false => Ok(ImportBatch {
+    if at > next {
+        Err(MalformedRequest::Order(at))
+    } else {
+        Ok(ImportBatch {
             base_offset: base,
             next_offset: next,
             entries,
             aborted,
-        }),
+        })
     }
 }
 

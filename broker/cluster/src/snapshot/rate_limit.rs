@@ -102,13 +102,12 @@ impl ReplicationThrottle {
     /// bytes.
     pub fn chunk_bytes(&self, group: GroupId, max_bytes: usize) -> usize {
         const MIN_CHUNK_BYTES: usize = 4 << 10;
-        match self.applies_to(group) {
-            true => {
-                let half_a_second = *self.limiter.bytes_per_second.borrow() / 2;
-                let half_a_second = usize::try_from(half_a_second).unwrap_or(usize::MAX);
-                half_a_second.max(MIN_CHUNK_BYTES).min(max_bytes)
-            }
-            false => max_bytes,
+        if self.applies_to(group) {
+            let half_a_second = *self.limiter.bytes_per_second.borrow() / 2;
+            let half_a_second = usize::try_from(half_a_second).unwrap_or(usize::MAX);
+            half_a_second.max(MIN_CHUNK_BYTES).min(max_bytes)
+        } else {
+            max_bytes
         }
     }
 }

@@ -310,9 +310,10 @@ impl Inner {
             max_batch_bytes,
             last_activity: Instant::now(),
         };
-        Ok(match self.incoming.admit(begin.group, transfer) {
-            true => TransferResponse::Needs(first_missing.0),
-            false => TransferResponse::Busy,
+        Ok(if self.incoming.admit(begin.group, transfer) {
+            TransferResponse::Needs(first_missing.0)
+        } else {
+            TransferResponse::Busy
         })
     }
 
@@ -327,9 +328,10 @@ impl Inner {
         received.fetch_add(data.len() as u64, Ordering::Relaxed);
         // Delaying the response throttles the sender, which waits for it before sending the next
         // chunk.
-        let throttle = match self.throttled_in.applies_to(chunk.group) {
-            true => &self.throttled_in,
-            false => &self.reassigned_in,
+        let throttle = if self.throttled_in.applies_to(chunk.group) {
+            &self.throttled_in
+        } else {
+            &self.reassigned_in
         };
         let delayed_at = Instant::now();
         let throttled = throttle.wait_for(chunk.group, data.len() as u64);

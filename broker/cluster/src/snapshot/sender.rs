@@ -71,9 +71,10 @@ impl TransferQueue {
         if state.waiting.insert(target, message).is_none() {
             // A snapshot ages while it waits. If every round waited behind all other followers, the
             // log could move past each one, and no follower would ever catch up.
-            match is_further_round {
-                true => state.order.push_front(target),
-                false => state.order.push_back(target),
+            if is_further_round {
+                state.order.push_front(target)
+            } else {
+                state.order.push_back(target)
             }
         }
         let needs_worker = state.workers < MAX_OUTGOING_TRANSFERS;
@@ -272,23 +273,20 @@ impl Inner {
 
     fn report_failure(self: &Arc<Self>, target: Target, error: &TransferError) {
         let (group, to) = target;
-        match error.is_unexpected() && self.warnings.try_acquire().is_some() {
-            true => {
-                tracing::warn!(
-                    %group,
-                    replica = to,
-                    %error,
-                    "snapshot transfer to a follower failed"
-                )
-            }
-            false => {
-                tracing::debug!(
-                    %group,
-                    replica = to,
-                    %error,
-                    "snapshot transfer to a follower stopped"
-                )
-            }
+        if error.is_unexpected() && self.warnings.try_acquire().is_some() {
+            tracing::warn!(
+                %group,
+                replica = to,
+                %error,
+                "snapshot transfer to a follower failed"
+            )
+        } else {
+            tracing::debug!(
+                %group,
+                replica = to,
+                %error,
+                "snapshot transfer to a follower stopped"
+            )
         }
         let inner = self.clone();
         self.tasks.spawn(async move {

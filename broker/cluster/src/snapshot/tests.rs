@@ -21,9 +21,10 @@ fn from_chunk(
     let seen = AtomicUsize::new(0);
     move |_| {
         let at = seen.fetch_add(1, Ordering::Relaxed);
-        match (first..first + count).contains(&at) {
-            true => fault,
-            false => ChunkFault::None,
+        if (first..first + count).contains(&at) {
+            fault
+        } else {
+            ChunkFault::None
         }
     }
 }

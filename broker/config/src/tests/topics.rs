@@ -35,9 +35,10 @@ fn check(script: &[&str], expected: Expect) {
                     .iter()
                     .map(|(name, value)| format!("{name}={value}"))
                     .collect();
-                let overrides = match pairs.is_empty() {
-                    true => "no overrides".to_owned(),
-                    false => pairs.join(" "),
+                let overrides = if pairs.is_empty() {
+                    "no overrides".to_owned()
+                } else {
+                    pairs.join(" ")
                 };
                 shown += &format!("{text}\n    {overrides}\n");
             }

@@ -195,12 +195,12 @@ impl TransactionCoordinators {
 
     /// Returns the partitions that no longer need the marker.
     async fn send_markers(&self, broker: BrokerId, request: MarkerRequest) -> Vec<(Name, i32)> {
-        match broker == self.replicas.cluster().me() {
-            true => self.handle_markers(&request).await,
-            false => self
-                .call(broker, Request::WriteMarkers(request))
+        if broker == self.replicas.cluster().me() {
+            self.handle_markers(&request).await
+        } else {
+            self.call(broker, Request::WriteMarkers(request))
                 .await
-                .unwrap_or_default(),
+                .unwrap_or_default()
         }
     }
 

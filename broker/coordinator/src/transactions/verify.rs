@@ -91,12 +91,12 @@ impl TransactionCoordinators {
         let topic = hosted.topic(TRANSACTION_STATE_TOPIC).ok_or(unavailable)?;
         let partition = partition_of(&request.write.transactional_id, topic.partitions.len());
         let (broker, _) = self.leader_of(topic, partition).ok_or(unavailable)?;
-        let response = match broker == self.replicas.cluster().me() {
-            true => self.handle_verify(&request).await,
-            false => self
-                .call(broker, Request::Verify(request))
+        let response = if broker == self.replicas.cluster().me() {
+            self.handle_verify(&request).await
+        } else {
+            self.call(broker, Request::Verify(request))
                 .await
-                .ok_or(unavailable)?,
+                .ok_or(unavailable)?
         };
         response.map_err(|code| match ErrorCode::from(code) {
             ErrorCode::ProducerFenced => ErrorCode::InvalidProducerEpoch,

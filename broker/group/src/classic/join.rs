@@ -36,9 +36,10 @@ impl ClassicGroup {
                 .respond_to_join(ticket, JoinResult::failed(error, "".into()));
             return;
         }
-        let result = match member_id.is_empty() {
-            true => self.join_new(ctx, join),
-            false => self.join_existing(ctx, join),
+        let result = if member_id.is_empty() {
+            self.join_new(ctx, join)
+        } else {
+            self.join_existing(ctx, join)
         };
         if let Err(error) = result {
             ctx.effects

@@ -25,9 +25,10 @@ impl ClassicGroup {
         }
         if identity.is_anonymous() {
             // Transactional producers that predate KIP-447 do not identify the member.
-            return match is_transactional {
-                true => Ok(()),
-                false => Err(ErrorCode::UnknownMemberId),
+            return if is_transactional {
+                Ok(())
+            } else {
+                Err(ErrorCode::UnknownMemberId)
             };
         }
         let id = self.validate_member_and_generation(identity)?.id.clone();

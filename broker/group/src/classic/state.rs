@@ -162,9 +162,10 @@ impl ClassicGroup {
         identity: MemberIdentity<'_>,
     ) -> Result<&Member, ErrorCode> {
         let member = self.validate_member(identity)?;
-        match identity.generation == self.generation {
-            true => Ok(member),
-            false => Err(ErrorCode::IllegalGeneration),
+        if identity.generation == self.generation {
+            Ok(member)
+        } else {
+            Err(ErrorCode::IllegalGeneration)
         }
     }
 

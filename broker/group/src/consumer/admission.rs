@@ -77,16 +77,17 @@ impl ConsumerGroup {
             Some(owner) if request.epoch == JOIN_EPOCH => {
                 let has_left =
                     owner.current.epoch == STATIC_LEAVE_EPOCH || owner.metadata.classic.is_some();
-                match has_left {
-                    true => Ok(Admission::Replaces(owner.id.clone())),
-                    false => Err(GroupRejection::new(
+                if has_left {
+                    Ok(Admission::Replaces(owner.id.clone()))
+                } else {
+                    Err(GroupRejection::new(
                         ErrorCode::UnreleasedInstanceId,
                         format!(
                             "Member {id} cannot join with instance ID {instance}: member {} still \
-                             uses it and must leave first.",
+                         uses it and must leave first.",
                             owner.id
                         ),
-                    )),
+                    ))
                 }
             }
             Some(owner) => Err(self.fenced_instance(id, instance, &owner.id)),

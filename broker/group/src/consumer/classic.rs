@@ -62,9 +62,10 @@ impl ConsumerGroup {
         let (protocol, metadata) = join.protocols.first().ok_or(inconsistent)?;
         let protocol = protocol.clone();
         let subscription = Subscription::decode(metadata.clone()).map_err(|_| inconsistent)?;
-        let id = match join.member_id.is_empty() {
-            true => join.new_member_id.clone(),
-            false => join.member_id.clone(),
+        let id = if join.member_id.is_empty() {
+            join.new_member_id.clone()
+        } else {
+            join.member_id.clone()
         };
         let owner = join
             .instance_id
@@ -241,15 +242,19 @@ impl ConsumerGroup {
     fn resolve_leaving_member(&self, member: &LeavingMember) -> Result<Name, ErrorCode> {
         let unknown = ErrorCode::UnknownMemberId;
         match &member.instance_id {
-            None => match self.members.contains_key(&member.member_id) {
-                true => Ok(member.member_id.clone()),
-                false => Err(unknown),
-            },
+            None => {
+                if self.members.contains_key(&member.member_id) {
+                    Ok(member.member_id.clone())
+                } else {
+                    Err(unknown)
+                }
+            }
             Some(instance) => {
                 let owner = self.instances.get(instance).ok_or(unknown)?;
-                match member.member_id.is_empty() || member.member_id == *owner {
-                    true => Ok(owner.clone()),
-                    false => Err(ErrorCode::FencedInstanceId),
+                if member.member_id.is_empty() || member.member_id == *owner {
+                    Ok(owner.clone())
+                } else {
+                    Err(ErrorCode::FencedInstanceId)
                 }
             }
         }
@@ -293,9 +298,10 @@ impl ConsumerGroup {
             .classic
             .as_ref()
             .ok_or(ErrorCode::UnknownMemberId)?;
-        match identity.generation == member.current.epoch {
-            true => Ok((member, classic_metadata)),
-            false => Err(ErrorCode::IllegalGeneration),
+        if identity.generation == member.current.epoch {
+            Ok((member, classic_metadata))
+        } else {
+            Err(ErrorCode::IllegalGeneration)
         }
     }
 

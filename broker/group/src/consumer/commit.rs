@@ -46,10 +46,11 @@ impl ConsumerGroup {
         &self,
         identity: MemberIdentity<'_>,
     ) -> Result<CommitValidator<'_>, ErrorCode> {
-        match identity.is_anonymous() {
+        if identity.is_anonymous() {
             // Transactional producers that predate KIP-447 do not identify the member.
-            true => Ok(CommitValidator::AcceptAll),
-            false => self.check_commit(identity, MIN_VERSION_WITH_MEMBER_EPOCH),
+            Ok(CommitValidator::AcceptAll)
+        } else {
+            self.check_commit(identity, MIN_VERSION_WITH_MEMBER_EPOCH)
         }
     }
 
@@ -63,9 +64,10 @@ impl ConsumerGroup {
             };
         };
         let member = self.members.get(id).ok_or(ErrorCode::UnknownMemberId)?;
-        match epoch == member.current.epoch {
-            true => Ok(()),
-            false => Err(stale_epoch_error(member)),
+        if epoch == member.current.epoch {
+            Ok(())
+        } else {
+            Err(stale_epoch_error(member))
         }
     }
 }

@@ -110,9 +110,10 @@ impl Reconciler<'_> {
                 }
             }
         }
-        let state = match is_complete {
-            true => MemberState::Stable,
-            false => MemberState::Unreleased,
+        let state = if is_complete {
+            MemberState::Stable
+        } else {
+            MemberState::Unreleased
         };
         self.transition(state, self.target_epoch, kept, PartitionEpochs::new())
     }
@@ -136,14 +137,15 @@ impl Reconciler<'_> {
         for (topic, partitions) in unsubscribed {
             revoking.entry(topic).or_default().extend(partitions);
         }
-        Some(match self.owns_any(&revoking) {
-            true => self.transition(MemberState::Unrevoked, self.current.epoch, kept, revoking),
-            false => self.transition(
+        Some(if self.owns_any(&revoking) {
+            self.transition(MemberState::Unrevoked, self.current.epoch, kept, revoking)
+        } else {
+            self.transition(
                 self.current.state,
                 self.current.epoch,
                 kept,
                 PartitionEpochs::new(),
-            ),
+            )
         })
     }
 }

@@ -72,13 +72,15 @@ impl GroupStateMachine {
             instance_id: member.instance_id.clone(),
             client_id: member.client.id.clone(),
             client_host: member.client.host.clone(),
-            metadata: match is_stable {
-                true => group.metadata_of(member),
-                false => Bytes::new(),
+            metadata: if is_stable {
+                group.metadata_of(member)
+            } else {
+                Bytes::new()
             },
-            assignment: match is_stable {
-                true => member.assignment.clone(),
-                false => Bytes::new(),
+            assignment: if is_stable {
+                member.assignment.clone()
+            } else {
+                Bytes::new()
             },
         });
         let protocol = group.protocol().filter(|_| is_stable);

@@ -413,9 +413,10 @@ impl Harness {
             Err(rejection) => return rejection.message,
         };
         let members = described.members.iter().map(|entry| {
-            let target = match entry.target == entry.assignment {
-                true => String::new(),
-                false => format!(" target [{}]", self.format_partitions(&entry.target)),
+            let target = if entry.target == entry.assignment {
+                String::new()
+            } else {
+                format!(" target [{}]", self.format_partitions(&entry.target))
             };
             format!(
                 "{} {}: [{}]{target}",

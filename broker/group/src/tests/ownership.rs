@@ -615,10 +615,11 @@ impl Consumer {
                 .then(|| topics.collect()),
             pattern: None,
             assignor: None,
-            owned: match joins {
-                true => Some(Partitions::new()),
-                false => is_new(last_reported.is_some_and(|(_, owned)| *owned != self.owned))
-                    .then(|| self.owned.clone()),
+            owned: if joins {
+                Some(Partitions::new())
+            } else {
+                is_new(last_reported.is_some_and(|(_, owned)| *owned != self.owned))
+                    .then(|| self.owned.clone())
             },
         }
     }

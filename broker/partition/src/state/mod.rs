@@ -171,12 +171,13 @@ impl Partition {
     fn check_version(&self, command: &Command) -> Result<(), PartitionRejection> {
         let required = command.required_level();
         let finalized = self.config.millrace_version;
-        match required <= finalized {
-            true => Ok(()),
-            false => Err(PartitionRejection::FeatureNotFinalized {
+        if required <= finalized {
+            Ok(())
+        } else {
+            Err(PartitionRejection::FeatureNotFinalized {
                 required,
                 finalized,
-            }),
+            })
         }
     }
 

@@ -185,13 +185,14 @@ impl Partition {
         if leader_epoch != tail.leader_epoch {
             return Err(PartitionRejection::NotLeader { term: tail.term });
         }
-        match self
+        if self
             .view
             .verifications()
             .has_later_transaction(producer_id, prepared_at)
         {
-            true => Err(PartitionRejection::StaleMarker { producer_id }),
-            false => Ok(()),
+            Err(PartitionRejection::StaleMarker { producer_id })
+        } else {
+            Ok(())
         }
     }
 

@@ -109,9 +109,12 @@ fn walk_histogram<'a>(
     emit: &mut dyn FnMut(Sample<'a>),
 ) -> Result<(), MalformedPayload> {
     let is_delta = varint_field(histogram, 2)? == TEMPORALITY_DELTA;
-    let value = |number| match is_delta {
-        true => Value::Delta(number),
-        false => Value::Total(number),
+    let value = |number| {
+        if is_delta {
+            Value::Delta(number)
+        } else {
+            Value::Total(number)
+        }
     };
     for_each_message(histogram, 1, &mut |point| {
         for field in Fields(point) {
@@ -150,9 +153,10 @@ fn sample<'a>(
         let (key, value) = attribute(pair)?;
         if let Some(joined) = &mut text {
             let separator = if joined.is_empty() { "" } else { "," };
-            match joined.len() + key.len() + value.len() + 2 <= MAX_ATTRIBUTES_BYTES {
-                true => joined.extend([separator, key, "=", &value]),
-                false => text = None,
+            if joined.len() + key.len() + value.len() + 2 <= MAX_ATTRIBUTES_BYTES {
+                joined.extend([separator, key, "=", &value])
+            } else {
+                text = None
             }
         }
         Ok(())

@@ -184,9 +184,10 @@ impl Cluster {
             arrived = node.worker.message(GROUP, message) == Delivery::Accepted;
         }
         if is_snapshot && let Some(node) = self.nodes.get_mut(&from) {
-            let status = match arrived {
-                true => SnapshotStatus::Finish,
-                false => SnapshotStatus::Failure,
+            let status = if arrived {
+                SnapshotStatus::Finish
+            } else {
+                SnapshotStatus::Failure
             };
             node.worker.report_snapshot(GROUP, to, status);
         }

@@ -88,9 +88,10 @@ impl Simulation {
             return None;
         }
         // Usually take the oldest message, because no leader is elected if everything is reordered.
-        let at = match self.rng.random_bool(0.8) {
-            true => 0,
-            false => self.rng.random_range(0..wire.len()),
+        let at = if self.rng.random_bool(0.8) {
+            0
+        } else {
+            self.rng.random_range(0..wire.len())
         };
         Some(wire.remove(at).1)
     }

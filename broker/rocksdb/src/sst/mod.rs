@@ -93,9 +93,10 @@ impl SstWriter {
         self.properties.rows += 1;
         self.properties.key_bytes += (key.len() + KEY_SUFFIX.len()) as u64;
         self.properties.value_bytes += value.len() as u64;
-        match self.block.bytes >= self.block_bytes {
-            true => self.finish_data_block(),
-            false => Ok(()),
+        if self.block.bytes >= self.block_bytes {
+            self.finish_data_block()
+        } else {
+            Ok(())
         }
     }
 

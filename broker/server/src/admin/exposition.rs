@@ -33,14 +33,13 @@ impl Collector for Page {
             let mut family = encoder.encode_descriptor(metric.name, metric.help, None, kind)?;
             for Series { labels, value } in series {
                 debug_assert_eq!(labels.len(), metric.labels.len(), "{}", metric.name);
-                match labels.is_empty() {
-                    true => encode_value(&mut family, metric.kind, value)?,
-                    false => {
-                        let names = metric.labels.iter().copied();
-                        let pairs: Vec<(&str, &str)> =
-                            names.zip(labels.iter().map(String::as_str)).collect();
-                        encode_value(&mut family.encode_family(&pairs)?, metric.kind, value)?;
-                    }
+                if labels.is_empty() {
+                    encode_value(&mut family, metric.kind, value)?
+                } else {
+                    let names = metric.labels.iter().copied();
+                    let pairs: Vec<(&str, &str)> =
+                        names.zip(labels.iter().map(String::as_str)).collect();
+                    encode_value(&mut family.encode_family(&pairs)?, metric.kind, value)?;
                 }
             }
         }

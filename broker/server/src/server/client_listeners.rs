@@ -116,8 +116,9 @@ pub(super) async fn local_host_name() -> String {
         Ok(mut addresses) => addresses.next().is_some(),
         Err(_) => false,
     };
-    match resolves {
-        true => name,
-        false => "localhost".to_owned(),
+    if resolves {
+        name
+    } else {
+        "localhost".to_owned()
     }
 }

@@ -53,9 +53,10 @@ async fn locations(client: &mut Client) -> (ReplicaLocation, Option<ReplicaLocat
                 bytes: partition.partition_size,
                 lag: partition.offset_lag,
             };
-            match partition.is_future_key {
-                true => future.push(found),
-                false => current.push(found),
+            if partition.is_future_key {
+                future.push(found)
+            } else {
+                current.push(found)
             }
         }
     }

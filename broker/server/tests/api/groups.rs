@@ -156,15 +156,17 @@ async fn two_members_get_assignments_and_a_third_triggers_rebalance() {
     );
     assert_eq!((first.generation_id, second.generation_id), (1, 1));
     assert_eq!(first.leader, second.leader);
-    let (leader, follower) = match first.leader == first.member_id {
-        true => (&first, &second),
-        false => (&second, &first),
+    let (leader, follower) = if first.leader == first.member_id {
+        (&first, &second)
+    } else {
+        (&second, &first)
     };
     assert_eq!((leader.members.len(), follower.members.len()), (2, 0));
     let is_leader_a = leader.member_id == first.member_id;
-    let (leader_client, follower_client) = match is_leader_a {
-        true => (&mut a, &mut b),
-        false => (&mut b, &mut a),
+    let (leader_client, follower_client) = if is_leader_a {
+        (&mut a, &mut b)
+    } else {
+        (&mut b, &mut a)
     };
     follower_client
         .send(3, &sync("g", &follower.member_id, 1, &[]))

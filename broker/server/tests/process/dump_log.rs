@@ -193,12 +193,11 @@ fn file_checksums(dir: &Path) -> BTreeMap<PathBuf, (usize, u32)> {
     let mut found = BTreeMap::new();
     for entry in std::fs::read_dir(dir).expect("read directory") {
         let path = entry.expect("read directory entry").path();
-        match path.is_dir() {
-            true => found.extend(file_checksums(&path)),
-            false => {
-                let bytes = std::fs::read(&path).expect("read file");
-                found.insert(path, (bytes.len(), crc32c::crc32c(&bytes)));
-            }
+        if path.is_dir() {
+            found.extend(file_checksums(&path))
+        } else {
+            let bytes = std::fs::read(&path).expect("read file");
+            found.insert(path, (bytes.len(), crc32c::crc32c(&bytes)));
         }
     }
     found

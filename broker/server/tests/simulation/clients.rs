@@ -99,9 +99,10 @@ impl Producer {
         transactions.is_open = false;
         // It is unknown which records of an aborted transaction arrived, so its sequence numbers
         // cannot be continued.
-        let next = match pending_marker.is_commit || transactions.version >= 2 {
-            true => pending_marker.epoch,
-            false => pending_marker.epoch + 1,
+        let next = if pending_marker.is_commit || transactions.version >= 2 {
+            pending_marker.epoch
+        } else {
+            pending_marker.epoch + 1
         };
         if next != self.epoch {
             (self.epoch, self.next_sequence) = (next, 0);
@@ -248,9 +249,10 @@ impl Clients {
             is_control: true,
             ..BatchSettings::default()
         });
-        let control = match pending_marker.is_commit {
-            true => ControlType::Commit,
-            false => ControlType::Abort,
+        let control = if pending_marker.is_commit {
+            ControlType::Commit
+        } else {
+            ControlType::Abort
         };
         let value = EndMarker {
             coordinator_epoch: 0,

@@ -31,12 +31,13 @@ impl SimColumnFamilies {
     }
 
     fn reject_if_full(&self) -> Result<(), Error> {
-        match self.full.load(Ordering::Relaxed) {
-            false => Ok(()),
-            true => Err(Error::Full {
+        if !self.full.load(Ordering::Relaxed) {
+            Ok(())
+        } else {
+            Err(Error::Full {
                 path: "the simulated disk".to_owned(),
                 free_bytes: 0,
-            }),
+            })
         }
     }
 }
@@ -48,12 +49,11 @@ impl ColumnFamilies for SimColumnFamilies {
         rows: &mut dyn Iterator<Item = (Vec<u8>, Bytes)>,
     ) -> Result<u64, Error> {
         self.reject_if_full()?;
-        match self.drops_values.load(Ordering::Relaxed) {
-            false => self.fake.ingest(family, rows),
-            true => {
-                let mut rows = rows.map(|(key, value)| (key, entry_without_key(value, LOST_KEY)));
-                self.fake.ingest(family, &mut rows)
-            }
+        if !self.drops_values.load(Ordering::Relaxed) {
+            self.fake.ingest(family, rows)
+        } else {
+            let mut rows = rows.map(|(key, value)| (key, entry_without_key(value, LOST_KEY)));
+            self.fake.ingest(family, &mut rows)
         }
     }
 

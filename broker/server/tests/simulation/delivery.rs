@@ -18,12 +18,12 @@ impl World {
                 message.get_msg_type()
             ));
         }
-        let destination = match self.plan.is_full_cluster {
-            true => self.locate_peer(from, group, message.to),
-            false => self
-                .peer_locations
+        let destination = if self.plan.is_full_cluster {
+            self.locate_peer(from, group, message.to)
+        } else {
+            self.peer_locations
                 .get(&message.to)
-                .map(|(_, destination)| *destination),
+                .map(|(_, destination)| *destination)
         };
         let to = match destination {
             Some(to) => to,

@@ -63,13 +63,15 @@ impl World {
             broker.disk.ops() + ops,
             broker.column_families.fake.ops() + ops,
         );
-        match in_disk {
-            true => broker.disk.fail_after_ops(disk),
-            false => broker.column_families.fake.fail_after_ops(families),
+        if in_disk {
+            broker.disk.fail_after_ops(disk)
+        } else {
+            broker.column_families.fake.fail_after_ops(families)
         }
-        broker.fail_after_ops = Some(match in_disk {
-            true => (disk, u64::MAX),
-            false => (u64::MAX, families),
+        broker.fail_after_ops = Some(if in_disk {
+            (disk, u64::MAX)
+        } else {
+            (u64::MAX, families)
         });
     }
 
@@ -123,9 +125,10 @@ impl World {
             return violation(format!("broker {broker} kept running after its log failed"));
         }
         self.drive_worker(broker)?;
-        match self.brokers[broker].is_up() {
-            true => self.fault(broker, &error.to_string()),
-            false => Ok(()),
+        if self.brokers[broker].is_up() {
+            self.fault(broker, &error.to_string())
+        } else {
+            Ok(())
         }
     }
 

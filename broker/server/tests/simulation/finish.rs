@@ -117,9 +117,10 @@ impl World {
 
     pub fn round_of_running_brokers(&mut self) -> CheckResult {
         for broker in self.running_brokers() {
-            match self.plan.is_full_cluster {
-                true => self.refresh_cluster_liveness(broker)?,
-                false => self.refresh_liveness(broker)?,
+            if self.plan.is_full_cluster {
+                self.refresh_cluster_liveness(broker)?
+            } else {
+                self.refresh_liveness(broker)?
             }
             self.running(broker).worker.tick();
             self.drive_worker(broker)?;
@@ -142,9 +143,10 @@ impl World {
     }
 
     pub fn groups(&self) -> Vec<GroupId> {
-        match self.plan.is_full_cluster {
-            true => self.known_groups().into_iter().collect(),
-            false => self.configs.keys().copied().collect(),
+        if self.plan.is_full_cluster {
+            self.known_groups().into_iter().collect()
+        } else {
+            self.configs.keys().copied().collect()
         }
     }
 

@@ -55,13 +55,14 @@ impl World {
         let all = self.rng.random_bool(0.4);
         let delays = self.rng.random_bool(0.2);
         let releases = self.rng.random_bool(0.8);
-        let mut groups: Vec<GroupId> = match all {
-            true => self.brokers[broker]
+        let mut groups: Vec<GroupId> = if all {
+            self.brokers[broker]
                 .local_replicas
                 .keys()
                 .copied()
-                .collect(),
-            false => seal::groups_pinning_oldest_segment(&self.running(broker).log_dir),
+                .collect()
+        } else {
+            seal::groups_pinning_oldest_segment(&self.running(broker).log_dir)
         };
         if self.rng.random_bool(0.2) {
             groups.truncate(1);
@@ -162,9 +163,12 @@ impl World {
         let producers: HashMap<i64, LastProducerBatch> =
             partition.last_producer_batches().into_iter().collect();
         let ignores_aborts = self.plan.has_bug(InjectedBug::ForgottenAborts);
-        let aborted = |from, to| match ignores_aborts {
-            true => Ok(Vec::new()),
-            false => running.aborted_in(group, from, to),
+        let aborted = |from, to| {
+            if ignores_aborts {
+                Ok(Vec::new())
+            } else {
+                running.aborted_in(group, from, to)
+            }
         };
         let drops_values = self.plan.has_bug(InjectedBug::LostValue);
         let column_families = &self.brokers[broker].column_families;

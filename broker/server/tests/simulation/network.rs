@@ -41,13 +41,13 @@ impl Network {
         }
         let any = rng.random_range(0..self.messages.len());
         let link = (self.messages[any].from, self.messages[any].to);
-        let at = match reorder {
-            true => any,
-            false => self
-                .messages
+        let at = if reorder {
+            any
+        } else {
+            self.messages
                 .iter()
                 .position(|in_flight| (in_flight.from, in_flight.to) == link)
-                .unwrap_or(any),
+                .unwrap_or(any)
         };
         Some(self.messages.remove(at))
     }

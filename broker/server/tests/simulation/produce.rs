@@ -254,9 +254,10 @@ impl World {
         };
         let model = self.oracle.model(group);
         let (from, to) = (model.log_start, model.next_offset);
-        let offset = match self.rng.random_bool(0.1) {
-            true => None,
-            false => Some(self.rng.random_range(from..=from + (to - from) / 2)),
+        let offset = if self.rng.random_bool(0.1) {
+            None
+        } else {
+            Some(self.rng.random_range(from..=from + (to - from) / 2))
         };
         let (_, reply) = self.clients.request(Request::LogStart { group, offset });
         let command = Command::SetLogStart(SetLogStart {
@@ -345,12 +346,13 @@ impl World {
             }
             (Request::LogStart { group, offset }, Ok(Output::LogStart(start))) => {
                 let committed = self.oracle.model(group).log_start;
-                match start.0 <= committed && offset.is_none_or(|offset| offset <= start.0) {
-                    true => Ok(()),
-                    false => violation(format!(
+                if start.0 <= committed && offset.is_none_or(|offset| offset <= start.0) {
+                    Ok(())
+                } else {
+                    violation(format!(
                         "group {group}: requested log start offset {offset:?} and got {start}, but \
-                         {committed} is committed"
-                    )),
+                     {committed} is committed"
+                    ))
                 }
             }
             (

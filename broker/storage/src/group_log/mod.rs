@@ -204,13 +204,14 @@ impl GroupLog {
         // would restore the replaced entries, so they must all be kept.
         let replaces = slots.truncated_index > row.truncated_index
             || slots.front().is_some_and(|slot| slot.location().is_none());
-        let entries = match replaces {
-            true => Some(row.entries_from),
+        let entries = if replaces {
+            Some(row.entries_from)
+        } else {
             // Written slots are in log order, so the first one is the oldest.
-            false => slots
+            slots
                 .front()
                 .and_then(|slot| slot.location())
-                .map(|at| at.position),
+                .map(|at| at.position)
         };
         match (entries, inner.hard_state_at) {
             (Some(a), Some(b)) => Some(a.min(b)),

@@ -44,9 +44,10 @@ impl GroupLog {
             // snapshot. Any other error takes this replica offline, because a leader that cannot
             // read its log would starve its followers forever.
             let is_released = matches!(error, log::Error::SegmentReleased { .. });
-            raft::Error::Store(match is_released && can_retry {
-                true => StorageError::LogTemporarilyUnavailable,
-                false => StorageError::Other(Box::new(error)),
+            raft::Error::Store(if is_released && can_retry {
+                StorageError::LogTemporarilyUnavailable
+            } else {
+                StorageError::Other(Box::new(error))
             })
         })
     }

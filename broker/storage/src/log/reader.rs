@@ -161,9 +161,12 @@ impl LogReader {
         index: u64,
     ) -> Result<Entry, Error> {
         let record = format::check_record(bytes, at, segment.header.record_seed())
-            .and_then(|range| match range.len() == location.len as usize {
-                true => format::decode_checked(&bytes.slice(range)),
-                false => Err(RecordError::Invalid("the record has an unexpected length")),
+            .and_then(|range| {
+                if range.len() == location.len as usize {
+                    format::decode_checked(&bytes.slice(range))
+                } else {
+                    Err(RecordError::Invalid("the record has an unexpected length"))
+                }
             })
             .and_then(|record| match record {
                 Record::Entry { group: g, entry } if g == group && entry.index == index => {

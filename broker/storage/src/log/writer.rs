@@ -336,14 +336,13 @@ impl SharedLog {
         if free_bytes < 2 * options.segment_bytes {
             return 1;
         }
-        let more = match free_bytes > options.max_retained_bytes {
-            true => {
-                options
-                    .max_retained_bytes
-                    .saturating_sub(self.bytes_in_use())
-                    / options.segment_bytes
-            }
-            false => 0,
+        let more = if free_bytes > options.max_retained_bytes {
+            options
+                .max_retained_bytes
+                .saturating_sub(self.bytes_in_use())
+                / options.segment_bytes
+        } else {
+            0
         };
         options.spare_segments.max(more as usize).max(1)
     }
@@ -477,9 +476,10 @@ impl SharedLog {
     }
 
     fn check_poison(&self) -> Result<(), Error> {
-        match self.poisoned {
-            true => Err(Error::Poisoned),
-            false => Ok(()),
+        if self.poisoned {
+            Err(Error::Poisoned)
+        } else {
+            Ok(())
         }
     }
 

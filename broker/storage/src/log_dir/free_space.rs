@@ -124,9 +124,10 @@ impl DiskSpace {
                 .store(self.counters.log_bytes(), Ordering::Relaxed);
         }
         let min_free_bytes = self.options.min_free_bytes;
-        let needed = match self.has_free_space() {
-            true => min_free_bytes,
-            false => min_free_bytes.saturating_add(min_free_bytes / 16),
+        let needed = if self.has_free_space() {
+            min_free_bytes
+        } else {
+            min_free_bytes.saturating_add(min_free_bytes / 16)
         };
         let has_space = match self.disk.free_bytes() {
             Ok(free) => free >= needed && is_reserve_intact,

@@ -69,9 +69,10 @@ impl RunStore {
                 usable(&family) && self.column_families.accepts_runs(family) == accepts_runs
             })
         };
-        let choose_placement = match bytes < self.packed_below_bytes {
-            true => packed(true).or(dedicated),
-            false => dedicated.or_else(|| packed(true)),
+        let choose_placement = if bytes < self.packed_below_bytes {
+            packed(true).or(dedicated)
+        } else {
+            dedicated.or_else(|| packed(true))
         };
         choose_placement
             .or_else(|| packed(false))

@@ -131,15 +131,16 @@ fn read_whole_run(
         return Ok(None);
     }
     scanned?;
-    match bytes == run.bytes {
-        true => Ok(Some(entries)),
-        false => Err(Error::Group {
+    if bytes == run.bytes {
+        Ok(Some(entries))
+    } else {
+        Err(Error::Group {
             group: id,
             reason: format!(
                 "the run at offset {} holds {bytes} bytes, but its row records {}",
                 run.base_offset, run.bytes
             ),
-        }),
+        })
     }
 }
 

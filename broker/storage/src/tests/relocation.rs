@@ -84,9 +84,10 @@ fn crash_at_any_operation_of_a_relocation_keeps_the_whole_tail() {
         for ops in 0.. {
             let harness = with_tail(20);
             let (disk, families) = (&harness.disk, &harness.column_families);
-            match in_families {
-                true => families.fail_after_ops(families.ops() + ops),
-                false => disk.fail_after_ops(disk.ops() + ops),
+            if in_families {
+                families.fail_after_ops(families.ops() + ops)
+            } else {
+                disk.fail_after_ops(disk.ops() + ops)
             }
             let completed = produce(&harness, 30).is_ok();
             let relocated = harness.log_dir.stats().relocated_bytes;

@@ -58,9 +58,10 @@ impl Linger {
         }
         queue.awaited_bytes = 0;
         let was_productive = (queue.bytes() - before) * 2 >= expected - before;
-        self.backoff_groups = match was_productive {
-            true => 0,
-            false => (self.backoff_groups * 2).clamp(1, MAX_BACKOFF_GROUPS),
+        self.backoff_groups = if was_productive {
+            0
+        } else {
+            (self.backoff_groups * 2).clamp(1, MAX_BACKOFF_GROUPS)
         };
         self.groups_to_skip = self.backoff_groups;
         queue

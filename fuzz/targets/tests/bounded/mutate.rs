@@ -102,9 +102,10 @@ impl Mutator<'_> {
             _ => {
                 let other = self.seed().to_vec();
                 let from = self.random.random_range(0..=other.len());
-                match self.random.random() {
-                    true => input.truncate(at),
-                    false => input.extend_from_slice(&other[from..]),
+                if self.random.random() {
+                    input.truncate(at)
+                } else {
+                    input.extend_from_slice(&other[from..])
                 }
             }
         }

@@ -114,11 +114,12 @@ impl Client {
 
 /// Checks that every change has a result, so that a missing one does not count as a success.
 fn check_result_count(found: usize, expected: usize) -> Result<(), Error> {
-    match found == expected {
-        true => Ok(()),
-        false => Err(Error::Invalid(format!(
+    if found == expected {
+        Ok(())
+    } else {
+        Err(Error::Invalid(format!(
             "the broker sent {found} results for {expected} ACL changes"
-        ))),
+        )))
     }
 }
 

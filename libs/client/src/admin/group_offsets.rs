@@ -149,9 +149,10 @@ impl Client {
                         results.insert(tp, Error::check(partition.error_code, None));
                     }
                 }
-                match partitions.iter().all(|tp| results.contains_key(tp)) {
-                    true => Ok(results),
-                    false => Err(missing_group_result(group)),
+                if partitions.iter().all(|tp| results.contains_key(tp)) {
+                    Ok(results)
+                } else {
+                    Err(missing_group_result(group))
                 }
             },
         )
@@ -337,9 +338,10 @@ pub(crate) async fn commit_offsets(
             results.insert(tp, result);
         }
     }
-    match offsets.keys().all(|tp| results.contains_key(tp)) {
-        true => Ok(results),
-        false => Err(missing_group_result(group)),
+    if offsets.keys().all(|tp| results.contains_key(tp)) {
+        Ok(results)
+    } else {
+        Err(missing_group_result(group))
     }
 }
 

@@ -68,9 +68,10 @@ impl fmt::Display for VoterEndpoint {
             host,
             port,
         } = self;
-        match host.contains(':') {
-            true => write!(f, "{listener}://[{host}]:{port}"),
-            false => write!(f, "{listener}://{host}:{port}"),
+        if host.contains(':') {
+            write!(f, "{listener}://[{host}]:{port}")
+        } else {
+            write!(f, "{listener}://{host}:{port}")
         }
     }
 }

@@ -167,9 +167,10 @@ impl FakeBroker {
         (broker.host, broker.port) = ("127.0.0.1".into(), port.into());
         let mut topic = MetadataResponseTopic::default();
         topic.name = Some(TopicName("t".into()));
-        match self.is_topic_denied.load(SeqCst) {
-            true => topic.error_code = ErrorCode::TopicAuthorizationFailed.code(),
-            false => topic.partitions.push(MetadataResponsePartition::default()),
+        if self.is_topic_denied.load(SeqCst) {
+            topic.error_code = ErrorCode::TopicAuthorizationFailed.code()
+        } else {
+            topic.partitions.push(MetadataResponsePartition::default())
         }
         let mut response = MetadataResponse::default();
         (response.brokers, response.topics) = (vec![broker], vec![topic]);

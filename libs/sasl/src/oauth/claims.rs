@@ -71,9 +71,10 @@ impl ClaimRules {
             Some(audience) => std::slice::from_ref(audience),
         };
         let is_expected = |audience| self.expected_audiences.iter().any(|each| each == audience);
-        match audiences.iter().filter_map(Value::as_str).any(is_expected) {
-            true => Ok(()),
-            false => Err(TokenError::WrongAudience),
+        if audiences.iter().filter_map(Value::as_str).any(is_expected) {
+            Ok(())
+        } else {
+            Err(TokenError::WrongAudience)
         }
     }
 }

@@ -123,9 +123,12 @@ impl TokenSource {
 impl ClientCredentials {
     fn post(&self) -> FormPost {
         let encode = |text: &str| form_urlencoded::byte_serialize(text.as_bytes()).collect();
-        let pair = [&self.client_id, &self.client_secret.0].map(|text| match self.encodes_header {
-            true => encode(text),
-            false => text.clone(),
+        let pair = [&self.client_id, &self.client_secret.0].map(|text| {
+            if self.encodes_header {
+                encode(text)
+            } else {
+                text.clone()
+            }
         });
         let mut form = "grant_type=client_credentials".to_owned();
         if let Some(scope) = &self.scope {

@@ -37,9 +37,10 @@ pub fn validate(types: &Types) -> Result<(), Error> {
             let default = field.default.as_ref();
             if let Some(default) = default.filter(|value| !validator.is_valid(field.type_id, value))
             {
-                let problem = match validator.steps > MAX_STEPS {
-                    true => "is too complex to check against",
-                    false => "does not have",
+                let problem = if validator.steps > MAX_STEPS {
+                    "is too complex to check against"
+                } else {
+                    "does not have"
                 };
                 return Err(Error(format!(
                     "{}.{}: the default, {}, {problem} the type {}",

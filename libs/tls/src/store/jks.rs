@@ -85,9 +85,10 @@ fn decrypt(info: &[u8], password: &str) -> Result<Vec<u8>, LoadFailure> {
             *byte ^= mask;
         }
     }
-    match hash(password, &[&key]) == *digest {
-        true => Ok(key),
-        false => Err(LoadFailure::WrongKeyPassword),
+    if hash(password, &[&key]) == *digest {
+        Ok(key)
+    } else {
+        Err(LoadFailure::WrongKeyPassword)
     }
 }
 

@@ -77,9 +77,10 @@ impl TrustStoreSettings {
             Format::Pkcs12 => pkcs12::trusted_certificates(bytes, password)?,
             Format::Jks => jks::trusted_certificates(bytes, password)?,
         };
-        match certificates.is_empty() {
-            true => Err(LoadFailure::NoCertificate),
-            false => Ok(certificates),
+        if certificates.is_empty() {
+            Err(LoadFailure::NoCertificate)
+        } else {
+            Ok(certificates)
         }
     }
 
@@ -103,9 +104,10 @@ fn read(source: &StoreSource) -> Result<Vec<u8>, LoadFailure> {
     };
     let mut bytes = Vec::new();
     file.take(MAX_BYTES + 1).read_to_end(&mut bytes)?;
-    match bytes.len() as u64 > MAX_BYTES {
-        true => Err(LoadFailure::TooLong),
-        false => Ok(bytes),
+    if bytes.len() as u64 > MAX_BYTES {
+        Err(LoadFailure::TooLong)
+    } else {
+        Ok(bytes)
     }
 }
 

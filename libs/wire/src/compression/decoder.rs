@@ -152,9 +152,12 @@ impl<'a> Decoder<'a> {
         let written = self
             .stream
             .read(out, remaining)
-            .and_then(|written| match written <= remaining {
-                true => Ok(written),
-                false => Err(CodecError::TooLarge),
+            .and_then(|written| {
+                if written <= remaining {
+                    Ok(written)
+                } else {
+                    Err(CodecError::TooLarge)
+                }
             })
             .map_err(|cause| self.error(cause))?;
         self.output_bytes += written;

@@ -55,9 +55,10 @@ impl ScaleDownInputs<'_> {
                 let kept = self.ids(|node| {
                     node.state == BrokerState::Draining && !self.surplus.contains(&node.id)
                 });
-                let action = match kept.is_empty() {
-                    true => ScaleDownAction::Wait,
-                    false => ScaleDownAction::SetState(kept, BrokerState::Active),
+                let action = if kept.is_empty() {
+                    ScaleDownAction::Wait
+                } else {
+                    ScaleDownAction::SetState(kept, BrokerState::Active)
                 };
                 (action, begin(self.surplus.clone()))
             }

@@ -140,13 +140,12 @@ impl Source for FileSource {
     }
 
     fn check_offset(&self, entry: &SourceOffset) -> Result<(), String> {
-        match entry.offset.is_null()
+        if entry.offset.is_null()
             || (entry.partition["filename"].is_string() && entry.offset["position"].is_u64())
         {
-            true => Ok(()),
-            false => {
-                Err("each entry needs a filename, and a position that is not negative".to_owned())
-            }
+            Ok(())
+        } else {
+            Err("each entry needs a filename, and a position that is not negative".to_owned())
         }
     }
 }

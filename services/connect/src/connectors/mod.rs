@@ -129,9 +129,10 @@ pub(crate) fn tls_config(
 ) -> crate::error::Result<Arc<rustls::ClientConfig>> {
     let truststore = truststore.map(|location| TrustStoreSettings {
         // On Kubernetes, the certificates themselves can come from a Secret.
-        source: match location.contains("-----BEGIN") {
-            true => StoreSource::Text(location.to_owned()),
-            false => StoreSource::File(location.into()),
+        source: if location.contains("-----BEGIN") {
+            StoreSource::Text(location.to_owned())
+        } else {
+            StoreSource::File(location.into())
         },
         password: password.map(|password| Password(password.to_owned())),
     });

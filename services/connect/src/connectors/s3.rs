@@ -355,11 +355,12 @@ impl S3Sink {
                 ))?
             }
         };
-        match record.topic.len() + directory.len() <= MAX_DIRECTORY_BYTES {
-            true => Ok(format!("{}/{directory}", record.topic)),
-            false => Err(format!(
+        if record.topic.len() + directory.len() <= MAX_DIRECTORY_BYTES {
+            Ok(format!("{}/{directory}", record.topic))
+        } else {
+            Err(format!(
                 "the record's directory is longer than {MAX_DIRECTORY_BYTES} bytes"
-            )),
+            ))
         }
     }
 

@@ -191,9 +191,10 @@ impl SearchSink {
         origin: &ConsumerRecord,
     ) -> Result<bool, String> {
         let has_key = !record.key.is_null() && !self.config.boolean("key.ignore");
-        let id = match has_key {
-            true => record.key.value.to_text(),
-            false => format!("{}+{}+{}", origin.topic, origin.partition, origin.offset),
+        let id = if has_key {
+            record.key.value.to_text()
+        } else {
+            format!("{}+{}+{}", origin.topic, origin.partition, origin.offset)
         };
         if id.is_empty() || id.len() > MAX_ID_BYTES {
             return Err(format!(

@@ -112,9 +112,10 @@ impl RegistryClient {
         text: &str,
         registers: bool,
     ) -> Result<i32, ConvertError> {
-        let path = match registers {
-            true => &["subjects", subject, "versions"][..],
-            false => &["subjects", subject],
+        let path = if registers {
+            &["subjects", subject, "versions"][..]
+        } else {
+            &["subjects", subject]
         };
         let body = json!({"schemaType": format, "schema": text}).to_string();
         Ok(self.call::<IdResponse>(path, Some(body)).await?.id)

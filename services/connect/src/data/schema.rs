@@ -78,12 +78,13 @@ impl Schema {
     }
 
     pub(super) fn named(schema: &Arc<Schema>, field: &str) -> Arc<Schema> {
-        match schema.field.as_deref() == Some(field) {
-            true => schema.clone(),
-            false => Arc::new(Schema {
+        if schema.field.as_deref() == Some(field) {
+            schema.clone()
+        } else {
+            Arc::new(Schema {
                 field: Some(field.to_owned()),
                 ..Schema::clone(schema)
-            }),
+            })
         }
     }
 }

@@ -204,9 +204,10 @@ pub async fn restart(
     let connector = editor
         .put(connector.settings, connector.state, restarts)
         .await?;
-    Ok(match includes_tasks || is_only_failed {
-        true => (StatusCode::ACCEPTED, Json(status_of(&api, &connector))).into_response(),
-        false => StatusCode::NO_CONTENT.into_response(),
+    Ok(if includes_tasks || is_only_failed {
+        (StatusCode::ACCEPTED, Json(status_of(&api, &connector))).into_response()
+    } else {
+        StatusCode::NO_CONTENT.into_response()
     })
 }
 

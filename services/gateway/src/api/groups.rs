@@ -198,9 +198,10 @@ async fn lag_history(caller: Caller, path: PathParams) -> Result<Json<LagHistory
     let lag = lags.iter().filter_map(PartitionLag::lag).sum();
     Ok(Json(LagHistory {
         is_configured: !config.scrape_urls.is_empty(),
-        samples: match is_metric_complete {
-            true => history.scraped_lag(&group.name),
-            false => history.observe_lag(&group.name, lag, config.scrape_interval),
+        samples: if is_metric_complete {
+            history.scraped_lag(&group.name)
+        } else {
+            history.observe_lag(&group.name, lag, config.scrape_interval)
         },
     }))
 }

@@ -61,11 +61,12 @@ impl Caller {
     }
 
     pub fn check_writable(&self) -> Result<()> {
-        match self.is_read_only {
-            true => Err(ApiError::Forbidden(
+        if self.is_read_only {
+            Err(ApiError::Forbidden(
                 "the gateway is in read-only mode".into(),
-            )),
-            false => Ok(()),
+            ))
+        } else {
+            Ok(())
         }
     }
 

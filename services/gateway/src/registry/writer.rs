@@ -89,9 +89,10 @@ impl Registry {
         access::require_write(caller, &command).await?;
         let deadline = Instant::now() + RETRY_PERIOD;
         loop {
-            let owner = match self.is_writer() {
-                true => None,
-                false => peers::find_owner(&caller.gateway, peers::REGISTRY_WRITER).await,
+            let owner = if self.is_writer() {
+                None
+            } else {
+                peers::find_owner(&caller.gateway, peers::REGISTRY_WRITER).await
             };
             let attempt = match owner {
                 Some(owner) => forward(caller, &owner, &command).await,
@@ -261,9 +262,10 @@ async fn forward(
         let response = request.body(serde_json::to_vec(command)?).send().await?;
         let is_success = response.status().is_success();
         let body = read_response(response, MAX_RESPONSE_BYTES).await?;
-        anyhow::Ok(match is_success {
-            true => Ok(serde_json::from_slice(&body)?),
-            false => Err(ApiError::from_registry(serde_json::from_slice(&body)?)),
+        anyhow::Ok(if is_success {
+            Ok(serde_json::from_slice(&body)?)
+        } else {
+            Err(ApiError::from_registry(serde_json::from_slice(&body)?))
         })
     };
     let failure =

@@ -200,13 +200,12 @@ async fn create_topic(cluster: Cluster, Body(request): Body<CreateTopic>) -> Res
         result?;
     }
     let [new] = new;
-    let created = match is_validation {
-        true => None,
-        false => {
-            cluster
-                .await_topic(&new.name, |topic| topic.is_some())
-                .await
-        }
+    let created = if is_validation {
+        None
+    } else {
+        cluster
+            .await_topic(&new.name, |topic| topic.is_some())
+            .await
     };
     let topic = match created {
         Some(topic) => resource(&cluster, topic),

@@ -322,9 +322,10 @@ impl Harness {
         let peers: Vec<PeerId> = voters.iter().copied().map(peer_of).collect();
         for broker in BROKERS {
             let engine = harness.open(broker);
-            let initial_voters = match voters.contains(&broker) {
-                true => peers.clone(),
-                false => Vec::new(),
+            let initial_voters = if voters.contains(&broker) {
+                peers.clone()
+            } else {
+                Vec::new()
             };
             engine
                 .create_replicas(&[(GROUP, initial_voters)])

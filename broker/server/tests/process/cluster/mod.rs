@@ -299,15 +299,14 @@ async fn acknowledged_records_survive_broker_failures_exactly_once_and_in_order(
         let broker = brokers[victim].take().expect("the broker is running");
         // In the last round, the broker always loses its disk.
         let loses_disk = round + 1 == rounds || random.random_bool(0.2);
-        match random.random_bool(0.3) {
-            true => {
-                let status = tokio::task::block_in_place(|| broker.terminate());
-                assert!(
-                    status.success(),
-                    "broker {victim} shuts down cleanly: {status}"
-                );
-            }
-            false => drop(broker),
+        if random.random_bool(0.3) {
+            let status = tokio::task::block_in_place(|| broker.terminate());
+            assert!(
+                status.success(),
+                "broker {victim} shuts down cleanly: {status}"
+            );
+        } else {
+            drop(broker)
         }
         // Two of three brokers are enough to make progress.
         wait_for_progress("without").await;

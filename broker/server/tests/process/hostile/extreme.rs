@@ -18,15 +18,16 @@ const CONCURRENT_REQUESTS: usize = 4;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn extreme_requests_stay_within_the_memory_limit() {
     let is_full = std::env::var_os("MILLRACE_TEST_FULL").is_some();
-    let (plan, limit_bytes) = match is_full {
-        true => (MemoryPlan::DEFAULT, 512 << 20),
+    let (plan, limit_bytes) = if is_full {
+        (MemoryPlan::DEFAULT, 512 << 20)
+    } else {
         // Allow for the memory of an idle broker, and for the allocator's reserves.
-        false => (
+        (
             MemoryPlan {
                 total_bytes: 64 << 20,
             },
             192 << 20,
-        ),
+        )
     };
     let directory = tempfile::tempdir().expect("create temporary directory");
     let settings = format!(

@@ -248,11 +248,11 @@ impl Encoder {
     }
 
     fn length(&mut self, length: Option<usize>, bytes: usize) {
-        match self.is_flexible {
-            true => varint::put(&mut self.out, length.map_or(0, |length| length as u64 + 1)),
-            false => self
-                .out
-                .put_int(length.map_or(-1, |length| length as i64), bytes),
+        if self.is_flexible {
+            varint::put(&mut self.out, length.map_or(0, |length| length as u64 + 1))
+        } else {
+            self.out
+                .put_int(length.map_or(-1, |length| length as i64), bytes)
         }
     }
 }

@@ -85,9 +85,12 @@ fn killed_engine_keeps_acknowledged_writes() {
     let dir = tempfile::tempdir().expect("create a temp directory");
     let mut model = Model::new();
     let (start, mut checks, mut kills) = (Instant::now(), 0, 0);
-    let enough = |kills| match is_full_test() {
-        true => kills >= 200,
-        false => start.elapsed() > Duration::from_secs(20),
+    let enough = |kills| {
+        if is_full_test() {
+            kills >= 200
+        } else {
+            start.elapsed() > Duration::from_secs(20)
+        }
     };
     while !enough(kills) {
         model.start_round(kills);
@@ -95,9 +98,10 @@ fn killed_engine_keeps_acknowledged_writes() {
         // Sometimes kill the child without waiting, so that it dies while recovering from the
         // previous kill. Otherwise wait for some appends, because a log over its limit delays the
         // first ones, and a slow disk delays all of them.
-        let appends = match rng.random_ratio(1, 8) {
-            true => 0,
-            false => rng.random_range(1..60),
+        let appends = if rng.random_ratio(1, 8) {
+            0
+        } else {
+            rng.random_range(1..60)
         };
         let first = child.events_until(appends);
         std::thread::sleep(Duration::from_millis(rng.random_range(0..200)));

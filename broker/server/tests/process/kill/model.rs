@@ -282,9 +282,10 @@ fn check_producers(id: u64, found: &[ConsumedRecord], records: &[RecordId]) {
                 before < *record,
                 "partition {id}: {record:?} at offset {offset} comes after {before:?}"
             );
-            let expected = match before.2 + 1 < plan::records_in(producer, before.1) {
-                true => (before.1, before.2 + 1),
-                false => (before.1 + 1, 0),
+            let expected = if before.2 + 1 < plan::records_in(producer, before.1) {
+                (before.1, before.2 + 1)
+            } else {
+                (before.1 + 1, 0)
             };
             let must_be_contiguous = PRODUCERS[producer].is_idempotent && !plan::is_compacted(id);
             assert!(

@@ -46,10 +46,7 @@ impl Brokers {
         std::fs::write(&secret, "no more than a test's secret").expect("write peer secret");
         let settings = client_ports.iter().zip(&peer_ports).enumerate();
         let settings = settings.map(|(n, (client, peer))| {
-            let quorum = match n < initial_voters {
-                true => format!("controller.quorum.voters={voters}"),
-                false => format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", peer_ports[0]),
-            };
+            let quorum = if n < initial_voters { format!("controller.quorum.voters={voters}") } else { format!("controller.quorum.bootstrap.servers=127.0.0.1:{}", peer_ports[0]) };
             format!(
                 "node.id={n}\nprocess.roles=broker,controller\ncontroller.listener.names=CONTROLLER\nlisteners=PLAINTEXT://127.0.0.1:{client},CONTROLLER://127.0.0.1:{peer}\n{quorum}\nmillrace.peer.secret.files={}\n",
                 secret.display()

@@ -64,9 +64,10 @@ impl ServerProcess {
 
     /// Starts the broker without waiting for it to be ready.
     pub fn spawn(directory: &Path, settings: &str) -> ServerProcess {
-        let log_dirs = match settings.contains("log.dirs=") {
-            true => String::new(),
-            false => format!("log.dirs={}\n", directory.join("data").display()),
+        let log_dirs = if settings.contains("log.dirs=") {
+            String::new()
+        } else {
+            format!("log.dirs={}\n", directory.join("data").display())
         };
         let text = format!(
             "millrace.metrics.listener=

@@ -170,9 +170,10 @@ impl World {
             peer: None,
             metadata_replica: self.brokers[broker].metadata_replica,
             metadata_directory: Uuid::nil(),
-            features: match has_balancer {
-                true => features::supported(),
-                false => Default::default(),
+            features: if has_balancer {
+                features::supported()
+            } else {
+                Default::default()
             },
             ..Default::default()
         });

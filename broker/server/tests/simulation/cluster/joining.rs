@@ -45,9 +45,10 @@ impl World {
     fn bootstrap(&mut self, broker: usize) -> CheckResult {
         let mut voters = Vec::new();
         if broker == 0 {
-            let others = match self.plan.has_bug(InjectedBug::SecondCluster) {
-                true => 0..0,
-                false => 1..self.plan.controllers,
+            let others = if self.plan.has_bug(InjectedBug::SecondCluster) {
+                0..0
+            } else {
+                1..self.plan.controllers
             };
             let discovered: BTreeMap<BrokerId, ControllerState> = others
                 .map(|other| (other as BrokerId, self.discover(broker, other)))
@@ -75,9 +76,10 @@ impl World {
         let is_new = self
             .status(to, GROUP)
             .is_none_or(|status| status.last_index == 0 && status.membership.voters.is_empty());
-        match is_new {
-            true => ControllerState::Empty(self.brokers[to].metadata_replica),
-            false => ControllerState::InCluster,
+        if is_new {
+            ControllerState::Empty(self.brokers[to].metadata_replica)
+        } else {
+            ControllerState::InCluster
         }
     }
 

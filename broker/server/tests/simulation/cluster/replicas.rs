@@ -195,9 +195,10 @@ impl World {
                 topics.entry(item.topic).or_default().push(item.index);
             }
         }
-        match topics.is_empty() {
-            true => Ok(true),
-            false => self.submit_and_await(broker, command(topics)),
+        if topics.is_empty() {
+            Ok(true)
+        } else {
+            self.submit_and_await(broker, command(topics))
         }
     }
 

@@ -78,11 +78,12 @@ pub fn records(batch: &Batch) -> CheckResult<Vec<(i64, Record)>> {
     let are_in_range = records
         .iter()
         .all(|(offset, _)| (base..header.next_offset()).contains(offset));
-    match count_matches && are_ascending && are_in_range {
-        true => Ok(records),
-        false => violation(format!(
+    if count_matches && are_ascending && are_in_range {
+        Ok(records)
+    } else {
+        violation(format!(
             "the records of the batch at {base} do not match its header"
-        )),
+        ))
     }
 }
 
@@ -106,9 +107,10 @@ impl History {
                 if let Some(key) = &record.key {
                     self.by_key.entry(key.clone()).or_default().push(offset);
                 }
-                match header.attributes.is_transactional() {
-                    true => RecordKind::InTransaction(self.transaction(&header)),
-                    false => RecordKind::Plain,
+                if header.attributes.is_transactional() {
+                    RecordKind::InTransaction(self.transaction(&header))
+                } else {
+                    RecordKind::Plain
                 }
             };
             self.records.insert(offset, (record, kind));

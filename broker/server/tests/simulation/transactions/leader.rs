@@ -52,9 +52,10 @@ impl Workload<'_> {
         let Some((broker, verification)) = self.verifications.remove(&key) else {
             return Ok(());
         };
-        match verification.confirm(position) && self.world.brokers[broker].is_up() {
-            true => self.append_batch(broker, produce),
-            false => Ok(()),
+        if verification.confirm(position) && self.world.brokers[broker].is_up() {
+            self.append_batch(broker, produce)
+        } else {
+            Ok(())
         }
     }
 
@@ -68,9 +69,10 @@ impl Workload<'_> {
 
     fn append_batch(&mut self, broker: usize, produce: Produce) -> CheckResult {
         let is_v2 = self.clients[produce.request_id.0].protocol == Protocol::V2;
-        let guard = match self.skips_verification(&produce) {
-            true => TransactionGuard::None,
-            false => TransactionGuard::Verified { is_v2 },
+        let guard = if self.skips_verification(&produce) {
+            TransactionGuard::None
+        } else {
+            TransactionGuard::Verified { is_v2 }
         };
         let (replica, batch) = ((broker, produce.group), produce.batch.clone());
         self.append(
@@ -106,12 +108,13 @@ impl Workload<'_> {
         let origin = AppendOrigin::TransactionMarkers {
             transaction_version: marker.protocol as u8,
         };
-        let guard = match self.world.plan.has_bug(InjectedBug::UnguardedMarker) {
-            true => TransactionGuard::None,
-            false => TransactionGuard::Marker {
+        let guard = if self.world.plan.has_bug(InjectedBug::UnguardedMarker) {
+            TransactionGuard::None
+        } else {
+            TransactionGuard::Marker {
                 leader_epoch,
                 prepared_at: marker.prepared_at.unwrap(),
-            },
+            }
         };
         let batch = marker.batch(write.coordinator_epoch, self.world.now_ms());
         self.append(

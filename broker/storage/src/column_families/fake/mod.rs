@@ -178,9 +178,10 @@ impl FakeColumnFamilies {
     fn begin_mutation(&self, family: ColumnFamily) -> Result<MutexGuard<'_, State>, Error> {
         let mut state = self.lock_if_running(family)?;
         state.ops += 1;
-        match state.fail_after_ops.is_some_and(|n| state.ops > n) {
-            true => Err(power_failure()),
-            false => Ok(state),
+        if state.fail_after_ops.is_some_and(|n| state.ops > n) {
+            Err(power_failure())
+        } else {
+            Ok(state)
         }
     }
 }

@@ -70,11 +70,12 @@ impl State {
             }
             _ => rows.iter().any(|(key, _)| table.contains_key(key)),
         };
-        match present {
-            true => Err(io_error(format!(
+        if present {
+            Err(io_error(format!(
                 "{family:?} has rows in the ingested range"
-            ))),
-            false => Ok(()),
+            )))
+        } else {
+            Ok(())
         }
     }
 
@@ -82,19 +83,21 @@ impl State {
         let full = self
             .capacity
             .is_some_and(|all| self.bytes().saturating_add(more) > all);
-        match full {
-            true => Err(io_error("no space left")),
-            false => Ok(()),
+        if full {
+            Err(io_error("no space left"))
+        } else {
+            Ok(())
         }
     }
 
     pub(super) fn check_not_corrupt(&self, family: ColumnFamily, key: &[u8]) -> Result<(), Error> {
-        match self.corrupt.contains(&(family, key.to_vec())) {
-            true => Err(Error::Corrupt {
+        if self.corrupt.contains(&(family, key.to_vec())) {
+            Err(Error::Corrupt {
                 path: "(in-memory fake)".into(),
                 reason: format!("checksum mismatch in {family:?} at row {key:02x?}"),
-            }),
-            false => Ok(()),
+            })
+        } else {
+            Ok(())
         }
     }
 

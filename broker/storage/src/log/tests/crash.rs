@@ -213,9 +213,10 @@ fn truncated_torn_tail_never_reappears() {
                     model.sync(&mut log).unwrap();
                 }
             }
-            disk = match rng.random_bool(0.2) {
-                true => disk.kill(),
-                false => crash_torn(&disk, &mut rng),
+            disk = if rng.random_bool(0.2) {
+                disk.kill()
+            } else {
+                crash_torn(&disk, &mut rng)
             };
         }
     }

@@ -106,9 +106,10 @@ impl JoinTask {
             instance_id: self.config.instance_id.clone(),
         };
         let is_leader = joined.leader == joined.member_id;
-        let (counts, assignments) = match is_leader {
-            true => self.assign_partitions(&joined).await?,
-            false => (None, Vec::new()),
+        let (counts, assignments) = if is_leader {
+            self.assign_partitions(&joined).await?
+        } else {
+            (None, Vec::new())
         };
         let version = connection.negotiated_version::<SyncGroupRequest>(i16::MAX)?;
         let request = self.sync_request(&membership, assignments, version);
@@ -118,11 +119,10 @@ impl JoinTask {
         let assigned: Vec<TopicPartition> = TopicPartition::flatten(assigned).collect();
         // No heartbeats are sent yet, so this must finish well within the session timeout.
         let fetch_timeout = self.config.session_timeout / 3;
-        let committed = match assigned.is_empty() {
-            true => BTreeMap::new(),
-            false => {
-                fetch_stable_offsets(&self.coordinator, Some(&assigned), fetch_timeout).await?
-            }
+        let committed = if assigned.is_empty() {
+            BTreeMap::new()
+        } else {
+            fetch_stable_offsets(&self.coordinator, Some(&assigned), fetch_timeout).await?
         };
         let assignment = assigned.into_iter().map(|tp| {
             let offset = committed.get(&tp).cloned();

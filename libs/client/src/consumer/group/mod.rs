@@ -368,13 +368,15 @@ impl GroupConsumer {
         }
         self.heartbeats.abort_all();
         if let Some(membership) = self.membership.take() {
-            self.member_id = match is_lost {
-                true => String::new(),
-                false => membership.member_id,
+            self.member_id = if is_lost {
+                String::new()
+            } else {
+                membership.member_id
             };
-            self.join_reason = match is_lost {
-                true => "the member was removed from the group",
-                false => "the coordinator started a rebalance",
+            self.join_reason = if is_lost {
+                "the member was removed from the group"
+            } else {
+                "the coordinator started a rebalance"
             };
         }
         self.revoke_partitions();
@@ -518,9 +520,10 @@ impl GroupConsumer {
         }
         // If a topic is still being created, check again soon.
         let soon = self.client.config().retry_backoff_max;
-        self.topics_checked_at = match all_topics_exist {
-            true => Some(Instant::now()),
-            false => (Instant::now() + soon).checked_sub(max_age),
+        self.topics_checked_at = if all_topics_exist {
+            Some(Instant::now())
+        } else {
+            (Instant::now() + soon).checked_sub(max_age)
         };
         Ok(())
     }

@@ -137,11 +137,12 @@ impl PartitionQueue {
             None if batch.is_full || is_flushing => batch.created,
             None => batch.created + linger,
         };
-        match due <= now {
-            true => Readiness::Ready {
+        if due <= now {
+            Readiness::Ready {
                 since: batch.created,
-            },
-            false => Readiness::At(due),
+            }
+        } else {
+            Readiness::At(due)
         }
     }
 

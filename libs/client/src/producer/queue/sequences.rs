@@ -61,10 +61,13 @@ impl Sequences {
     ) -> bool {
         let next = match self.identity {
             None => current,
-            Some(own) if own.producer_id != current.producer_id => match nothing_in_flight {
-                true => current,
-                false => return false,
-            },
+            Some(own) if own.producer_id != current.producer_id => {
+                if nothing_in_flight {
+                    current
+                } else {
+                    return false;
+                }
+            }
             Some(own) if self.needs_epoch_bump => ProducerIdentity {
                 epoch: own.epoch.saturating_add(1),
                 ..own

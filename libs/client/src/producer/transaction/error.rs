@@ -77,9 +77,10 @@ impl TransactionError {
             Some(_) => false,
             None => matches!(error, Error::Unsupported { .. }),
         };
-        match is_fatal {
-            true => TransactionError::Fatal(error),
-            false => TransactionError::Abortable(error),
+        if is_fatal {
+            TransactionError::Fatal(error)
+        } else {
+            TransactionError::Abortable(error)
         }
     }
 }

@@ -194,14 +194,13 @@ impl TransactionalProducer {
         self.producer.flush().await;
         let (manager, limit) = (&self.manager, self.config().max_block);
         let is_started = manager.state().start_commit()?;
-        let committed = match is_started {
-            true => {
-                manager
-                    .coordinator
-                    .retry("EndTxn", limit, || manager.commit())
-                    .await
-            }
-            false => Ok(self.identity()),
+        let committed = if is_started {
+            manager
+                .coordinator
+                .retry("EndTxn", limit, || manager.commit())
+                .await
+        } else {
+            Ok(self.identity())
         };
         let identity = committed.map_err(|error| manager.state().commit_failed(error))?;
         self.complete(identity);

@@ -204,12 +204,13 @@ impl TransactionState {
 
     /// Handles the error that ended the retries of an abort.
     pub fn abort_failed(&mut self, cause: Error) -> TransactionError {
-        match cause.is_retriable() {
-            true => TransactionError::OutcomeUnknown {
+        if cause.is_retriable() {
+            TransactionError::OutcomeUnknown {
                 cause,
                 can_retry: true,
-            },
-            false => self.failure.insert(TransactionError::Fatal(cause)).clone(),
+            }
+        } else {
+            self.failure.insert(TransactionError::Fatal(cause)).clone()
         }
     }
 

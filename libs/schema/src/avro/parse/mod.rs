@@ -68,9 +68,10 @@ impl Parser {
     }
 
     fn location(&self) -> String {
-        match self.path.is_empty() {
-            true => String::new(),
-            false => format!("{}: ", join_path(&self.path)),
+        if self.path.is_empty() {
+            String::new()
+        } else {
+            format!("{}: ", join_path(&self.path))
         }
     }
 
@@ -101,9 +102,10 @@ impl Parser {
 
     fn count_name_bytes(&mut self, name: &str) -> Result<(), String> {
         self.name_bytes += name.len();
-        match self.name_bytes > MAX_TOTAL_NAME_BYTES {
-            true => Err(format!("the names exceed {MAX_TOTAL_NAME_BYTES} bytes")),
-            false => Ok(()),
+        if self.name_bytes > MAX_TOTAL_NAME_BYTES {
+            Err(format!("the names exceed {MAX_TOTAL_NAME_BYTES} bytes"))
+        } else {
+            Ok(())
         }
     }
 

@@ -49,9 +49,10 @@ fn trailing_bytes_are_ignored_in_requests_and_rejected_in_responses() {
     for (kind, line, version, mut bytes) in filled() {
         bytes.push(0);
         let result = read_write_read(kind, version, &bytes);
-        let is_expected = match line.contains(" request ") {
-            true => result.is_ok(),
-            false => matches!(result, Err(Error::Malformed { .. })),
+        let is_expected = if line.contains(" request ") {
+            result.is_ok()
+        } else {
+            matches!(result, Err(Error::Malformed { .. }))
         };
         assert!(is_expected, "{line}\n{result:?}");
     }

@@ -241,9 +241,10 @@ impl RowMapping {
                     .collect()
             }
         };
-        match fields.is_empty() || fields.iter().any(|(_, data)| data.is_null()) {
-            true => Err("the primary key is missing or null".to_owned()),
-            false => Ok(fields),
+        if fields.is_empty() || fields.iter().any(|(_, data)| data.is_null()) {
+            Err("the primary key is missing or null".to_owned())
+        } else {
+            Ok(fields)
         }
     }
 
@@ -289,20 +290,22 @@ fn is_unavailable(value: &Value) -> bool {
 }
 
 fn check_column(name: &str) -> Result<(), String> {
-    match ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"].contains(&name) {
-        true => Err(format!(
+    if ["tableoid", "xmin", "cmin", "xmax", "cmax", "ctid"].contains(&name) {
+        Err(format!(
             "PostgreSQL reserves the column name {name}; rename it with ReplaceField"
-        )),
-        false => check_name(name),
+        ))
+    } else {
+        check_name(name)
     }
 }
 
 fn check_name(name: &str) -> Result<(), String> {
-    match name.is_empty() || name.len() > MAX_NAME_BYTES || name.contains('\0') {
-        true => Err(format!(
+    if name.is_empty() || name.len() > MAX_NAME_BYTES || name.contains('\0') {
+        Err(format!(
             "\"{name}\" is not a valid name in PostgreSQL, which allows 1 to {MAX_NAME_BYTES} bytes"
-        )),
-        false => Ok(()),
+        ))
+    } else {
+        Ok(())
     }
 }
 

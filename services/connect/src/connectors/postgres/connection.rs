@@ -199,9 +199,10 @@ impl From<tokio_postgres::Error> for Error {
                 "23505" | "42P01" | "42P07" | "42703" | "42710"
             )
         });
-        match is_retriable {
-            true => Error::Retriable(describe(&error)),
-            false => Error::Fatal(describe(&error)),
+        if is_retriable {
+            Error::Retriable(describe(&error))
+        } else {
+            Error::Fatal(describe(&error))
         }
     }
 }

@@ -259,12 +259,13 @@ impl PostgresSink {
                 Some(&serde_json::Value::from_iter(ranges).to_string()),
             )
             .await?;
-        match advanced == batch.ranges.len() as u64 {
-            true => Ok(()),
-            false => Err(Error::retriable(
+        if advanced == batch.ranges.len() as u64 {
+            Ok(())
+        } else {
+            Err(Error::retriable(
                 "millrace_offsets is beyond these records: another task has written them, or the \
-                 topic was truncated and the offsets must be reset",
-            )),
+             topic was truncated and the offsets must be reset",
+            ))
         }
     }
 

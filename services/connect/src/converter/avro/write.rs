@@ -37,9 +37,10 @@ fn convert(schema: &Schema, names: &mut StructNames) -> Result<Json, String> {
             let mut fields = Vec::new();
             for (name, field) in mapping::fields(schema) {
                 let avro = convert(field, names)?;
-                fields.push(match field.optional {
-                    true => json!({"name": name, "type": avro, "default": null}),
-                    false => json!({"name": name, "type": avro}),
+                fields.push(if field.optional {
+                    json!({"name": name, "type": avro, "default": null})
+                } else {
+                    json!({"name": name, "type": avro})
                 });
             }
             json!({"type": "record", "name": name, "fields": fields})

@@ -42,8 +42,9 @@ fn convert(schema: &Schema) -> Result<Json, String> {
     if let Some(parameters) = &schema.parameters {
         json["connect.parameters"] = json!(parameters);
     }
-    Ok(match schema.optional {
-        true => json!({"oneOf": [{"type": "null"}, json]}),
-        false => json,
+    Ok(if schema.optional {
+        json!({"oneOf": [{"type": "null"}, json]})
+    } else {
+        json
     })
 }

@@ -92,10 +92,11 @@ fn read_message(message: &DynamicMessage, budget_bytes: &mut usize) -> Result<Va
     let mut fields = Vec::new();
     for field in descriptor.fields() {
         let name = spend(budget_bytes, field.name())?;
-        let value = match field.supports_presence() && !message.has_field(&field) {
-            true => Value::Null,
-            false => read(&message.get_field(&field), &field.kind(), budget_bytes)
-                .map_err(|error| format!("field {name}: {error}"))?,
+        let value = if field.supports_presence() && !message.has_field(&field) {
+            Value::Null
+        } else {
+            read(&message.get_field(&field), &field.kind(), budget_bytes)
+                .map_err(|error| format!("field {name}: {error}"))?
         };
         fields.push((name, value));
     }

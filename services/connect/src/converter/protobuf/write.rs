@@ -87,12 +87,13 @@ impl ProtoFile {
 }
 
 fn identifier(name: &str) -> Result<&str, String> {
-    match name
+    if name
         .chars()
         .all(|character| character.is_ascii_alphanumeric() || character == '_')
     {
-        true => Ok(name),
-        false => Err(format!("\"{name}\" is not a valid name in Protobuf")),
+        Ok(name)
+    } else {
+        Err(format!("\"{name}\" is not a valid name in Protobuf"))
     }
 }
 

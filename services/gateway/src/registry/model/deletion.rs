@@ -33,12 +33,15 @@ pub fn plan(
             )));
         }
     }
-    let mut changes = Vec::from_iter(targets.iter().map(|&target| match is_permanent {
-        true => Change::RemoveVersion(subject.to_owned(), target.version),
-        false => Change::Version(SubjectVersion {
-            deleted: true,
-            ..target.clone()
-        }),
+    let mut changes = Vec::from_iter(targets.iter().map(|&target| {
+        if is_permanent {
+            Change::RemoveVersion(subject.to_owned(), target.version)
+        } else {
+            Change::Version(SubjectVersion {
+                deleted: true,
+                ..target.clone()
+            })
+        }
     }));
     if is_permanent {
         changes.push(Change::MaxId(state.max_id));

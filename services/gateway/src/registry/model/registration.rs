@@ -214,8 +214,9 @@ impl Candidate {
 }
 
 fn stored_text(schema: &Schema, is_normalized: bool) -> String {
-    match is_normalized {
-        true => schema.normalized(),
-        false => schema.canonical().to_owned(),
+    if is_normalized {
+        schema.normalized()
+    } else {
+        schema.canonical().to_owned()
     }
 }

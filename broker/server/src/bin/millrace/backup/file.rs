@@ -79,11 +79,10 @@ impl Backup {
     pub fn decode(bytes: &[u8]) -> Result<Backup, String> {
         let (magic, rest) = split_line(bytes).ok_or("not a metadata backup")?;
         if magic != MAGIC {
-            return Err(match magic.starts_with("millrace-metadata ") {
-                true => {
-                    format!("the backup has format \"{magic}\", but this release reads \"{MAGIC}\"")
-                }
-                false => "not a metadata backup".to_owned(),
+            return Err(if magic.starts_with("millrace-metadata ") {
+                format!("the backup has format \"{magic}\", but this release reads \"{MAGIC}\"")
+            } else {
+                "not a metadata backup".to_owned()
             });
         }
         let (header_line, body) = split_line(rest).ok_or("the backup's header line is missing")?;

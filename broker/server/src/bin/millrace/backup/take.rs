@@ -54,10 +54,11 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
             "no metadata found; the first entry of log.dirs must be the directory that holds the \
              metadata",
         )?;
-    let mut state_machine = match row.state_machine.is_empty() {
-        true => MetadataStateMachine::new(),
-        false => MetadataStateMachine::from_snapshot_row(&row.state_machine)
-            .map_err(|fault| fault.to_string())?,
+    let mut state_machine = if row.state_machine.is_empty() {
+        MetadataStateMachine::new()
+    } else {
+        MetadataStateMachine::from_snapshot_row(&row.state_machine)
+            .map_err(|fault| fault.to_string())?
     };
     let mut last = (row.truncated_term, row.truncated_index);
     let entries = entries(&directory, row)?;
@@ -75,12 +76,13 @@ fn read(path: &Path) -> Result<(MetadataStateMachine, (u64, u64)), String> {
                 .map_err(|fault| fault.to_string())?;
         }
     }
-    match last.1 >= row.applied {
-        true => Ok((state_machine, last)),
-        false => Err(format!(
+    if last.1 >= row.applied {
+        Ok((state_machine, last))
+    } else {
+        Err(format!(
             "the metadata log ends before entry {}",
             row.applied
-        )),
+        ))
     }
 }
 

@@ -149,9 +149,10 @@ impl<'a, W: Write> Printer<'a, W> {
 
     fn print_log_start(&mut self, first: &str) -> io::Result<()> {
         self.print_heading()?;
-        match std::mem::replace(&mut self.printed.1, true) {
-            true => Ok(()),
-            false => writeln!(self.out, "Log starting {first}"),
+        if std::mem::replace(&mut self.printed.1, true) {
+            Ok(())
+        } else {
+            writeln!(self.out, "Log starting {first}")
         }
     }
 

@@ -30,11 +30,12 @@ pub enum DumpError {
 pub fn dump<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), DumpError> {
     let path = &path.canonicalize().map_err(DumpError::Input)?;
     if path.is_dir() {
-        return match ReadOnlyLogDir::is_log_dir(path) {
-            true => dump_directory(path, printer),
-            false => Err(DumpError::Unknown(
+        return if ReadOnlyLogDir::is_log_dir(path) {
+            dump_directory(path, printer)
+        } else {
+            Err(DumpError::Unknown(
                 "a log directory must contain the subdirectories log and families".to_owned(),
-            )),
+            ))
         };
     }
     if path.extension().is_some_and(|extension| extension == "sst") {

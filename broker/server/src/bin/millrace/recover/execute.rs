@@ -154,10 +154,11 @@ pub(super) fn rewound_metadata(
 
 fn partition_snapshot(start: &GroupStartState) -> Result<bytes::Bytes, String> {
     let config = TopicConfig::default();
-    let mut state_machine = match start.state_machine.is_empty() {
-        true => Partition::new(config, MAX_ENTRY_BYTES),
-        false => Partition::from_snapshot_row(config, MAX_ENTRY_BYTES, &start.state_machine)
-            .map_err(|fault| fault.to_string())?,
+    let mut state_machine = if start.state_machine.is_empty() {
+        Partition::new(config, MAX_ENTRY_BYTES)
+    } else {
+        Partition::from_snapshot_row(config, MAX_ENTRY_BYTES, &start.state_machine)
+            .map_err(|fault| fault.to_string())?
     };
     for_each_entry(start, |entry| match entry.get_entry_type() {
         EntryType::EntryNormal => state_machine

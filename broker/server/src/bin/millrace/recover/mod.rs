@@ -82,9 +82,10 @@ pub fn run(options: &RecoverOptions, config: &BrokerConfig) -> Result<(), String
     let plan = plan::plan(me, &all_reports(options, report)?, &lost, random_replica_id)?;
     print::plan(out, &plan, (me, &lost), options.verbose).map_err(write_error)?;
     if plan.orders.is_empty() {
-        let hint = match lost.is_empty() {
-            true => " Use --lost to name the brokers that are permanently lost.",
-            false => "",
+        let hint = if lost.is_empty() {
+            " Use --lost to name the brokers that are permanently lost."
+        } else {
+            ""
         };
         return writeln!(out, "\nNothing to do on this broker.{hint}").map_err(write_error);
     }
@@ -199,8 +200,9 @@ fn confirm(options: &RecoverOptions, cluster_id: &str) -> Result<(), String> {
     let read = std::io::stdin().lock().read_line(&mut typed);
     read.map_err(|error| format!("failed to read input: {error}"))?;
     println!();
-    match typed.trim() == cluster_id {
-        true => Ok(()),
-        false => Err("the input does not match the cluster ID; nothing was changed".to_owned()),
+    if typed.trim() == cluster_id {
+        Ok(())
+    } else {
+        Err("the input does not match the cluster ID; nothing was changed".to_owned())
     }
 }

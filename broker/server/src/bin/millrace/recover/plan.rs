@@ -110,14 +110,15 @@ pub fn plan(
             }
         }
     }
-    match unreported.is_empty() {
-        true => Ok(plan),
-        false => Err(format!(
+    if unreported.is_empty() {
+        Ok(plan)
+    } else {
+        Err(format!(
             "reports from brokers {} are needed to plan the recovery. On each of them, run \
-             `millrace recover <config file> --json > <file>`, then pass all the files here with \
-             --reports. If they are lost too, add them to --lost",
+         `millrace recover <config file> --json > <file>`, then pass all the files here with \
+         --reports. If they are lost too, add them to --lost",
             list(&unreported)
-        )),
+        ))
     }
 }
 
@@ -293,9 +294,10 @@ fn order(
         let terms = group.replicas.iter().map(|(_, replica)| replica.term);
         let highest = terms.max().unwrap_or(0).max(replica.last_term);
         let members = group.members.iter();
-        let fenced = match is_metadata {
-            true => peers_to_fence(group, replica, reports),
-            false => BTreeSet::new(),
+        let fenced = if is_metadata {
+            peers_to_fence(group, replica, reports)
+        } else {
+            BTreeSet::new()
         };
         RecoveryAction::ForceSoleVoter {
             peer: replica.peer,

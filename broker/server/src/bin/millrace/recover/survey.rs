@@ -134,10 +134,11 @@ impl OfflineLogDirs {
         let Some((_, start)) = self.find(metadata::GROUP) else {
             return Ok(None);
         };
-        let mut state_machine = match start.state_machine.is_empty() {
-            true => MetadataStateMachine::new(),
-            false => MetadataStateMachine::from_snapshot_row(&start.state_machine)
-                .map_err(|fault| fault.to_string())?,
+        let mut state_machine = if start.state_machine.is_empty() {
+            MetadataStateMachine::new()
+        } else {
+            MetadataStateMachine::from_snapshot_row(&start.state_machine)
+                .map_err(|fault| fault.to_string())?
         };
         for_each_entry(&start, |entry| match entry.get_entry_type() {
             EntryType::EntryNormal => state_machine
@@ -222,9 +223,10 @@ fn open(path: &Path) -> Result<LogDir, String> {
     let display_path = path.display();
     let families = RocksColumnFamilies::open(path.join("families")).map_err(|error| {
         let text = error.to_string();
-        match text.to_ascii_lowercase().contains("lock") {
-            true => format!("a broker is running on {display_path}; stop it first ({text})"),
-            false => format!("{display_path}: {text}"),
+        if text.to_ascii_lowercase().contains("lock") {
+            format!("a broker is running on {display_path}; stop it first ({text})")
+        } else {
+            format!("{display_path}: {text}")
         }
     })?;
     let disk =
