@@ -14,6 +14,8 @@ mod config;
 mod heartbeat;
 mod join;
 mod range;
+#[cfg(test)]
+mod tests;
 mod transactions;
 
 pub use config::GroupConfig;
@@ -243,6 +245,10 @@ impl GroupConsumer {
 
     /// Commits the given offsets as a member of the current generation. Without offsets, does
     /// nothing.
+    ///
+    /// A failed connection is retried once, within the same request timeout: a heartbeat may have
+    /// just opened it with a token that has since been replaced. Other errors are returned at once,
+    /// so that an auto-commit does not stall `poll` while the coordinator is down.
     pub async fn commit_offsets(
         &mut self,
         offsets: &BTreeMap<TopicPartition, CommittedOffset>,
@@ -258,14 +264,28 @@ impl GroupConsumer {
             member_id: membership.member_id,
             instance_id: membership.instance_id,
         };
-        let coordinator = Arc::clone(&self.coordinator);
-        let result = coordinator
-            .with_request_timeout(async {
-                let connection = coordinator.connection().await?;
-                commit_offsets(&connection, coordinator.key(), &committer, offsets).await
-            })
-            .await;
-        let results = match result {
+        let coordinator = &self.coordinator;
+        let send = || async {
+            let connection = coordinator.connection().await?;
+            commit_offsets(&connection, coordinator.key(), &committer, offsets).await
+        };
+        let mut is_first = true;
+        let attempt = || {
+            let may_retry = std::mem::take(&mut is_first);
+            async move {
+                match send().await {
+                    Err(error @ (Error::Connect { .. } | Error::Disconnected { .. }))
+                        if may_retry =>
+                    {
+                        Err(error)
+                    }
+                    result => Ok(result),
+                }
+            }
+        };
+        let limit = self.client.config().request_timeout;
+        let result = coordinator.retry("OffsetCommit", limit, attempt).await;
+        let results = match result.flatten() {
             Ok(results) => results,
             Err(error) => {
                 coordinator.handle_error(&error).await;

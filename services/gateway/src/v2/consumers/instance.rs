@@ -202,10 +202,10 @@ impl Instance {
     ) -> Result<()> {
         match &mut self.mode {
             Mode::Subscribed(consumer) if offsets.is_empty() => {
-                return commit_as_member(consumer, None).await;
+                return Ok(consumer.commit().await?);
             }
             Mode::Subscribed(consumer) if consumer.is_member() => {
-                return commit_as_member(consumer, Some(&offsets)).await;
+                return Ok(consumer.commit_offsets(&offsets).await?);
             }
             Mode::Assigned(consumer) if offsets.is_empty() => {
                 let positions = consumer.consumed_offsets().into_iter();
@@ -234,24 +234,4 @@ impl Instance {
 
 fn illegal_state(message: &str) -> ApiError {
     ApiError::IllegalInstanceState(message.into())
-}
-
-/// Commits these offsets, or else all that were fetched. Tries a second connection if the first one
-/// fails, as it does when a heartbeat has just logged in with the instance's expired token.
-async fn commit_as_member(
-    consumer: &mut GroupConsumer,
-    offsets: Option<&BTreeMap<TopicPartition, CommittedOffset>>,
-) -> Result<()> {
-    use millrace_client::Error::{Connect, Disconnected};
-    let mut may_retry = true;
-    loop {
-        let result = match offsets {
-            Some(offsets) => consumer.commit_offsets(offsets).await,
-            None => consumer.commit().await,
-        };
-        match result {
-            Err(Connect { .. } | Disconnected { .. }) if may_retry => may_retry = false,
-            result => return Ok(result?),
-        }
-    }
 }
