@@ -15,8 +15,7 @@ use crate::dependent::Outcome;
 use crate::object_key::ObjectKey;
 use crate::report::HasConditions;
 use crate::validation_cache::ValidationCache;
-use crate::workload::{self, Workload, WorkloadContext};
-use jiff::Timestamp;
+use crate::workload::{self, Workload, WorkloadContext, WorkloadResource};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use kube::core::DeserializeGuard;
@@ -35,6 +34,16 @@ pub async fn run(context: Arc<WorkloadContext>) {
 
 pub fn workload_of(connect: &KafkaConnect) -> Workload {
     Workload::new(connect, "connect", &connect.spec.template)
+}
+
+impl WorkloadResource for KafkaConnect {
+    fn ready_message(&self, _: &KafkaConnectStatus) -> String {
+        "all workers are ready".to_owned()
+    }
+
+    fn outcome_fields(status: &mut KafkaConnectStatus) -> (&mut Option<i64>, &mut Vec<Condition>) {
+        (&mut status.observed_generation, &mut status.conditions)
+    }
 }
 
 impl HasConditions for KafkaConnectStatus {
@@ -60,7 +69,7 @@ impl Reconciler<KafkaConnect> for ConnectReconciler {
             .sync(connect, &mut status)
             .await
             .or_else(workload::to_outcome)?;
-        self.report(connect, status, &outcome).await?;
+        self.context.report(connect, status, &outcome).await?;
         Ok(workload::requeue(&outcome))
     }
 
@@ -73,9 +82,7 @@ impl Reconciler<KafkaConnect> for ConnectReconciler {
         connect: &KafkaConnect,
         failure: &Failure<Error>,
     ) -> Result<(), Error> {
-        let status = connect.status.clone().unwrap_or_default();
-        self.report(connect, status, &Outcome::failing(failure))
-            .await
+        self.context.report_failure(connect, failure).await
     }
 
     fn forget(&self, key: &ObjectKey) {
@@ -84,28 +91,6 @@ impl Reconciler<KafkaConnect> for ConnectReconciler {
 }
 
 impl ConnectReconciler {
-    async fn report(
-        &self,
-        connect: &KafkaConnect,
-        mut status: KafkaConnectStatus,
-        outcome: &Outcome,
-    ) -> Result<(), Error> {
-        status.observed_generation = connect.metadata.generation;
-        let message = "all workers are ready";
-        outcome.set_conditions(
-            &mut status.conditions,
-            message,
-            status.observed_generation,
-            Timestamp::now(),
-        );
-        self.context
-            .runtime
-            .reporter
-            .report(connect, connect.status.as_ref(), &status)
-            .await?;
-        Ok(())
-    }
-
     async fn sync(
         &self,
         connect: &KafkaConnect,

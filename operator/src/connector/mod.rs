@@ -18,9 +18,10 @@ use crate::dependent::{Outcome, finalizer};
 use crate::object_key::ObjectKey;
 use crate::report::HasConditions;
 use crate::validation_cache::ValidationCache;
-use crate::workload::{self, Interruption, Workload, WorkloadContext, WorkloadPod};
+use crate::workload::{
+    self, Interruption, Workload, WorkloadContext, WorkloadPod, WorkloadResource,
+};
 use crate::{cluster, http};
-use jiff::Timestamp;
 use kube::runtime::controller::Action;
 use std::sync::Arc;
 
@@ -58,6 +59,19 @@ impl From<http::Error> for Interruption {
             format!("the worker's REST API failed: {error}"),
         )
         .into()
+    }
+}
+
+impl WorkloadResource for KafkaConnector {
+    fn ready_message(&self, _: &KafkaConnectorStatus) -> String {
+        let state = self.spec.state.api_name().to_lowercase();
+        format!("the connector is {state}")
+    }
+
+    fn outcome_fields(
+        status: &mut KafkaConnectorStatus,
+    ) -> (&mut Option<i64>, &mut Vec<Condition>) {
+        (&mut status.observed_generation, &mut status.conditions)
     }
 }
 
@@ -102,7 +116,7 @@ impl Reconciler<KafkaConnector> for ConnectorReconciler {
             Ok(outcome) | Err(Interruption::Report(outcome)) => outcome,
             Err(Interruption::Retry(error)) => return Err(error),
         };
-        self.report(connector, status, &outcome).await?;
+        self.context.report(connector, status, &outcome).await?;
         Ok(workload::requeue(&outcome))
     }
 
@@ -115,9 +129,7 @@ impl Reconciler<KafkaConnector> for ConnectorReconciler {
         connector: &KafkaConnector,
         failure: &Failure<cluster::Error>,
     ) -> Result<(), cluster::Error> {
-        let status = connector.status.clone().unwrap_or_default();
-        self.report(connector, status, &Outcome::failing(failure))
-            .await
+        self.context.report_failure(connector, failure).await
     }
 
     fn forget(&self, key: &ObjectKey) {
@@ -126,31 +138,6 @@ impl Reconciler<KafkaConnector> for ConnectorReconciler {
 }
 
 impl ConnectorReconciler {
-    async fn report(
-        &self,
-        connector: &KafkaConnector,
-        mut status: KafkaConnectorStatus,
-        outcome: &Outcome,
-    ) -> Result<(), cluster::Error> {
-        status.observed_generation = connector.metadata.generation;
-        let message = format!(
-            "the connector is {}",
-            connector.spec.state.api_name().to_lowercase()
-        );
-        outcome.set_conditions(
-            &mut status.conditions,
-            &message,
-            status.observed_generation,
-            Timestamp::now(),
-        );
-        self.context
-            .runtime
-            .reporter
-            .report(connector, connector.status.as_ref(), &status)
-            .await?;
-        Ok(())
-    }
-
     async fn sync(
         &self,
         connector: &KafkaConnector,

@@ -19,7 +19,9 @@ use crate::pki::client_files::{self, USER_CERTIFICATE_KEY, USER_PRIVATE_KEY_KEY}
 use crate::report::HasConditions;
 use crate::secrets::short_hash;
 use crate::validation_cache::ValidationCache;
-use crate::workload::{self, POLL_INTERVAL, Workload, WorkloadContext, WorkloadPod};
+use crate::workload::{
+    self, POLL_INTERVAL, Workload, WorkloadContext, WorkloadPod, WorkloadResource,
+};
 use jiff::Timestamp;
 use kube::api::Api;
 use kube::runtime::controller::Action;
@@ -29,6 +31,21 @@ use std::sync::Arc;
 
 /// The name in the certificate of a job's processes.
 const TLS_NAME: &str = "flink";
+
+impl WorkloadResource for KafkaStream {
+    fn ready_message(&self, status: &KafkaStreamStatus) -> String {
+        match status.phase {
+            Phase::Suspended => "the job is suspended",
+            Phase::Finished => "the job has finished",
+            _ => "the job is running",
+        }
+        .to_owned()
+    }
+
+    fn outcome_fields(status: &mut KafkaStreamStatus) -> (&mut Option<i64>, &mut Vec<Condition>) {
+        (&mut status.observed_generation, &mut status.conditions)
+    }
+}
 
 impl HasConditions for KafkaStreamStatus {
     fn conditions(&self) -> &[Condition] {
@@ -75,7 +92,7 @@ impl Reconciler<KafkaStream> for StreamReconciler {
                 return Ok(Action::await_change());
             }
         };
-        self.report(stream, status, &outcome).await?;
+        self.context.report(stream, status, &outcome).await?;
         Ok(workload::requeue(&outcome))
     }
 
@@ -88,9 +105,7 @@ impl Reconciler<KafkaStream> for StreamReconciler {
         stream: &KafkaStream,
         failure: &Failure<Error>,
     ) -> Result<(), Error> {
-        let status = stream.status.clone().unwrap_or_default();
-        self.report(stream, status, &Outcome::failing(failure))
-            .await
+        self.context.report_failure(stream, failure).await
     }
 
     fn forget(&self, key: &ObjectKey) {
@@ -104,32 +119,6 @@ impl StreamReconciler {
             context,
             validation: ValidationCache::default(),
         }
-    }
-
-    async fn report(
-        &self,
-        stream: &KafkaStream,
-        mut status: KafkaStreamStatus,
-        outcome: &Outcome,
-    ) -> Result<(), Error> {
-        let generation = stream.metadata.generation;
-        status.observed_generation = generation;
-        let ready_message = match status.phase {
-            Phase::Suspended => "the job is suspended",
-            Phase::Finished => "the job has finished",
-            _ => "the job is running",
-        };
-        outcome.set_conditions(
-            &mut status.conditions,
-            ready_message,
-            generation,
-            Timestamp::now(),
-        );
-        let reporter = &self.context.runtime.reporter;
-        reporter
-            .report(stream, stream.status.as_ref(), &status)
-            .await?;
-        Ok(())
     }
 
     /// Returns `None` once a deleted resource has been cleaned up.

@@ -18,18 +18,22 @@ pub use access::{CLIENT_DIRECTORY, CLIENT_FILE, KafkaAccess};
 pub use objects::{Workload, default_resources, java_command, native_resources, secret_env};
 pub use pods::WorkloadPod;
 
+use crate::api::conditions::Condition;
 use crate::api::validation::Schema;
 use crate::apply::Applier;
 use crate::cluster::{Error, GuardedCluster};
-use crate::controller::{Reconciler, is_stale_write, run_controller};
+use crate::controller::{Failure, Reconciler, is_stale_write, run_controller};
 use crate::dependent::{self, Outcome};
 use crate::object_key::ObjectKey;
+use crate::report::HasConditions;
 use crate::runtime::ControllerRuntime;
 use crate::secrets;
 use crate::settings::{Images, Settings, UserIds};
 use crate::validation_cache::ValidationCache;
 use futures_util::stream;
+use jiff::Timestamp;
 use kube::core::NamespaceResourceScope;
+use kube::core::object::HasStatus;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::{self, Store};
 use kube::{Client, Resource};
@@ -42,6 +46,21 @@ use std::time::Duration;
 /// The time between reconciles of a resource that is waiting for nothing.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(15);
 const MAX_CAUSE_CHARS: usize = 1000;
+
+/// A resource whose status is written by [`WorkloadContext::report`].
+pub trait WorkloadResource:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope>
+    + HasStatus<Status: HasConditions + Clone + Default + PartialEq + Serialize>
+    + Clone
+    + Debug
+    + DeserializeOwned
+{
+    /// Returns the message of the `Ready` condition when it is true.
+    fn ready_message(&self, status: &Self::Status) -> String;
+
+    /// Returns the status's `observedGeneration` and `conditions`.
+    fn outcome_fields(status: &mut Self::Status) -> (&mut Option<i64>, &mut Vec<Condition>);
+}
 
 pub struct WorkloadContext {
     pub runtime: ControllerRuntime,
@@ -89,6 +108,32 @@ impl WorkloadContext {
         let (_, writer) = reflector::store();
         let triggers = stream::pending::<ObjectKey>();
         run_controller(self.runtime.clone(), writer, triggers, Arc::new(reconciler)).await;
+    }
+
+    /// Records the outcome of a reconcile in `status`, and writes the status if it has changed.
+    pub async fn report<K: WorkloadResource>(
+        &self,
+        resource: &K,
+        mut status: K::Status,
+        outcome: &Outcome,
+    ) -> Result<(), Error> {
+        let message = resource.ready_message(&status);
+        let (generation, conditions) = K::outcome_fields(&mut status);
+        *generation = resource.meta().generation;
+        outcome.set_conditions(conditions, &message, *generation, Timestamp::now());
+        let (reporter, before) = (&self.runtime.reporter, resource.status());
+        Ok(reporter.report(resource, before, &status).await?)
+    }
+
+    /// Reports that reconciles keep failing, and keeps the rest of the stored status.
+    pub async fn report_failure<K: WorkloadResource>(
+        &self,
+        resource: &K,
+        failure: &Failure<Error>,
+    ) -> Result<(), Error> {
+        let status = resource.status().cloned().unwrap_or_default();
+        self.report(resource, status, &Outcome::failing(failure))
+            .await
     }
 
     /// Rejects a resource that violates its schema, or whose pods would have host access.
