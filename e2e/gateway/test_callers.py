@@ -6,6 +6,7 @@ import pytest
 from confluent_kafka.admin import AdminClient
 from harness import assert_stays, wait_until
 from harness.clients import TIMEOUT_S, create_topic
+from harness.gateway import TOKEN_EXPIRED
 from harness.security import PASSWORD_SUFFIX, password, sasl_login
 from harness.topic_data import commit, committed, messages
 
@@ -15,8 +16,6 @@ pytestmark = pytest.mark.quick
 
 DESCRIBE_CLUSTER = ("BROKER", "kafka-cluster", "DESCRIBE")
 DESCRIBE_CLUSTER_CONFIGS = ("BROKER", "kafka-cluster", "DESCRIBE_CONFIGS")
-# A request can be on its way to the broker at the moment when the token expires.
-token_expires = pytest.mark.expect_warnings("the SASL session has expired")
 
 
 @pytest.fixture
@@ -156,7 +155,7 @@ def test_bearer_token_acts_as_its_subject(rest, issuer, topic, new_user):
         rest.with_token(token).request("GET", "/topics").assert_error(401)
 
 
-@token_expires
+@pytest.mark.expect_warnings(*TOKEN_EXPIRED)
 def test_token_stops_working_when_it_expires(rest, issuer):
     api = rest.with_token(issuer.token("admin", lifetime_s=4))
     api.get("/topics")
@@ -201,7 +200,7 @@ def test_instance_belongs_to_its_creator(rest, issuer, topic, new_user):
     assert instance.use(rest.as_user(owner)).values(1) == ["secret"]
 
 
-@token_expires
+@pytest.mark.expect_warnings(*TOKEN_EXPIRED)
 @pytest.mark.parametrize("delay_s", [0, 2])  # The instance sends a heartbeat every 2 s.
 def test_instance_keeps_its_membership_until_its_token_is_renewed(rest, issuer, topic, delay_s):
     def member_ids():

@@ -11,13 +11,12 @@ from typing import NamedTuple
 import pytest
 from harness import wait_until
 from harness.clients import create_topic
-from harness.gateway import create_user
+from harness.gateway import TOKEN_EXPIRED, create_user
 from harness.http_api import Event, HttpApi
 
 from .rest_proxy import RecordStream
 
-# A request can be on its way to the broker at the moment when the token expires.
-pytestmark = pytest.mark.expect_warnings("the SASL session has expired")
+pytestmark = pytest.mark.expect_warnings(*TOKEN_EXPIRED)
 
 TOPIC = "revocation"
 TIMEOUT_S = 45

@@ -16,9 +16,14 @@ from .wait import wait_until
 STOP_TIMEOUT_S = 60
 METRICS_INTERVAL_MS = 500
 SESSION_SECRET = "session-secret-of-all-test-replicas"
+# A request can be on its way to the broker at the moment when the caller's token expires.
+TOKEN_EXPIRED = ("the SASL session has expired",)
+# A gateway cannot reach a broker that is starting or restarting.
+CONNECTION_RETRIED = ('(cannot connect to|connection to .* lost).*; retrying"',)
 # The warnings of a gateway while a broker is down.
 BROKER_UNREACHABLE = (
-    '(cannot connect to|connection to .* lost|timed out after).*; retrying"',
+    *CONNECTION_RETRIED,
+    'timed out after.*; retrying"',
     "(cannot produce to|cannot get a producer ID|metadata for topic).*; retrying",
     'a request failed: .*"code":50301',
 )

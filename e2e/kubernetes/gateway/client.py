@@ -19,8 +19,6 @@ REST, REGISTRY, METRICS = 8082, 8081, 9644
 JSON_V2 = "application/vnd.kafka.json.v2+json"
 V2 = {"Content-Type": "application/vnd.kafka.v2+json"}
 VERSIONS = "/subjects/orders-value/versions"
-# A replica cannot reach a broker that is starting or restarting.
-BROKER_UNREACHABLE = ("(cannot connect|connection) to events-(bootstrap|broker).*; retrying",)
 
 
 class _ServiceContext(ssl.SSLContext):

@@ -2,13 +2,14 @@
 
 import pytest
 from harness import logs
+from harness.gateway import CONNECTION_RETRIED
 
 from ..support.examples import example
 from ..support.images import load_images
 from ..support.kafka import KafkaCluster
 from ..support.namespace import Namespace
 from ..support.wait import wait_for
-from .client import BROKER_UNREACHABLE, NAMESPACE, REGISTRY, Gateway, eventually, register
+from .client import NAMESPACE, REGISTRY, Gateway, eventually, register
 
 
 @pytest.fixture(scope="package")
@@ -16,7 +17,7 @@ def kafka(kind, operator):
     load_images(kind, "gateway", "connect")
     with Namespace(kind, NAMESPACE) as namespace:
         kafka = KafkaCluster(namespace, "events", is_secured=True)
-        with logs.expecting(*BROKER_UNREACHABLE), kafka.starting():
+        with logs.expecting(*CONNECTION_RETRIED), kafka.starting():
             namespace.apply(example("gateway/cluster"))
             Gateway(kafka).wait_until_ready()
         for plural in ("kafkatopics", "kafkausers"):

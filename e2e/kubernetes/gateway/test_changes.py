@@ -5,6 +5,7 @@ import json
 import pytest
 from harness import logs
 from harness.faults import BROKER_DOWN
+from harness.gateway import CONNECTION_RETRIED
 
 from ..support.examples import ASSIGNED_IDS
 from ..support.host_servers import IdentityProvider
@@ -13,7 +14,6 @@ from ..support.kafka import KafkaCluster
 from ..support.ownership import orphaned
 from ..support.wait import wait_for, wait_for_value
 from .client import (
-    BROKER_UNREACHABLE,
     REGISTRY,
     REST,
     SELECTOR,
@@ -87,7 +87,7 @@ def test_edits_by_gitops_tools_are_reverted_and_their_own_fields_stay(operator, 
 
 
 # The adoption restarts the brokers, which moves the leader of the registry's topic.
-@pytest.mark.expect_warnings(*BROKER_DOWN, *BROKER_UNREACHABLE, "cannot produce to _schemas")
+@pytest.mark.expect_warnings(*BROKER_DOWN, *CONNECTION_RETRIED, "cannot produce to _schemas")
 def test_recreated_cluster_adopts_its_objects_and_its_gateway(kafka, gateway):
     certificates = gateway.status()["certificates"]
     with orphaned(kafka.namespace, "KafkaCluster", kafka.name):
@@ -140,7 +140,7 @@ def test_removing_the_field_deletes_the_gateway_and_its_user_but_no_schema(kafka
         assert subjects == ["orders-value"]
 
 
-@pytest.mark.expect_warnings(*BROKER_DOWN, *BROKER_UNREACHABLE)
+@pytest.mark.expect_warnings(*BROKER_DOWN, *CONNECTION_RETRIED)
 def test_oidc_and_read_only_mode_take_effect_once_the_secret_exists(kafka, gateway, provider):
     pods = gateway.pods()
     kafka.namespace.apply_secret("login-ca", {"ca.crt": provider.certificate.read_text()})
@@ -173,7 +173,7 @@ def test_broker_and_gateway_run_under_an_assigned_user_id(kind, namespace):
         "template": {"podOverrides": {"spec": {"securityContext": ASSIGNED_IDS}}},
     }
     kafka = KafkaCluster(namespace, "events")
-    with logs.expecting(*BROKER_UNREACHABLE), kafka.starting():
+    with logs.expecting(*CONNECTION_RETRIED), kafka.starting():
         kafka.apply(**pods, gateway=pods)
         namespace.wait_until_ready("kafkaclusters", "events", section="gateway")
     kafka.clients.assert_round_trip("orders", 10)
