@@ -45,6 +45,8 @@ pub fn in_range(
         // After that, no entry can have records below `to`.
         entry.last_stable < to
     })?;
+    // If the group was deleted during the scan, rows may be missing. Fail instead of returning a
+    // partial list, which would let a `read_committed` consumer see aborted records.
     drop(group.lock_unless_deleted()?);
     found.extend(
         recent

@@ -13,8 +13,9 @@ use std::collections::{BTreeSet, HashMap, HashSet};
 use std::time::Duration;
 use tokio::time::Instant;
 
-/// The age at which the next reconcile applies the dynamic settings again, which reverts manual
-/// changes.
+/// How long applied dynamic settings are assumed to be unchanged. After that, a reconcile applies
+/// them again, which reverts manual changes. This is slightly shorter than the cluster's
+/// `RESYNC_INTERVAL`, so that they are due at every periodic resync and not every second one.
 const CONFIG_RESYNC_INTERVAL: Duration = Duration::from_secs(590);
 /// How often to retry rejected settings, whose cause may lie outside the spec.
 const CONFIG_RETRY_INTERVAL: Duration = Duration::from_secs(30);

@@ -100,8 +100,9 @@ fn super_users(names: &[String]) -> (&'static str, String) {
     ("super.users", principals.join(";"))
 }
 
-/// Returns the user name for a certificate from the internal CA. The KafkaCluster's UID keeps it
-/// apart from the clients' names in quotas and in the audit log. It is not a secret.
+/// Returns the user name for a certificate from the internal CA. It includes the KafkaCluster's UID
+/// so that no client has the same name by accident. The UID is not a secret: a client that logs in
+/// under this name on purpose shares the internal user's quotas and its name in the audit log.
 fn internal_principal(plan: &ClusterPlan<'_>, common_name: &str) -> String {
     let uid = plan.cluster.metadata.uid.as_deref().unwrap_or_default();
     format!("millrace:{common_name}:{uid}")
