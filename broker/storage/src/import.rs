@@ -127,7 +127,7 @@ pub fn import_run(
     let mut sealed = group.sealed.lock();
     if sealed.deleted {
         drop(sealed);
-        log_dir.runs.finish_deletion(id)?;
+        log_dir.drop_late_ingest(id)?;
         return Err(Error::UnknownGroup(id));
     }
     if sealed.frozen {

@@ -301,14 +301,9 @@ pub(super) fn write_rows(
         report.truncated += u64::from(group.log.truncate_through(cut.through, &cut.hard_state));
     }
     for update in stale.into_iter().map(|(_, _, update)| update).chain(busy) {
-        // If the group was deleted concurrently, drop the records just ingested. If it was also
-        // recreated, have them swept before it is next sealed.
-        let id = update.group.log.id();
         let is_deleted = update.group.sealed.lock().deleted;
-        if is_deleted && !log_dir.groups.has_group_or_copy(id) {
-            log_dir.runs.finish_deletion(id)?;
-        } else if is_deleted && let Ok(recreated) = log_dir.groups.get(id) {
-            recreated.sealed.lock().swept = false;
+        if is_deleted {
+            log_dir.drop_late_ingest(update.group.log.id())?;
         }
     }
     Ok(())

@@ -180,8 +180,22 @@ impl LogDir {
         // orphans.
         drop(self.rows.lock()?);
         let mut sealed = group.sealed.lock();
-        sealed.excluded = self.runs.drop_orphans(group.log.id(), &sealed.runs)?;
-        sealed.swept = true;
+        // The records under a deleted group's ID may belong to its successor.
+        if !sealed.deleted {
+            sealed.excluded = self.runs.drop_orphans(group.log.id(), &sealed.runs)?;
+            sealed.swept = true;
+        }
+        Ok(())
+    }
+
+    /// Drops the records that were ingested for a group while it was being deleted. If the group
+    /// has been created again, its next sweep drops them instead. The rows must be locked.
+    pub(crate) fn drop_late_ingest(&self, id: GroupId) -> Result<(), Error> {
+        if !self.groups.has_group_or_copy(id) {
+            self.runs.finish_deletion(id)?;
+        } else if let Ok(recreated) = self.groups.get(id) {
+            recreated.sealed.lock().swept = false;
+        }
         Ok(())
     }
 }

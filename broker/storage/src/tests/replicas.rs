@@ -439,6 +439,36 @@ fn imported_records_are_readable_after_the_snapshot_and_not_reimported() {
     harness.check_contiguous(1, Offset(0), 300);
 }
 
+/// Replaces group 1 by a new group with the same ID and three sealed records.
+fn recreate_with_records(harness: &Harness) {
+    harness.log_dir.delete(group(1)).expect("delete");
+    harness.create(&[1]);
+    harness.append(1, 3, 100).expect("append");
+    harness.seal(&[1]).expect("seal");
+}
+
+#[test]
+fn import_into_a_deleted_group_keeps_the_records_of_its_successor() {
+    let harness = std::sync::Arc::new(Harness::new());
+    harness.create(&[1]);
+    let shared = harness.clone();
+    let hook = move || recreate_with_records(&shared);
+    harness.column_families.after_next_ingest(hook);
+    assert!(import::import_run(&harness.log_dir, group(1), import(0, 5), None).is_err());
+    harness.check_contiguous(1, Offset(0), 300);
+}
+
+#[test]
+fn sweep_of_a_deleted_group_keeps_the_records_of_its_successor() {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    let deleted = harness.log_dir.groups.get(group(1)).expect("the group");
+    deleted.sealed.lock().swept = false;
+    recreate_with_records(&harness);
+    harness.log_dir.sweep_orphans(&deleted).expect("sweep");
+    harness.check_contiguous(1, Offset(0), 300);
+}
+
 #[test]
 fn imported_bytes_count_as_ingested() {
     let harness = Harness::new();

@@ -103,6 +103,11 @@ impl FakeColumnFamilies {
         self.state.lock().before_flush = Some(Box::new(hook));
     }
 
+    /// Calls `hook` at the end of the next ingest, before a row refers to the ingested records.
+    pub fn after_next_ingest(&self, hook: impl FnOnce() + Send + 'static) {
+        self.state.lock().after_ingest = Some(Box::new(hook));
+    }
+
     /// Limits the total size of all column families.
     pub fn set_capacity(&self, bytes: Option<u64>) {
         self.state.lock().capacity = bytes;
@@ -220,6 +225,10 @@ impl ColumnFamilies for FakeColumnFamilies {
             state.dropped.retain(|dropped| dropped.family != family);
         }
         state.tables.entry(family).or_default().extend(rows);
+        if let Some(hook) = state.after_ingest.take() {
+            drop(state);
+            hook();
+        }
         Ok(bytes)
     }
 

@@ -26,6 +26,7 @@ pub(super) struct State {
     pub(super) fail_after_ops: Option<u64>,
     pub(super) capacity: Option<u64>,
     pub(super) fails_flush: bool,
+    pub(super) after_ingest: Option<Box<dyn FnOnce() + Send>>,
     pub(super) before_flush: Option<Box<dyn FnOnce() + Send>>,
 }
 
