@@ -52,6 +52,12 @@ fn directory_of_an_old_format_is_rejected_and_left_untouched() {
         assert_rejected(&["recover"], &["--lost", "1"]);
         assert_rejected(&["metadata", "join"], &[]);
         assert_rejected(&["metadata", "restore"], &[&backup]);
+        assert_rejected(&["strays", "list"], &[]);
+        let dump = std::process::Command::new(env!("CARGO_BIN_EXE_millrace"))
+            .args(["dump-log", "--index-sanity-check", "--files"])
+            .arg(&directories[old])
+            .output();
+        assert!(expect_failure(&dump.expect("run dump-log")).contains(REASON));
         fs::write(directories[old].join("log/accept-data-loss"), "").expect("mark");
         assert_rejected(&["accept-data-loss"], &["--nodes", "1"]);
     }

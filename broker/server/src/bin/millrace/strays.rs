@@ -6,6 +6,7 @@ use crate::serve;
 use millrace_cluster::reconcile::Stray;
 use millrace_config::{BrokerConfig, HostPort};
 use millrace_server::admin::strays::{REQUEST_TIMEOUT, StrayRequest, request_path};
+use millrace_wire::meta_properties::{self, MetaProperties};
 use std::io::{Read as _, Write as _};
 use std::net::TcpStream;
 use uuid::Uuid;
@@ -167,6 +168,14 @@ fn print_table(strays: &[Stray]) {
 
 /// Has the broker execute `request`, and returns the body of its response.
 fn send(config: &BrokerConfig, request: &StrayRequest) -> Result<String, String> {
+    // Nothing may be written to a directory of another format.
+    for directory in &config.log_dirs {
+        if let Err(error @ meta_properties::Error::Malformed { .. }) =
+            MetaProperties::read(directory)
+        {
+            return Err(error.to_string());
+        }
+    }
     let address = config.control_listener.as_ref().ok_or(
         "millrace.control.listener is empty, but this command needs it: set it, and restart the \
          broker",

@@ -8,6 +8,7 @@ use millrace_rocksdb::directory::{OpenError, ReadOnlyLogDir, SegmentFile};
 use millrace_storage::column_families;
 use millrace_storage::log::{self, Position, Record, RecordLocation};
 use millrace_storage::rows::GroupRow;
+use millrace_wire::meta_properties::MetaProperties;
 use std::collections::BTreeMap;
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
@@ -29,6 +30,10 @@ pub enum DumpError {
 
 pub fn dump<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), DumpError> {
     let path = &path.canonicalize().map_err(DumpError::Input)?;
+    // The dump continues, because the records of a damaged directory may still be readable.
+    if let Some(Err(error)) = directory_of(path).map(|directory| MetaProperties::read(&directory)) {
+        printer.report_error(&error.to_string());
+    }
     if path.is_dir() {
         return if ReadOnlyLogDir::is_log_dir(path) {
             dump_directory(path, printer)
@@ -44,10 +49,9 @@ pub fn dump<W: Write>(path: &Path, printer: &mut Printer<'_, W>) -> Result<(), D
     dump_segment(path, printer)
 }
 
-/// Returns the log directory that contains `file`, in its `log` or `families` subdirectory.
-fn directory_of(file: &Path) -> Option<PathBuf> {
-    let mut parent = file.ancestors().skip(1);
-    parent
+/// Returns the log directory that is or contains `path`.
+fn directory_of(path: &Path) -> Option<PathBuf> {
+    path.ancestors()
         .find(|path| ReadOnlyLogDir::is_log_dir(path))
         .map(Path::to_owned)
 }
