@@ -20,7 +20,7 @@ use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, reflector};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Resource, ResourceExt as _};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
 use std::convert::Infallible;
@@ -137,7 +137,7 @@ pub async fn run_controller<K, P>(
                     namespace: deleted.namespace.clone().unwrap_or_default(),
                     name: deleted.name.clone(),
                 };
-                controller.uids().remove(&key);
+                controller.uids.lock().remove(&key);
                 controller.retries.reset(&key);
                 controller.reconciler.forget(&key);
             }
@@ -217,10 +217,6 @@ where
 }
 
 impl<P> Controller<P> {
-    fn uids(&self) -> MutexGuard<'_, HashMap<ObjectKey, Option<String>>> {
-        self.uids.lock()
-    }
-
     async fn reconcile_if_parsed<K>(&self, object: &DeserializeGuard<K>) -> Result<Action, P::Error>
     where
         K: Resource<DynamicType = ()> + Sync,
@@ -229,7 +225,7 @@ impl<P> Controller<P> {
         // If an object is deleted and recreated quickly, no reconcile finds it missing. The new
         // object must not inherit the state of the old one, such as the result of its validation.
         let key = ObjectKey::of(object);
-        let previous_uid = self.uids().insert(key.clone(), object.uid());
+        let previous_uid = self.uids.lock().insert(key.clone(), object.uid());
         if previous_uid.is_some_and(|uid| uid != object.uid()) {
             self.retries.reset(&key);
             self.reconciler.forget(&key);

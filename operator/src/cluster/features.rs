@@ -1,9 +1,9 @@
-//! Finalizes `millrace.version` and `transaction.version` once a rolling upgrade is complete.
+//! Finalizes `millrace.version` once a rolling upgrade is complete.
 
 use super::roll::PodStates;
 use crate::clients::{ClusterEndpoint, KafkaClients};
 use millrace_client::admin::{Features, UpgradeType};
-use millrace_client::wire::features::{MILLRACE_VERSION, TRANSACTION_VERSION};
+use millrace_client::wire::features::MILLRACE_VERSION;
 use millrace_client::{Client, Error};
 use std::collections::BTreeMap;
 
@@ -27,10 +27,7 @@ pub async fn finalize(clients: &KafkaClients, cluster: &ClusterEndpoint) -> Resu
         let Some(level) = pending_level(&features, MILLRACE_VERSION.name) else {
             return Ok(());
         };
-        let mut levels = BTreeMap::from([(MILLRACE_VERSION.name.to_owned(), level)]);
-        // Raised only during an upgrade, so that a deliberate downgrade lasts.
-        let transactions = pending_level(&features, TRANSACTION_VERSION.name);
-        levels.extend(transactions.map(|level| (TRANSACTION_VERSION.name.to_owned(), level)));
+        let levels = BTreeMap::from([(MILLRACE_VERSION.name.to_owned(), level)]);
         let results = client
             .update_features(&levels, UpgradeType::Upgrade, false)
             .await?;

@@ -221,7 +221,7 @@ fn format_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
         "--cluster-id",
         &plan.cluster_id,
         "--initial-controllers",
-        "$(FOUNDERS)",
+        "$(INITIAL_CONTROLLERS)",
         "--config",
         &file,
     ];
@@ -233,7 +233,7 @@ fn format_container(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Value {
         "env": [
             broker_id_env(),
             {
-                "name": "FOUNDERS",
+                "name": "INITIAL_CONTROLLERS",
                 "valueFrom": { "configMapKeyRef": { "name": config_map_name, "key": INITIAL_CONTROLLERS_KEY } },
             },
         ],

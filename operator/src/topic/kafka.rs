@@ -160,7 +160,7 @@ pub async fn prepare_reassignment(
     topic: &str,
     partitions: Vec<Vec<i32>>,
     mut brokers: BrokerRacks,
-) -> Option<BrokerRacks> {
+) -> Result<Option<BrokerRacks>, Error> {
     let topic = topic.to_owned();
     let operation = async move |client: Client| {
         let is_settled = reassignments(&client, &topic).await?.is_empty()
@@ -176,5 +176,5 @@ pub async fn prepare_reassignment(
         }
         Ok(is_settled.then_some(brokers))
     };
-    clients.call(cluster, operation).await.ok()?
+    clients.call(cluster, operation).await
 }

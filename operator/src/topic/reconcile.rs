@@ -133,7 +133,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                 state.partitions.clone(),
                 brokers.clone(),
             );
-            match &prepared.await {
+            match &prepared.await? {
                 Some(brokers) => {
                     decision = decide::decide(
                         topic,

@@ -427,7 +427,7 @@ spec:
         - --cluster-id
         - MkU3OEVBNTcwNTJENDM2Qg
         - --initial-controllers
-        - $(FOUNDERS)
+        - $(INITIAL_CONTROLLERS)
         - --config
         - /etc/millrace/config/format-$(BROKER_ID).properties
         command:
@@ -437,7 +437,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-        - name: FOUNDERS
+        - name: INITIAL_CONTROLLERS
           valueFrom:
             configMapKeyRef:
               key: founders

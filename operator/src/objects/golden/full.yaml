@@ -457,7 +457,7 @@ spec:
         - --cluster-id
         - MkU3OEVBNTcwNTJENDM2Qg
         - --initial-controllers
-        - $(FOUNDERS)
+        - $(INITIAL_CONTROLLERS)
         - --config
         - /etc/millrace/config/format-$(BROKER_ID).properties
         command:
@@ -467,7 +467,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-        - name: FOUNDERS
+        - name: INITIAL_CONTROLLERS
           valueFrom:
             configMapKeyRef:
               key: founders
@@ -734,7 +734,7 @@ spec:
         - --cluster-id
         - MkU3OEVBNTcwNTJENDM2Qg
         - --initial-controllers
-        - $(FOUNDERS)
+        - $(INITIAL_CONTROLLERS)
         - --config
         - /etc/millrace/config/format-$(BROKER_ID).properties
         command:
@@ -744,7 +744,7 @@ spec:
           valueFrom:
             fieldRef:
               fieldPath: metadata.labels['apps.kubernetes.io/pod-index']
-        - name: FOUNDERS
+        - name: INITIAL_CONTROLLERS
           valueFrom:
             configMapKeyRef:
               key: founders
