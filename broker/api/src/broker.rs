@@ -155,10 +155,10 @@ impl Broker {
         Ok(metadata::preview(image, command, limits)?)
     }
 
-    /// Read barrier: waits until the local image includes all committed metadata, or times out.
+    /// Runs [`metadata::MetadataHandle::read_barrier`] with a timeout.
     ///
     /// Each broker validates requests against its own image, so without the barrier it could miss a
-    /// change that another broker has already acknowledged. Returns true if the image is current.
+    /// change that another broker has already acknowledged. Returns true if the barrier passed.
     pub async fn metadata_barrier(&self) -> bool {
         let barrier = self.metadata.read_barrier();
         let result = tokio::time::timeout(METADATA_BARRIER_TIMEOUT, barrier).await;

@@ -10,7 +10,7 @@ use super::{Broker, RequestContext, ResponseFuture, observe};
 use millrace_quota::{ClientIdentity, QuotaKind, QuotaLimiter};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages as m;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::future::poll_fn;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -121,12 +121,8 @@ impl RequestThrottle {
         self.timer.clone()
     }
 
-    fn longest(&self) -> MutexGuard<'_, Option<(QuotaKind, u64)>> {
-        self.longest.lock()
-    }
-
     fn record(&self, kind: QuotaKind, ms: u64) {
-        let mut longest = self.longest();
+        let mut longest = self.longest.lock();
         if ms > longest.map_or(0, |(_, ms)| ms) {
             *longest = Some((kind, ms));
         }
@@ -192,7 +188,7 @@ impl RequestContext {
 
     /// Returns whether the request has exceeded a quota so far.
     pub(super) fn is_throttled(&self) -> bool {
-        self.throttle.longest().is_some()
+        self.throttle.longest.lock().is_some()
     }
 
     /// Charges the creation or deletion of `partitions` against the controller mutation quota. From
@@ -241,7 +237,7 @@ pub fn finish(ctx: &RequestContext, response: &mut impl Throttled) {
 /// milliseconds. Called directly for requests without a response, whose thread time is not charged,
 /// as in Kafka.
 pub fn mute(ctx: &RequestContext) -> u64 {
-    let Some((kind, ms)) = *ctx.throttle.longest() else {
+    let Some((kind, ms)) = *ctx.throttle.longest.lock() else {
         return 0;
     };
     let broker = &ctx.broker;

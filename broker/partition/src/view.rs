@@ -9,7 +9,7 @@ use super::verification::Verifications;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_raft::RaftError;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -246,17 +246,13 @@ impl PartitionView {
     }
 
     pub(super) fn record_retriable_rejection_at(&self, at: Instant) {
-        self.retry_guard().last_rejection = Some(at);
+        self.shared.retry_guard.lock().last_rejection = Some(at);
     }
 
     /// Returns true if `batch` must wait for the retry of an earlier batch. Call this only for a
     /// batch that is not next in its producer's sequence.
     pub(super) fn must_await_earlier_batch(&self, batch: &ProducerBatch) -> bool {
-        self.retry_guard().defer(batch, Instant::now())
-    }
-
-    fn retry_guard(&self) -> MutexGuard<'_, RetryOrderGuard> {
-        self.shared.retry_guard.lock()
+        self.shared.retry_guard.lock().defer(batch, Instant::now())
     }
 
     pub fn positions(&self) -> Positions {

@@ -223,7 +223,7 @@ fn validate_change(
     if change.get_transition() == ConfChangeTransition::Explicit {
         return invalid(
             "explicit transitions are not supported, because the joint configuration would \
-                 never be left",
+             never be left",
         );
     }
     if change.changes.iter().any(|single| single.node_id == 0) {

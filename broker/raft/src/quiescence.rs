@@ -20,8 +20,7 @@ use millrace_common::ports::{GroupLog, Transport};
 pub(super) const QUIESCED_TICK_DIVISOR: usize = 32;
 
 /// Marks a heartbeat as a request to quiesce. It uses the context field, which otherwise carries
-/// read index requests; none is pending while a group is quiesced. A peer that does not know the
-/// marker just echoes it in its response.
+/// read index requests; none is pending while a group is quiesced.
 const QUIESCE_MARKER: &[u8] = b"quiesce";
 
 /// Whether one replica is quiesced, and for how long a leader has been idle.

@@ -43,7 +43,7 @@ use millrace_metadata::BrokerId;
 use millrace_replica::{Engine, PartitionHandle};
 use millrace_rpc::RpcError;
 use pacing::ProducerPacing;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use raft::eraftpb::{Message, MessageType};
 use rate_limit::{RateLimiter, ReplicationThrottle};
 use receiver::IncomingTransfers;
@@ -233,10 +233,6 @@ impl SnapshotTransfer {
 }
 
 impl Inner {
-    fn pacing(&self) -> MutexGuard<'_, ProducerPacing> {
-        self.pacing.lock()
-    }
-
     fn engine(&self) -> Option<Arc<Engine>> {
         self.engine.get()?.upgrade()
     }

@@ -416,7 +416,11 @@ impl OutgoingTransfer<'_> {
     fn pause_producers(&self) -> Result<(), TransferError> {
         let handle = self.inner.leader_handle(self.group, self.from)?;
         let now = Instant::now().into_std();
-        let pause = self.inner.pacing().on_round_started(self.target(), now);
+        let pause = self
+            .inner
+            .pacing
+            .lock()
+            .on_round_started(self.target(), now);
         if let Some(pause) = pause {
             handle.backpressure().pause(now + pause);
             self.count_backpressure();
@@ -443,7 +447,7 @@ impl OutgoingTransfer<'_> {
             round_time: round_started_at.elapsed(),
         };
         let now = Instant::now().into_std();
-        let limit = self.inner.pacing().on_batch(self.target(), batch, now);
+        let limit = self.inner.pacing.lock().on_batch(self.target(), batch, now);
         match limit {
             Some((rate, duration)) => {
                 handle.backpressure().limit(self.to, rate, now + duration);
@@ -467,7 +471,10 @@ impl OutgoingTransfer<'_> {
         match result {
             Ok(()) => {
                 let now = Instant::now().into_std();
-                self.inner.pacing().on_round_completed(self.target(), now);
+                self.inner
+                    .pacing
+                    .lock()
+                    .on_round_completed(self.target(), now);
             }
             // The follower is not at fault, and raft retries.
             Err(TransferError::LogStartAdvanced(_) | TransferError::Purged) => {}

@@ -18,9 +18,8 @@ use millrace_raft::RaftError;
 use millrace_replica::AppendError;
 use millrace_transaction::{Marker, Name, Partitions};
 use millrace_wire::ErrorCode;
-use parking_lot::MutexGuard;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
@@ -41,13 +40,9 @@ pub(super) struct MarkerRequest {
 }
 
 impl TransactionCoordinators {
-    fn completing(&self) -> MutexGuard<'_, HashMap<Name, watch::Receiver<()>>> {
-        self.completing.lock()
-    }
-
     /// Waits for the ID's prepared transaction to complete. Returns false after `deadline`.
     pub(super) async fn await_completion(&self, id: &str, deadline: Instant) -> bool {
-        let completing = self.completing().get(id).cloned();
+        let completing = self.completing.lock().get(id).cloned();
         match completing {
             Some(mut done) => drop(tokio::time::timeout_at(deadline, done.changed()).await),
             // The markers are done already, or a new coordinator has not started on them yet.
@@ -64,7 +59,7 @@ impl TransactionCoordinators {
         (id, marker, partitions): (Name, Marker, Partitions),
     ) {
         let (done, waiters) = watch::channel(());
-        self.completing().insert(id.clone(), waiters.clone());
+        self.completing.lock().insert(id.clone(), waiters.clone());
         let this = self.clone();
         tokio::spawn(self.stop.clone().run_until_cancelled_owned(async move {
             while coordinator.wait_committed(barrier.clone()).await.is_err() {
@@ -81,7 +76,7 @@ impl TransactionCoordinators {
                     transactions.complete(step, &id, &marker)
                 });
             }
-            let mut completing = this.completing();
+            let mut completing = this.completing.lock();
             if completing
                 .get(&id)
                 .is_some_and(|it| it.same_channel(&waiters))

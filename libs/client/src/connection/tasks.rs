@@ -10,7 +10,7 @@ use crate::address::Address;
 use crate::{ClientConfig, Error};
 use bytes::{Buf, Bytes, BytesMut};
 use millrace_wire::{ApiKey, FrameParts, frame};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::VecDeque;
 use std::io;
 use std::sync::Arc;
@@ -56,12 +56,6 @@ struct InFlightQueue {
     appended: Notify,
 }
 
-impl InFlightQueue {
-    fn queue(&self) -> MutexGuard<'_, VecDeque<InFlightRequest>> {
-        self.queue.lock()
-    }
-}
-
 /// Starts both tasks, and returns the writer's queue.
 pub(super) fn spawn(
     read: impl AsyncRead + Send + Unpin + 'static,
@@ -98,7 +92,7 @@ async fn write_requests(
             match outcome {
                 // Register the request before writing it, so that its response cannot arrive first.
                 RequestOutcome::Response(in_flight) => {
-                    pending.queue().push_back(in_flight);
+                    pending.queue.lock().push_back(in_flight);
                     pending.appended.notify_one();
                 }
                 RequestOutcome::Written(written) => waiting_for_write.push(written),
@@ -139,7 +133,7 @@ impl<R: AsyncRead + Unpin> ResponseReader<R> {
     async fn run(mut self, mut writer: JoinHandle<()>) {
         let mut has_writer = true;
         let error = loop {
-            let head = self.pending.queue().front().map(|head| head.deadline);
+            let head = self.pending.queue.lock().front().map(|head| head.deadline);
             if self.buffer.is_empty() {
                 self.buffer.reserve(READ_BUFFER_BYTES);
             }
@@ -167,7 +161,7 @@ impl<R: AsyncRead + Unpin> ResponseReader<R> {
             writer.abort();
             let _ = writer.await;
         }
-        let in_flight: Vec<InFlightRequest> = self.pending.queue().drain(..).collect();
+        let in_flight: Vec<InFlightRequest> = self.pending.queue.lock().drain(..).collect();
         for in_flight in in_flight {
             let _ = in_flight.reply.send(Err(error.clone()));
         }
@@ -201,7 +195,7 @@ impl<R: AsyncRead + Unpin> ResponseReader<R> {
             }
             let mut frame = self.buffer.split_to(frame_bytes).freeze();
             frame.advance(frame::LENGTH_BYTES);
-            let Some(head) = self.pending.queue().pop_front() else {
+            let Some(head) = self.pending.queue.lock().pop_front() else {
                 return Err(
                     self.disconnected_error("received a response with no request in flight")
                 );
@@ -220,7 +214,7 @@ impl<R: AsyncRead + Unpin> ResponseReader<R> {
     }
 
     fn oldest_request(&self) -> Option<ApiKey> {
-        self.pending.queue().front().map(|request| request.api)
+        self.pending.queue.lock().front().map(|request| request.api)
     }
 
     fn read_error(&self, error: &io::Error) -> Error {

@@ -28,7 +28,7 @@ use bytes::Bytes;
 use foldhash::HashMap;
 use millrace_process::clock::now_ms;
 use millrace_wire::record::{Headers, Record};
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use partitioner::StickyPartitioner;
 use queue::{PartitionQueue, PushResult};
 use std::sync::{Arc, OnceLock};
@@ -186,12 +186,6 @@ struct Queues {
     closed: bool,
 }
 
-impl Shared {
-    fn queues(&self) -> MutexGuard<'_, Queues> {
-        self.queues.lock()
-    }
-}
-
 impl Producer {
     /// Creates a producer and spawns its sender task. Must be called within a Tokio runtime.
     pub fn new(client: Client, config: ProducerConfig) -> Result<Producer, Error> {
@@ -255,7 +249,7 @@ impl Producer {
         loop {
             let memory_freed = self.shared.memory_freed.notified();
             let pushed = self.try_push(
-                &mut self.shared.queues(),
+                &mut self.shared.queues.lock(),
                 &mut record,
                 &partitions,
                 size_bytes,
@@ -292,7 +286,7 @@ impl Producer {
                 continue;
             };
             let (now, now_ms) = (Instant::now(), now_ms());
-            let mut queues = self.shared.queues();
+            let mut queues = self.shared.queues.lock();
             // If a record cannot be queued here, `send` will wait for it or report the error.
             while let Some(record) = records.peek_mut()
                 && record.topic == topic
@@ -382,7 +376,7 @@ impl Producer {
         let metadata = self.shared.client.metadata();
         let is_known = !metadata.topics.get(&**topic)?.partitions.is_empty()
             && partition.is_none_or(|id| metadata.partition(topic, id).is_some());
-        is_known.then(|| self.shared.queues().partitions_of(&metadata, topic))
+        is_known.then(|| self.shared.queues.lock().partitions_of(&metadata, topic))
     }
 
     async fn wait_for_partitions(
@@ -432,7 +426,7 @@ impl Producer {
     /// Waits until all previously sent records have succeeded or failed.
     pub async fn flush(&self) {
         let outcomes: Vec<Arc<BatchOutcome>> = {
-            let mut queues = self.shared.queues();
+            let mut queues = self.shared.queues.lock();
             queues.flushing += 1;
             queues
                 .partitions
@@ -450,7 +444,7 @@ impl Producer {
     /// Flushes and stops the producer. Failures are reported through each record's [`Delivery`].
     pub async fn close(mut self) {
         self.flush().await;
-        self.shared.queues().closed = true;
+        self.shared.queues.lock().closed = true;
         self.shared.wake_sender.notify_one();
         let _ = (&mut self.sender).await;
     }
@@ -461,14 +455,14 @@ struct FlushGuard<'a>(&'a Shared);
 
 impl Drop for FlushGuard<'_> {
     fn drop(&mut self) {
-        self.0.queues().flushing -= 1;
+        self.0.queues.lock().flushing -= 1;
     }
 }
 
 impl Drop for Producer {
     fn drop(&mut self) {
         self.sender.abort();
-        let mut queues = self.shared.queues();
+        let mut queues = self.shared.queues.lock();
         queues.closed = true;
         for queue in queues.partitions.values_mut() {
             queue.fail_all(&Error::Closed);

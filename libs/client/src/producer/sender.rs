@@ -126,7 +126,7 @@ impl Shared {
 
     /// Fails a topic's queued batches, which would otherwise wait for a leader until they expire.
     fn reject_queued(&self, topic: &str, error: &Error) {
-        let mut queues = self.queues();
+        let mut queues = self.queues.lock();
         let mut rejected = Completion::default();
         for (partition, queue) in &mut queues.partitions {
             if *partition.topic == *topic {
@@ -160,7 +160,7 @@ impl Sender {
         let config = &shared.config;
         let retry_limits = shared.retry_limits();
         let mut plan = SendPlan::default();
-        let mut queues = shared.queues();
+        let mut queues = shared.queues.lock();
         let is_flushing = queues.flushing > 0 || queues.closed;
         let mut ready: Vec<(Instant, TopicPartition)> = Vec::new();
         let mut expired = Completion::default();
@@ -305,7 +305,7 @@ impl Sender {
                 tokio::time::sleep(self.shared.client.config().backoff(0)).await;
             }
             Err(error) => {
-                let mut queues = self.shared.queues();
+                let mut queues = self.shared.queues.lock();
                 for queue in queues.partitions.values_mut() {
                     queue.fail_all(&error);
                 }
@@ -563,7 +563,7 @@ impl BrokerSender {
         let now = Instant::now();
         let backoff = |attempt| shared.client.config().backoff(attempt);
         let mut stale = BTreeSet::new();
-        let mut queues = shared.queues();
+        let mut queues = shared.queues.lock();
         for (sent, result) in batch_results {
             let Some(queue) = queues.partitions.get_mut(&sent.partition) else {
                 continue;

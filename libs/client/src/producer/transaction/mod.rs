@@ -265,7 +265,7 @@ impl TransactionalProducer {
     fn complete(&self, identity: ProducerIdentity) {
         if identity != self.identity() {
             // Sequences restart at 0 in each epoch. The queues hold no batches at this point.
-            self.producer.shared.queues().partitions.clear();
+            self.producer.shared.queues.lock().partitions.clear();
         }
         self.manager.state().complete(identity);
     }
