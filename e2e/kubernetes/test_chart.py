@@ -47,6 +47,7 @@ OMITTED = {
 REJECTED = {
     "unknown_alert": (ALERTS + ",prometheusRule.disabledAlerts={NoSuchAlert}", "NoSuchAlert"),
     "unknown_value": ("replica=2", "replica"),
+    "invalid_log_level": ("logLevel=warning", "logLevel"),
     "invalid_namespace": ("watchNamespace=No_Such", "watchNamespace"),
 }
 

@@ -12,7 +12,7 @@ use crate::retries::RetryBackoff;
 use crate::runtime::ControllerRuntime;
 use crate::watch_errors;
 use futures_util::future::{self, BoxFuture};
-use futures_util::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _, stream};
 use kube::api::Api;
 use kube::core::{DeserializeGuard, NamespaceResourceScope};
 use kube::runtime::controller::{self, Action, applier};
@@ -20,6 +20,7 @@ use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, reflector};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Resource, ResourceExt as _};
+use millrace_process::contain_panic;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
 use std::collections::HashMap;
@@ -67,6 +68,8 @@ pub enum Failure<E: std::error::Error + 'static> {
     Reconcile(#[from] E),
     #[error("reconcile timed out after {RECONCILE_TIMEOUT:?}")]
     TimedOut,
+    #[error("reconcile panicked; the operator's log has the reason")]
+    Panicked,
 }
 
 struct Controller<P> {
@@ -158,10 +161,10 @@ where
 {
     Box::pin(async move {
         let started = Instant::now();
-        let timed =
-            tokio::time::timeout(RECONCILE_TIMEOUT, controller.reconcile_if_parsed(&object)).await;
-        let result = match timed {
-            Ok(result) => result.map_err(Failure::Reconcile),
+        let reconcile = contain_panic(controller.reconcile_if_parsed(&object).boxed());
+        let result = match tokio::time::timeout(RECONCILE_TIMEOUT, reconcile).await {
+            Ok(Some(result)) => result.map_err(Failure::Reconcile),
+            Ok(None) => Err(Failure::Panicked),
             Err(_) => Err(Failure::TimedOut),
         };
         let outcome = match &result {
@@ -176,8 +179,9 @@ where
             (Err(failure), Ok(object))
                 if controller.retries.failures(&key) >= PERSISTENT_FAILURE_THRESHOLD =>
             {
-                let report = controller.reconciler.report_failure(object, failure);
-                if let Ok(Err(error)) = tokio::time::timeout(RECONCILE_TIMEOUT, report).await {
+                let report = contain_panic(controller.reconciler.report_failure(object, failure));
+                if let Ok(Some(Err(error))) = tokio::time::timeout(RECONCILE_TIMEOUT, report).await
+                {
                     tracing::debug!(object = %key, %error, "cannot write the status; will retry");
                 }
             }

@@ -42,11 +42,6 @@ enum Command {
 
 fn main() -> ExitCode {
     let Arguments { command, settings } = Arguments::parse();
-    let command = command.unwrap_or(Command::Run(settings));
-    millrace_process::exit_code("millrace-operator", execute(command))
-}
-
-fn execute(command: Command) -> anyhow::Result<()> {
     let logging = Logging {
         // The Kafka client warns about each attempt. Callers report an operation's final failure.
         library_levels: "millrace_client=error",
@@ -54,7 +49,18 @@ fn execute(command: Command) -> anyhow::Result<()> {
         includes_spans: false,
         ..Logging::new("info")
     };
-    logging.install()?;
+    if let Err(error) = logging.install() {
+        return millrace_process::exit_code("millrace-operator", Err(error));
+    }
+    let Err(error) = execute(command.unwrap_or(Command::Run(settings))) else {
+        return ExitCode::SUCCESS;
+    };
+    // Log collectors read the operator's output, so its last error must be JSON too.
+    tracing::error!("{error:#}");
+    ExitCode::FAILURE
+}
+
+fn execute(command: Command) -> anyhow::Result<()> {
     let work = match command {
         Command::Crds => return print_crds(),
         Command::Run(settings) => run::run(settings).boxed_local(),

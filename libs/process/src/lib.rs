@@ -18,7 +18,7 @@ mod panic;
 mod signals;
 
 pub use logging::{InvalidLogVariable, LogFormat, Logging};
-pub use panic::PanicPolicy;
+pub use panic::{PanicPolicy, contain_panic};
 pub use signals::{Shutdown, StopSignal};
 
 use std::fmt::Display;

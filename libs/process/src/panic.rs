@@ -1,8 +1,9 @@
 //! The panic hook. It logs every panic as an error, and then applies the program's policy.
 
+use futures_util::FutureExt as _;
 use std::backtrace::Backtrace;
 use std::io::Write as _;
-use std::panic::PanicHookInfo;
+use std::panic::{AssertUnwindSafe, PanicHookInfo};
 use std::time::Duration;
 use tracing::Level;
 
@@ -25,15 +26,26 @@ impl PanicPolicy {
     /// Replaces the process's panic hook.
     pub fn install(self) {
         std::panic::set_hook(Box::new(move |info| match self {
-            PanicPolicy::Unwind => log(info, "a thread panicked"),
-            PanicPolicy::Abort => {
+            PanicPolicy::Abort if CONTAINED.try_with(|()| ()).is_err() => {
                 abort_after_timeout();
                 log(info, "a thread panicked; aborting the process");
                 // `exit` would run RocksDB's static destructors, which wait for its threads.
                 std::process::abort();
             }
+            _ => log(info, "a thread panicked"),
         }));
     }
+}
+
+tokio::task_local! {
+    /// Set while [`contain_panic`] polls its future.
+    static CONTAINED: ();
+}
+
+/// Runs `work`, and returns `None` if it panics, even under [`PanicPolicy::Abort`]. This is for
+/// work on one tenant's input that can safely be abandoned halfway and retried.
+pub fn contain_panic<T>(work: impl Future<Output = T>) -> impl Future<Output = Option<T>> {
+    CONTAINED.scope((), AssertUnwindSafe(work).catch_unwind().map(Result::ok))
 }
 
 /// Makes sure that the process ends, even if the calling thread blocks on its way out.

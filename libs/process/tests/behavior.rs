@@ -102,6 +102,19 @@ fn abort_policy_reports_the_panic_even_if_logging_is_off() {
 }
 
 #[test]
+fn abort_policy_spares_only_contained_panics() {
+    let (status, log) = run("", async || {
+        PanicPolicy::Abort.install();
+        let contained = millrace_process::contain_panic(async { panic!("the first reason") });
+        assert_eq!(contained.await, None::<()>);
+        panic!("the second reason");
+    });
+    assert_eq!(status.signal(), Some(Signal::ABORT.as_raw()));
+    assert!(log.contains("the first reason"), "{log}");
+    assert!(log.contains("the second reason"), "{log}");
+}
+
+#[test]
 fn unwind_policy_logs_the_panic_and_continues() {
     let (status, log) = run("", async || panic_in_a_task(PanicPolicy::Unwind).await);
     assert!(status.success(), "{log}");

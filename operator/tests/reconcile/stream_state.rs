@@ -204,3 +204,18 @@ async fn validation_counts_after_its_pod_is_gone() {
     );
     wait_for_run(&harness, 1).await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn time_that_overflows_in_one_status_does_not_stop_other_streams() {
+    let harness = with_run().await;
+    let run = json!({ "since": "9999-12-30T22:00:00Z" });
+    harness.patch(STREAM, json!({ "status": { "run": run } }));
+    harness.delete(CLUSTER);
+    harness.delete(STREAM);
+    let status = |path| harness.get(path)["status"].to_string();
+    harness.run_for_secs(120).await;
+    assert!(status(STREAM).contains("panicked"), "{}", status(STREAM));
+    harness.create_dependent("kafkastreams/sums", crate::workloads::stream_spec());
+    let is_reconciled = || status("kafkastreams/sums").contains("Ready");
+    harness.wait_until("a condition", is_reconciled).await;
+}
