@@ -19,7 +19,7 @@ pub const ADMIN_CLIENT_ID: &str = "adminclient-1";
 /// accepts in place of `--bootstrap-server`.
 #[derive(Debug, Args)]
 pub struct Connection<F: BootstrapFallback = ()> {
-    /// Brokers to contact first, separated by commas.
+    /// Brokers to contact first, separated by commas. Required unless another option names them.
     #[arg(long, global = true, value_name = "host:port,...")]
     pub bootstrap_server: Option<String>,
     #[command(flatten)]

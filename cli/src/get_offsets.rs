@@ -19,7 +19,7 @@ struct GetOffsetsArgs {
     /// Select partitions by topic pattern and optional range: 'orders:1' is one partition,
     /// 'orders:0-3' is partitions 0 to 2, and 'orders:5-' and 'orders:-3' are open-ended. Replaces
     /// --topic and --partitions.
-    #[arg(long, value_name = "regex[:range],...")]
+    #[arg(long, value_name = "regex[:range],...", action = clap::ArgAction::Set)]
     #[arg(value_delimiter = ',', value_parser = parse_filter)]
     topic_partitions: Vec<PartitionFilter>,
     /// Select the topics that match this name or pattern. (default: all topics)

@@ -54,7 +54,7 @@ enum BalancerCommand {
 #[derive(Debug, Args)]
 struct BrokerArgs {
     /// The node IDs to act on, separated by commas.
-    #[arg(long, value_name = "id,...")]
+    #[arg(long, value_name = "id,...", action = clap::ArgAction::Set)]
     #[arg(required = true, value_delimiter = ',', value_parser = args::parse_id)]
     brokers: Vec<i32>,
 }

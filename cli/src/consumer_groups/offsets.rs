@@ -67,7 +67,7 @@ pub async fn absolute_offsets(
         offsets_for_time(client, partitions, time, out).await?
     } else if let Some(text) = args.by_duration.as_deref() {
         let before = plan::parse_duration_ms(text).map_err(GroupCommandError::Failed)?;
-        let now = jiff::Timestamp::now().as_millisecond();
+        let now = millrace_process::clock::now_ms();
         offsets_for_time(client, partitions, now.saturating_sub(before), out).await?
     } else {
         return Ok(None);

@@ -10,7 +10,7 @@ use crate::source::RecordSource;
 use clap::{ArgGroup, Parser};
 use jiff::Zoned;
 use millrace_client::consumer::{ConsumerConfig, GroupConfig, OffsetReset, TopicSubscription};
-use millrace_process::Shutdown;
+use millrace_process::{Shutdown, StopSignal};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -132,8 +132,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             writeln!(out, "{name:<60} : {:.3}", number as f64)?;
         }
     }
-    if read.is_interrupted {
-        Err(Failure::silent(130))
+    if let Some(signal) = read.stopped_by {
+        Err(Failure::silent(signal.exit_code()))
     } else {
         Ok(())
     }
@@ -149,7 +149,7 @@ struct ReportFormat {
 struct ReadTotals {
     records: u64,
     bytes: u64,
-    is_interrupted: bool,
+    stopped_by: Option<StopSignal>,
 }
 
 impl ReportFormat {
@@ -216,8 +216,8 @@ async fn consume(
     while read.records < max_records {
         let polled = tokio::select! {
             biased;
-            _ = &mut interrupted => {
-                read.is_interrupted = true;
+            signal = &mut interrupted => {
+                read.stopped_by = Some(signal);
                 break;
             }
             polled = consumer.poll(Duration::from_millis(100)) => polled?,
@@ -323,7 +323,7 @@ mod tests {
         let read = ReadTotals {
             records: 5000,
             bytes: 500_000,
-            is_interrupted: false,
+            stopped_by: None,
         };
         assert_eq!(
             format_columns(

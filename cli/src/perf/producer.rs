@@ -123,13 +123,13 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let mut results = TestResults::new(&workload);
     let (pending, deliveries) = mpsc::channel(MAX_PENDING_DELIVERIES / MAX_BURST_RECORDS);
     let send_task = tokio::spawn(send(workload, producer, pending));
-    let is_interrupted = tokio::select! {
+    let stopped_by = tokio::select! {
         biased;
-        _ = Shutdown::listen()?.requested() => true,
-        watched = results.watch(deliveries, out) => watched.map(|()| false)?,
+        signal = Shutdown::listen()?.requested() => Some(signal),
+        watched = results.watch(deliveries, out) => watched.map(|()| None)?,
     };
     results.print_summary(out)?;
-    if is_interrupted {
+    if stopped_by.is_some() {
         send_task.abort();
     } else if let Ok(Err(failure)) = send_task.await {
         return Err(failure);
@@ -145,8 +145,8 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
             writeln!(out, "{name:<60} : {:.3}", number as f64)?;
         }
     }
-    if is_interrupted {
-        Err(Failure::silent(130))
+    if let Some(signal) = stopped_by {
+        Err(Failure::silent(signal.exit_code()))
     } else {
         Ok(())
     }

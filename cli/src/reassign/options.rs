@@ -42,7 +42,7 @@ pub struct ReassignArgs {
     pub topics_to_move_json_file: Option<PathBuf>,
     /// With --generate: the brokers to place replicas on.
     #[arg(long, value_name = "id,...", value_delimiter = ',', value_parser = args::parse_id)]
-    #[arg(conflicts_with_all = args::except(ACTIONS, &["generate"]))]
+    #[arg(conflicts_with_all = args::except(ACTIONS, &["generate"]), action = clap::ArgAction::Set)]
     pub broker_list: Vec<i32>,
     /// With --generate: ignore racks when placing replicas.
     #[arg(long, conflicts_with_all = args::except(ACTIONS, &["generate"]))]
