@@ -144,7 +144,7 @@ mod tests {
     }
 
     /// The console's types are generated from this snapshot, which `UPDATE_EXPECT=1` rewrites. It
-    /// has no descriptions and no version, so that comments and releases do not change it.
+    /// has no descriptions and no version, so that releases and most comments do not change it.
     #[test]
     fn openapi_snapshot_of_the_console_is_current() {
         let document: Value = serde_json::from_str(&super::rest_routes().openapi()).expect("JSON");
