@@ -87,6 +87,11 @@ impl ImportQueue {
         self.running.try_lock()
     }
 
+    /// Blocks until the import that is being written, if any, has finished.
+    pub fn wait_for_running(&self) {
+        drop(self.running.lock());
+    }
+
     /// Rejects imports into a candidate of an unclean election for a while, because a replica with
     /// an unfinished import cannot continue the log. `is_candidate` runs while no import does.
     pub fn hold_for_election(

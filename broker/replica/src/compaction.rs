@@ -242,6 +242,11 @@ pub(super) fn read_batches(
         }
         true
     })?;
+    // The replica was deleted or moved away. If it moves back with the same runs, an empty result
+    // would replace them.
+    if found.is_empty() && failure.is_none() && run.bytes > 0 {
+        return Err(storage::Error::UnknownGroup(group).into());
+    }
     failure.map_or(Ok(found), Err)
 }
 

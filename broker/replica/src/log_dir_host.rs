@@ -411,6 +411,9 @@ impl LogDirHost {
                 reason: "timed out waiting for the raft worker".to_owned(),
             });
         }
+        // An import that has already checked its replica must not continue in a successor with the
+        // same ID. Later imports find that the partition has been removed.
+        self.imports.wait_for_running();
         let deleted = match groups.first() {
             Some(group) if groups.len() == 1 => self.log_dir.delete(*group),
             _ => self.log_dir.delete_all(groups),

@@ -82,11 +82,14 @@ fn write_generation(
         return Ok(Vec::new());
     };
     let id = replacement.group.log.id();
-    let (generation, runs) = {
-        let sealed = replacement.group.sealed.lock();
-        (sealed.row.generation + 1, sealed.runs.clone())
-    };
-    let excluded = log_dir.runs.drop_orphans(id, &runs)?;
+    let sealed = replacement.group.sealed.lock();
+    // The records under a deleted group's ID may belong to its successor.
+    if sealed.deleted {
+        return Ok(Vec::new());
+    }
+    let generation = sealed.row.generation + 1;
+    let excluded = log_dir.runs.drop_orphans(id, &sealed.runs)?;
+    drop(sealed);
     let mut added = Vec::new();
     let mut chunks = split_into_runs(entries, log_dir.options.max_run_bytes)
         .into_iter()
@@ -191,10 +194,10 @@ fn switch_generations(
         log_dir.runs.drop_run(id, &run)?;
     }
     for (id, deleted, runs) in &stale {
-        match *deleted {
-            false => _ = log_dir.runs.drop_orphans(*id, runs)?,
-            true if log_dir.groups.has_group_or_copy(*id) => {}
-            true => _ = log_dir.runs.drop_orphans(*id, &[])?,
+        if *deleted {
+            log_dir.drop_late_ingest(*id)?;
+        } else {
+            log_dir.runs.drop_orphans(*id, runs)?;
         }
     }
     Ok(stale.into_iter().map(|(id, ..)| id).collect())

@@ -48,6 +48,22 @@ fn handle_of_a_deleted_replica_does_not_read_its_replacement() {
 }
 
 #[test]
+fn deletion_waits_for_a_running_import() {
+    let (dir, config) = (tempfile::tempdir().expect("dir"), TopicConfig::default());
+    let (engine, handle) = open_with_leader(&options(&[dir.path()]), &config);
+    let host = &engine.log_dirs[0].host;
+    std::thread::scope(|scope| {
+        let import = host.imports.try_pause().expect("no other import runs");
+        let (sender, deleted) = std::sync::mpsc::channel();
+        let groups = BTreeSet::from([handle.group()]);
+        scope.spawn(move || sender.send(host.delete(&groups).is_ok()));
+        assert!(deleted.recv_timeout(Duration::from_secs(1)).is_err());
+        drop(import);
+        assert_eq!(deleted.recv_timeout(TIMEOUT), Ok(true));
+    });
+}
+
+#[test]
 fn role_change_is_reported_again_after_registration() {
     let dir = tempfile::tempdir().expect("dir");
     let engine = open(&[dir.path()]);

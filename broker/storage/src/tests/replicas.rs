@@ -3,7 +3,7 @@
 
 use super::harness::{Harness, batch, group};
 use crate::import::{self, ImportBatch};
-use crate::{export, retention, seal};
+use crate::{compact, export, retention, seal};
 use bytes::Bytes;
 use millrace_common::entry::{EntryHeader, EntryKind, SnapshotHeader};
 use millrace_common::ids::Offset;
@@ -466,6 +466,27 @@ fn sweep_of_a_deleted_group_keeps_the_records_of_its_successor() {
     deleted.sealed.lock().swept = false;
     recreate_with_records(&harness);
     harness.log_dir.sweep_orphans(&deleted).expect("sweep");
+    harness.check_contiguous(1, Offset(0), 300);
+}
+
+#[test]
+fn compaction_of_a_deleted_group_keeps_the_records_of_its_successor() {
+    let harness = Harness::new();
+    harness.create(&[1]);
+    recreate_with_records(&harness);
+    let groups = &harness.log_dir.groups;
+    let replacement = compact::RunReplacement {
+        group: groups.get(group(1)).expect("the group"),
+        old: groups.sealed_runs(group(1)).expect("runs").0,
+        entries: Vec::new(),
+        cleaned_to: Offset(0),
+        purged_to: None,
+    };
+    recreate_with_records(&harness);
+    harness.append(1, 3, 100).expect("append");
+    harness.seal(&[1]).expect("seal");
+    let stale = compact::replace_runs_of_groups(&harness.log_dir, vec![replacement]);
+    assert_eq!(stale.expect("compact"), [group(1)]);
     harness.check_contiguous(1, Offset(0), 300);
 }
 

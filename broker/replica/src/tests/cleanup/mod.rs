@@ -7,7 +7,7 @@ mod replica;
 use millrace_common::ids::Offset;
 use millrace_partition::TopicConfig;
 use millrace_partition::config::CleanupPolicy::{self, Compact, CompactAndDelete, Delete};
-use replica::FakeReplica;
+use replica::{FakeReplica, GROUP};
 
 const RUN_BYTES: u64 = 1 << 20;
 
@@ -110,4 +110,14 @@ fn tombstone_of_a_quiet_partition_expires_within_the_maximum_lag() {
         replica.run_compaction();
         assert_eq!(replica.offsets().len(), expected_records);
     }
+}
+
+#[test]
+fn run_of_a_deleted_replica_is_not_read_as_empty() {
+    let mut replica = FakeReplica::new(config(Compact), RUN_BYTES);
+    tick(&mut replica, 0);
+    replica.seal();
+    let (runs, _) = replica.log_dir.groups.sealed_runs(GROUP).expect("runs");
+    replica.log_dir.delete(GROUP).expect("delete");
+    assert!(crate::compaction::read_batches(&replica.log_dir, GROUP, &runs[0]).is_err());
 }

@@ -23,7 +23,7 @@ use raft::eraftpb::{Entry, HardState};
 use std::collections::HashMap;
 use std::sync::Arc;
 
-const GROUP: GroupId = GroupId(1);
+pub const GROUP: GroupId = GroupId(1);
 const MAX_ENTRY_BYTES: usize = 32 << 10;
 
 /// A batch as a consumer finds it.
@@ -40,7 +40,7 @@ pub struct FakeReplica {
     pub buffer_bytes: usize,
     disk: FakeDisk,
     families: FakeColumnFamilies,
-    log_dir: LogDir,
+    pub log_dir: LogDir,
     partition: Partition,
     term: u64,
     /// All committed entries, for replay after a restart.
