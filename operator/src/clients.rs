@@ -140,8 +140,8 @@ impl KafkaClients {
         let task = self
             .transport
             .thread
-            .spawn_pinned(move || operation(client));
-        match task.await.unwrap_or(Err(Error::Closed)) {
+            .spawn_pinned(move || millrace_process::contain_panic(operation(client)));
+        match task.await.ok().flatten().unwrap_or(Err(Error::Closed)) {
             // After the internal CA was lost, the brokers need a moment to load the new one.
             Err(Error::Tls { address, reason }) => Err(Error::Connect { address, reason }),
             result => result,

@@ -52,12 +52,14 @@ fn main() -> ExitCode {
     if let Err(error) = logging.install() {
         return millrace_process::exit_code("millrace-operator", Err(error));
     }
-    let Err(error) = execute(command.unwrap_or(Command::Run(settings))) else {
-        return ExitCode::SUCCESS;
-    };
-    // Log collectors read the operator's output, so its last error must be JSON too.
-    tracing::error!("{error:#}");
-    ExitCode::FAILURE
+    match execute(command.unwrap_or(Command::Run(settings))) {
+        // Log collectors read the operator's output, so its last error should be JSON too.
+        Err(error) if tracing::enabled!(tracing::Level::ERROR) => {
+            tracing::error!("{error:#}");
+            ExitCode::FAILURE
+        }
+        result => millrace_process::exit_code("millrace-operator", result),
+    }
 }
 
 fn execute(command: Command) -> anyhow::Result<()> {

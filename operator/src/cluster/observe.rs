@@ -44,10 +44,10 @@ impl ClusterReconciler {
             let clusters = stream::iter(self.state.healthy_clusters());
             let polls = clusters.for_each_concurrent(MAX_CONCURRENT_POLLS, |key| async move {
                 let snapshot = self.observed.snapshot(&key);
-                let health = self
-                    .check_health(&HealthHistory::default(), &snapshot)
-                    .await;
-                if health.problem().is_some() {
+                let history = HealthHistory::default();
+                let health =
+                    millrace_process::contain_panic(self.check_health(&history, &snapshot));
+                if health.await.is_none_or(|health| health.problem().is_some()) {
                     triggers.add(key);
                 }
             });

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 
 pub const SETTINGS_FILE: &str = "server.properties";
 const ADMIN_CLIENT_FILE: &str = "admin.properties";
-pub const INITIAL_CONTROLLERS_KEY: &str = "founders";
+pub const INITIAL_CONTROLLERS_KEY: &str = "initial-controllers";
 
 pub fn build(plan: &ClusterPlan<'_>, pool: &PlannedPool) -> Manifest {
     let mut data = Map::from_iter([

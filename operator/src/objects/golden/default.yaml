@@ -41,7 +41,7 @@ data:
     log.dirs=/var/lib/millrace/log
     node.id=2
     process.roles=broker,controller
-  founders: 0@events-broker-0.events-brokers.kafka.svc:9093:NduYLvv4mo3z-VgUDbGILA,1@events-broker-1.events-brokers.kafka.svc:9093:P3hbg6a-A3H6HwXAlB2dnA,2@events-broker-2.events-brokers.kafka.svc:9093:16tcJcEGAVvvACZ-eCo0mw
+  initial-controllers: 0@events-broker-0.events-brokers.kafka.svc:9093:NduYLvv4mo3z-VgUDbGILA,1@events-broker-1.events-brokers.kafka.svc:9093:P3hbg6a-A3H6HwXAlB2dnA,2@events-broker-2.events-brokers.kafka.svc:9093:16tcJcEGAVvvACZ-eCo0mw
   server.properties: |
     controller.listener.names=CONTROLLER
     controller.quorum.bootstrap.servers=events-brokers.kafka.svc:9093
@@ -440,7 +440,7 @@ spec:
         - name: INITIAL_CONTROLLERS
           valueFrom:
             configMapKeyRef:
-              key: founders
+              key: initial-controllers
               name: events-broker
         image: millrace/broker:0.1.0
         name: format

@@ -36,7 +36,7 @@ data:
     log.dirs=/var/lib/millrace/log
     node.id=1
     process.roles=broker,controller
-  founders: 0@events-fast-0.events-brokers.kafka.svc:9093:NduYLvv4mo3z-VgUDbGILA,1@events-fast-1.events-brokers.kafka.svc:9093:P3hbg6a-A3H6HwXAlB2dnA
+  initial-controllers: 0@events-fast-0.events-brokers.kafka.svc:9093:NduYLvv4mo3z-VgUDbGILA,1@events-fast-1.events-brokers.kafka.svc:9093:P3hbg6a-A3H6HwXAlB2dnA
   server.properties: |
     auto.create.topics.enable=false
     controller.listener.names=CONTROLLER
@@ -97,7 +97,7 @@ data:
     log.dirs=/var/lib/millrace/log
     node.id=1000
     process.roles=broker,controller
-  founders: 0@events-fast-0.events-brokers.kafka.svc:9093:NduYLvv4mo3z-VgUDbGILA,1@events-fast-1.events-brokers.kafka.svc:9093:P3hbg6a-A3H6HwXAlB2dnA
+  initial-controllers: 0@events-fast-0.events-brokers.kafka.svc:9093:NduYLvv4mo3z-VgUDbGILA,1@events-fast-1.events-brokers.kafka.svc:9093:P3hbg6a-A3H6HwXAlB2dnA
   server.properties: |
     auto.create.topics.enable=false
     controller.listener.names=CONTROLLER
@@ -470,7 +470,7 @@ spec:
         - name: INITIAL_CONTROLLERS
           valueFrom:
             configMapKeyRef:
-              key: founders
+              key: initial-controllers
               name: events-fast
         image: registry.example/millrace:2
         name: format
@@ -747,7 +747,7 @@ spec:
         - name: INITIAL_CONTROLLERS
           valueFrom:
             configMapKeyRef:
-              key: founders
+              key: initial-controllers
               name: events-large
         image: registry.example/millrace:2
         name: format

@@ -31,7 +31,7 @@ data:
     log.dirs=/var/lib/millrace/log
     node.id=0
     process.roles=broker,controller
-  founders: 0@events-broker-0.events-brokers.kafka.svc:9093:NduYLvv4mo3z-VgUDbGILA
+  initial-controllers: 0@events-broker-0.events-brokers.kafka.svc:9093:NduYLvv4mo3z-VgUDbGILA
   server.properties: |
     authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
     controller.listener.names=CONTROLLER
@@ -551,7 +551,7 @@ spec:
         - name: INITIAL_CONTROLLERS
           valueFrom:
             configMapKeyRef:
-              key: founders
+              key: initial-controllers
               name: events-broker
         image: millrace/broker:0.1.0
         name: format
