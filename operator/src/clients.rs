@@ -141,7 +141,13 @@ impl KafkaClients {
             .transport
             .thread
             .spawn_pinned(move || millrace_process::contain_panic(operation(client)));
-        match task.await.ok().flatten().unwrap_or(Err(Error::Closed)) {
+        let Ok(Some(result)) = task.await else {
+            return Err(Error::Connect {
+                address: cluster.address().to_string(),
+                reason: "the operation panicked; the operator's log has the reason".to_owned(),
+            });
+        };
+        match result {
             // After the internal CA was lost, the brokers need a moment to load the new one.
             Err(Error::Tls { address, reason }) => Err(Error::Connect { address, reason }),
             result => result,
