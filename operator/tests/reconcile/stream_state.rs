@@ -208,7 +208,7 @@ async fn validation_counts_after_its_pod_is_gone() {
 #[tokio::test(start_paused = true)]
 async fn time_that_overflows_in_one_status_does_not_stop_other_streams() {
     let harness = with_run().await;
-    let run = json!({ "since": "9999-12-30T22:00:00Z" });
+    let run = json!({ "stage": "Stopped", "since": "9999-12-30T22:00:00Z" });
     harness.patch(STREAM, json!({ "status": { "run": run } }));
     harness.delete(CLUSTER);
     harness.delete(STREAM);

@@ -297,7 +297,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: broker
         millrace.dev/inter-broker-tls: required
-        millrace.dev/revision: afbf12f80ca45dfd
+        millrace.dev/revision: 921d225933190c5d
         millrace.dev/settings: |
           controller.listener.names=CONTROLLER
           controller.quorum.bootstrap.servers=events-brokers.kafka.svc:9093

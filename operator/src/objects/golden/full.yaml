@@ -314,7 +314,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: broker
         millrace.dev/inter-broker-tls: required
-        millrace.dev/revision: cc04d115b0350f29
+        millrace.dev/revision: 0a5bd5d445a83777
         millrace.dev/settings: |
           auto.create.topics.enable=false
           controller.listener.names=CONTROLLER
@@ -591,7 +591,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: broker
         millrace.dev/inter-broker-tls: required
-        millrace.dev/revision: 7f3098a6f1a62127
+        millrace.dev/revision: 86dd4797d2d7f472
         millrace.dev/settings: |
           auto.create.topics.enable=false
           controller.listener.names=CONTROLLER

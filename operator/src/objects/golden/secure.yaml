@@ -379,7 +379,7 @@ spec:
       annotations:
         kubectl.kubernetes.io/default-container: broker
         millrace.dev/inter-broker-tls: required
-        millrace.dev/revision: 0fec9810e5fccb07
+        millrace.dev/revision: dc71fc2f5fbb9681
         millrace.dev/settings: |
           authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
           controller.listener.names=CONTROLLER
