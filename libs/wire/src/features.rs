@@ -15,10 +15,13 @@ pub struct Feature {
 pub enum MillraceVersion {
     /// The records and commands that every release can read.
     Base = 1,
+    /// Metadata and coordinator records name the principal that caused them, for the audit log and
+    /// for the limits of each principal.
+    Principals = 2,
 }
 
 impl MillraceVersion {
-    pub const LATEST: MillraceVersion = MillraceVersion::Base;
+    pub const LATEST: MillraceVersion = MillraceVersion::Principals;
 
     pub const fn level(self) -> i16 {
         self as i16
