@@ -8,7 +8,7 @@ use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataHandle};
 use millrace_replica::{self as replica, Engine};
 use millrace_rpc::Peers;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
@@ -61,25 +61,21 @@ impl Context {
         self.engine.get()?.upgrade()
     }
 
-    pub(crate) fn up(&self) -> MutexGuard<'_, BTreeMap<BrokerId, BrokerInfo>> {
-        self.up.lock()
-    }
-
     /// Returns true if `broker` is connected or is this broker.
     pub(crate) fn is_up(&self, broker: BrokerId) -> bool {
-        broker == self.me || self.up().contains_key(&broker)
+        broker == self.me || self.up.lock().contains_key(&broker)
     }
 
     pub(crate) fn may_be_partitioned(&self) -> bool {
         let metadata = self.metadata.get();
         let known = metadata.map_or(0, |metadata| metadata.image().brokers.len());
-        let alive = self.up().len() + 1;
+        let alive = self.up.lock().len() + 1;
         alive * 2 <= known
     }
 
     /// Returns true if another connected broker hosts this metadata replica.
     pub(crate) fn is_connected(&self, metadata_replica: PeerId) -> bool {
-        let up = self.up();
+        let up = self.up.lock();
         up.values()
             .any(|info| info.metadata_replica == metadata_replica)
     }
@@ -93,7 +89,7 @@ impl Context {
     /// Maps metadata replicas to brokers, using handshakes first and the metadata image second.
     pub(crate) fn metadata_members(&self) -> Vec<(PeerId, BrokerId)> {
         let mut members: Vec<(PeerId, BrokerId)> = vec![(self.metadata_replica, self.me)];
-        let up = self.up();
+        let up = self.up.lock();
         members.extend(up.iter().map(|(id, info)| (info.metadata_replica, *id)));
         drop(up);
         if let Some(metadata) = self.metadata.get() {

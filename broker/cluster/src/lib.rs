@@ -343,7 +343,7 @@ impl Cluster {
 
     /// Returns the connected brokers, including this broker.
     pub fn up(&self) -> BTreeSet<BrokerId> {
-        let mut up: BTreeSet<BrokerId> = self.context().up().keys().copied().collect();
+        let mut up: BTreeSet<BrokerId> = self.context().up.lock().keys().copied().collect();
         up.insert(self.context().me);
         up
     }

@@ -126,14 +126,10 @@ impl RocksColumnFamilies {
         self.trash.bytes()
     }
 
-    fn live_files(&self) -> MutexGuard<'_, Option<Vec<LiveFile>>> {
-        self.live_files.lock()
-    }
-
     /// Returns the names and sizes of the SST files entirely within `from <= key < to`. Some may
     /// already be deleted.
     fn tables_within(&self, family: ColumnFamily, from: &[u8], to: &[u8]) -> Vec<(String, u64)> {
-        let (mut live_files, family) = (self.live_files(), name(family));
+        let (mut live_files, family) = (self.live_files.lock(), name(family));
         let tables =
             live_files.get_or_insert_with(|| self.main.db.live_files().unwrap_or_default());
         let within = tables.iter().filter(|table| {
@@ -197,7 +193,7 @@ impl RocksColumnFamilies {
         self.main.check_free_space(MIN_FREE_BYTES_FOR_ROWS)?;
         let _guard = self.family_lock(n);
         self.main.ingest_table(cf, &table, false)?;
-        *self.live_files() = None;
+        *self.live_files.lock() = None;
         Ok(table.bytes)
     }
 

@@ -37,7 +37,7 @@ impl RocksColumnFamilies {
                 let _guard = self.family_lock(number);
                 main.db
                     .compact_range_cf(cf, file.start_key.as_deref(), file.end_key.as_deref());
-                *self.live_files() = None;
+                *self.live_files.lock() = None;
             }
         }
         main.check_writable()

@@ -226,7 +226,8 @@ async fn probe_loop(this: &Arc<Discovery>, server: &PeerAddress) {
     let mut backoff = PROBE_BACKOFF.build();
     let mut last_errors = String::new();
     loop {
-        let is_needed = !this.has_joined.load(Ordering::Relaxed) || this.context.up().is_empty();
+        let is_needed =
+            !this.has_joined.load(Ordering::Relaxed) || this.context.up.lock().is_empty();
         if !is_needed {
             backoff = PROBE_BACKOFF.build();
             tokio::time::sleep(MAX_PROBE_BACKOFF).await;
@@ -300,7 +301,8 @@ impl Discovery {
             }
             if self
                 .context
-                .up()
+                .up
+                .lock()
                 .values()
                 .any(|info| info.has_joined_cluster)
             {

@@ -123,7 +123,7 @@ impl PeerHandler for Dispatcher {
             .notify_if_fenced(broker, info.metadata_replica);
         self.cluster.quorum.record_incarnation(&info);
         self.cluster.leadership.on_handshake(broker, &info);
-        self.cluster.context.up().insert(broker, info);
+        self.cluster.context.up.lock().insert(broker, info);
         self.cluster.context.update_metadata_routes();
         self.cluster.leadership.announce_leaders_to(broker);
         self.cluster.context.wake_groups_shared_with(broker);
@@ -138,7 +138,7 @@ impl PeerHandler for Dispatcher {
                 .lock()
                 .insert(broker, Instant::now());
         }
-        if self.cluster.context.up().remove(&broker).is_some()
+        if self.cluster.context.up.lock().remove(&broker).is_some()
             && !self.cluster.context.stop.is_cancelled()
         {
             tracing::warn!(broker, "broker disconnected");

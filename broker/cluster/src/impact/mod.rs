@@ -105,7 +105,7 @@ impl ImpactReporter {
     /// Collects reports on all groups that have a replica on one of `brokers`.
     async fn collect_reports(&self, brokers: &BTreeSet<BrokerId>) -> ClusterReport {
         let request = encode(brokers);
-        let others: Vec<BrokerId> = self.context.up().keys().copied().collect();
+        let others: Vec<BrokerId> = self.context.up.lock().keys().copied().collect();
         let fetch_report = async |broker| {
             let response = self.context.peers().request(
                 broker,

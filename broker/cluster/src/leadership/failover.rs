@@ -192,7 +192,7 @@ impl Leadership {
             Role::Leaderless => false,
             Role::Follower { leader } => {
                 let broker = handle.broker_of(leader);
-                broker.is_some_and(|broker| self.context.up().contains_key(&broker))
+                broker.is_some_and(|broker| self.context.up.lock().contains_key(&broker))
             }
         }
     }
@@ -221,7 +221,7 @@ impl Leadership {
                 let is_in_sync = in_sync.as_ref().is_none_or(|ids| ids.contains(broker));
                 is_in_sync
                     && self.is_eligible(*broker, targets)
-                    && self.context.up().contains_key(broker)
+                    && self.context.up.lock().contains_key(broker)
             });
             let mut candidates: Vec<(PeerId, BrokerId)> = candidates.copied().collect();
             candidates.sort_by_key(|(_, broker)| self.health.is_slow(*broker));

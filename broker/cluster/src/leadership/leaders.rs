@@ -486,7 +486,7 @@ impl Leadership {
     fn announce(&self, led: &[(GroupId, CachedLeader)], to: Option<BrokerId>) {
         let to: Vec<BrokerId> = match to {
             Some(broker) => vec![broker],
-            None => self.context.up().keys().copied().collect(),
+            None => self.context.up.lock().keys().copied().collect(),
         };
         for chunk in led.chunks(MAX_ANNOUNCEMENTS_PER_MESSAGE) {
             let led = chunk.iter().map(|(group, cached)| LeaderAnnouncement {

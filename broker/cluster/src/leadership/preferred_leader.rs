@@ -181,7 +181,7 @@ impl Leadership {
 
     fn is_in_sync(&self, group: GroupId, broker: BrokerId) -> bool {
         let leader = self.leaders.get(group);
-        self.context.up().contains_key(&broker)
+        self.context.up.lock().contains_key(&broker)
             && leader.is_some_and(|leader| leader.in_sync.contains(&broker))
     }
 }

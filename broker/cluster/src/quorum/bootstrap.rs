@@ -192,7 +192,7 @@ impl Quorum {
             }
             if last_discovery
                 .is_none_or(|last_discovery| last_discovery.elapsed() >= DISCOVERY_INTERVAL)
-                && !self.context.up().is_empty()
+                && !self.context.up.lock().is_empty()
             {
                 last_discovery = Some(Instant::now());
                 self.discover_from_peers().await;

@@ -51,7 +51,7 @@ impl Quorum {
         self.discovery.expire_unregistered_brokers();
         // An update is dropped if the metadata worker's queue is full.
         self.context.update_metadata_routes();
-        let up = self.context.up().clone();
+        let up = self.context.up.lock().clone();
         for (broker, info) in up {
             self.notify_if_fenced(broker, info.metadata_replica);
             // Check again, because the metadata may have advanced since the broker connected.
@@ -179,7 +179,7 @@ impl Quorum {
     /// the active controller's.
     pub(crate) fn future_voters(&self, status: &RaftStatus) -> Vec<BrokerId> {
         let membership = &status.membership;
-        let up = self.context.up().clone();
+        let up = self.context.up.lock().clone();
         let mut eligible =
             BTreeMap::from_iter(up.iter().map(|(id, info)| (info.metadata_replica, *id)));
         eligible
@@ -206,7 +206,8 @@ impl Quorum {
             self.context.is_controller
         } else {
             self.context
-                .up()
+                .up
+                .lock()
                 .get(&broker)
                 .is_some_and(|info| info.is_controller)
         };

@@ -201,7 +201,7 @@ impl Quorum {
             ));
         };
         let replica = registered.metadata_replica;
-        let is_controller = match self.context.up().get(&broker) {
+        let is_controller = match self.context.up.lock().get(&broker) {
             Some(info) => info.is_controller,
             None if broker == self.context.me => self.context.is_controller,
             None => return retriable(format!("broker {broker} is down")),

@@ -31,7 +31,7 @@ use crate::coordinator::CoordinatorConnection;
 use crate::{Client, Error, TopicPartition};
 use join::{JoinOutcome, JoinTask, partition_counts};
 use millrace_wire::ErrorCode;
-use parking_lot::{Mutex, MutexGuard};
+use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -77,26 +77,22 @@ impl HeartbeatState {
         }
     }
 
-    fn inner(&self) -> MutexGuard<'_, HeartbeatStateInner> {
-        self.inner.lock()
-    }
-
     fn polled_at(&self) -> Instant {
-        self.inner().polled_at
+        self.inner.lock().polled_at
     }
 
     fn request_rejoin(&self) {
-        self.inner().must_rejoin = true;
+        self.inner.lock().must_rejoin = true;
     }
 
     fn mark_lost(&self) {
-        let mut inner = self.inner();
+        let mut inner = self.inner.lock();
         inner.must_rejoin = true;
         inner.is_lost = true;
     }
 
     fn fail(&self, error: Error) {
-        self.inner().failure = Some(error);
+        self.inner.lock().failure = Some(error);
     }
 }
 
@@ -201,7 +197,7 @@ impl GroupConsumer {
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>, Error> {
         let deadline = Instant::now() + wait;
         let failure = {
-            let mut inner = self.heartbeat_state.inner();
+            let mut inner = self.heartbeat_state.inner.lock();
             inner.polled_at = Instant::now();
             inner.failure.clone()
         };
@@ -219,7 +215,7 @@ impl GroupConsumer {
             Ok(Err(error)) => return Err(error),
         }
         self.commit_if_due().await?;
-        if self.heartbeat_state.inner().must_rejoin {
+        if self.heartbeat_state.inner.lock().must_rejoin {
             self.leave_generation().await;
         }
         if self.membership.is_none() && !self.join(deadline).await? {
@@ -316,7 +312,7 @@ impl GroupConsumer {
         let after = self.client.config().request_timeout;
         let closing = async {
             let committed = match self.config.auto_commit {
-                Some(_) if !self.heartbeat_state.inner().is_lost => {
+                Some(_) if !self.heartbeat_state.inner.lock().is_lost => {
                     self.commit_with_retries().await
                 }
                 _ => Ok(()),
@@ -382,7 +378,7 @@ impl GroupConsumer {
 
     /// Revokes all partitions before rejoining, as the eager rebalance protocol requires.
     async fn leave_generation(&mut self) {
-        let is_lost = self.heartbeat_state.inner().is_lost;
+        let is_lost = self.heartbeat_state.inner.lock().is_lost;
         if self.config.auto_commit.is_some() && !is_lost {
             self.auto_commit().await;
         }
