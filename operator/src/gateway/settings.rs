@@ -75,6 +75,10 @@ fn connection(listener: &AddressedListener<'_>, truststore: &str) -> Vec<(&'stat
     if let Some(mechanism) = method.and_then(AuthenticationType::sasl_mechanism) {
         settings.push(("sasl.mechanism", mechanism.to_owned()));
     }
+    let authentication = listener.spec.authentication.as_ref();
+    if let Some(claim) = authentication.and_then(|method| method.user_name_claim.clone()) {
+        settings.push(("sasl.oauthbearer.sub.claim.name", claim));
+    }
     if !listener.certificates.is_empty() {
         settings.push(("ssl.truststore.type", "PEM".to_owned()));
         settings.push(("ssl.truststore.location", path(truststore)));

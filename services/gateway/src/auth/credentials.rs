@@ -77,6 +77,22 @@ impl Credentials {
         }
     }
 
+    /// Returns the principal as the brokers name it, which for a token is the value of `claim`.
+    /// Meaningful only after a broker has accepted the credentials. Tokens without the claim all
+    /// get the same name, so that a new token never yields a new share of a pool.
+    pub fn principal(&self, claim: &str) -> String {
+        let claims = self.claims();
+        let user = match self {
+            Credentials::Anonymous => "ANONYMOUS",
+            Credentials::Password { user, .. } => user,
+            Credentials::Token(_) => {
+                let user = claims[claim].as_str().unwrap_or_default();
+                user.trim_matches(|character| character <= ' ')
+            }
+        };
+        format!("User:{user}")
+    }
+
     /// A name to display. The brokers may take the principal from another claim.
     pub fn display_name(&self) -> Option<String> {
         if let Credentials::Password { user, .. } = self {
@@ -134,5 +150,25 @@ impl Credentials {
         };
         kafka.security = kafka.security.with_sasl(login);
         Ok((kafka, tokens))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn principal_of_a_token_depends_only_on_the_configured_claim() {
+        for (claims, expected) in [
+            (r#"{"sub":"alice","azp":"first"}"#, "User:alice"),
+            (
+                r#"{"sub":" alice","preferred_username":"bob"}"#,
+                "User:alice",
+            ),
+            (r#"{"preferred_username":"bob"}"#, "User:"),
+        ] {
+            let token = Credentials::Token(format!("a.{}.c", URL_SAFE_NO_PAD.encode(claims)));
+            assert_eq!(token.principal("sub"), expected);
+        }
     }
 }

@@ -25,6 +25,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use millrace_client::Client;
 use millrace_client::admin::AclOperation;
+use millrace_limits::Holder;
 use std::sync::Arc;
 
 /// The authenticated sender of a request, with its broker connections. In read-only mode, this
@@ -45,6 +46,11 @@ impl Caller {
     /// Returns a client that is logged in as the caller, for metadata and admin requests.
     pub fn kafka(&self) -> &Client {
         &self.session.admin
+    }
+
+    /// Returns the principal to which the request's work and memory are charged.
+    pub fn holder(&self) -> &Holder {
+        &self.session.holder
     }
 
     /// Fails if the credentials have expired or been revoked since the request began.

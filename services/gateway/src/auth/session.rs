@@ -12,6 +12,7 @@ use millrace_client::admin::{AclOperation, AuthorizedOperations};
 use millrace_client::producer::{Producer, ProducerConfig};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicSelection};
+use millrace_limits::Holder;
 use millrace_process::clock::now_ms;
 use parking_lot::Mutex;
 use std::collections::HashMap;
@@ -53,6 +54,8 @@ type SessionSlot = tokio::sync::Mutex<Option<(Arc<Session>, Instant)>>;
 /// The Kafka clients for credentials that a broker has accepted, and their cached permissions.
 pub struct Session {
     pub credentials: Credentials,
+    /// The principal. It is an administrator if it could alter the cluster at the login.
+    pub holder: Holder,
     pub cluster_id: String,
     /// The client for short requests. A broker responds to a connection's requests in order, so a
     /// long poll here would delay all other requests of the session.
@@ -140,7 +143,19 @@ impl Sessions {
         let admin = Client::new(credentials.client_config(config)?.0);
         let _permit = self.logins.acquire().await;
         let metadata = admin.refresh(TopicSelection::None, false).await?;
+        let principal = credentials.principal(&config.principal_claim);
+        // Without authentication there is only one principal, which may use the full capacity.
+        let is_administrator = !config.requires_login
+            || admin
+                .authorized_cluster_operations()
+                .await?
+                .contains(AclOperation::Alter);
         Ok(Session {
+            holder: if is_administrator {
+                Holder::administrator(principal)
+            } else {
+                Holder::tenant(principal)
+            },
             cluster_id: metadata.cluster_id.clone().unwrap_or_default(),
             admin,
             logged_in_at: Instant::now(),

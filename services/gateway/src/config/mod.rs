@@ -33,6 +33,7 @@ pub struct Config {
     pub(crate) requires_login: bool,
     /// `None` if only bearer tokens are accepted.
     pub(crate) password_mechanism: Option<PasswordMechanism>,
+    pub(crate) principal_claim: String,
     pub(crate) listeners: Vec<Url>,
     pub(crate) registry_listeners: Vec<Url>,
     pub(crate) metrics_listener: Option<String>,
@@ -90,6 +91,9 @@ impl Config {
             kafka,
             requires_login,
             password_mechanism: password_mechanism(settings.text("client.sasl.mechanism"))?,
+            principal_claim: settings
+                .text("client.sasl.oauthbearer.sub.claim.name")
+                .to_owned(),
             listeners: urls(&settings, "listeners")?,
             registry_listeners,
             metrics_listener: settings.optional("metrics.listener").map(str::to_owned),

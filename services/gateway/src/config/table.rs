@@ -19,6 +19,9 @@ pub const SETTINGS: &[(&str, &str, &str)] = &[
     ("client.sasl.mechanism", "SCRAM-SHA-512",
      "The mechanism for HTTP Basic and the login form: SCRAM-SHA-512, SCRAM-SHA-256 or PLAIN. \
       OAUTHBEARER disables passwords. Bearer tokens always use OAUTHBEARER."),
+    ("client.sasl.oauthbearer.sub.claim.name", "sub",
+     "The claim from which the brokers take a token's principal. The gateway charges its shared \
+      pools to that principal."),
     ("listeners", "http://localhost:8082",
      "The `http` or `https` URLs on which to serve the REST API and the console."),
     ("schema.registry.listeners", "http://localhost:8081",
