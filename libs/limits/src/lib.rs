@@ -1,5 +1,9 @@
 //! Limits that keep one caller from stalling or exhausting a server that many callers share.
 
 mod holder;
+mod pattern;
+mod work;
 
 pub use holder::Holder;
+pub use pattern::{Pattern, PatternError, Syntax};
+pub use work::{BudgetExhausted, WorkBudget, WorkPool, WorkStats};
