@@ -50,6 +50,13 @@ impl Holder {
     pub fn is_administrator(&self) -> bool {
         self.is_administrator
     }
+
+    /// Returns true if stored state of `owner` must fit in this holder's share before the holder
+    /// takes it over. Otherwise two tenants could fill a pool by passing state to each other.
+    /// State without an owner has the empty name, and is free so that its users keep working.
+    pub fn pays_to_take_from(&self, owner: &str) -> bool {
+        !self.is_administrator && !owner.is_empty() && *owner != *self.name
+    }
 }
 
 impl fmt::Display for Holder {

@@ -4,7 +4,7 @@
 //! A key starts with a two-byte record type and a value with a two-byte version. A record without a
 //! value (a tombstone) deletes its key. The schemas are in `schema/group-records-4.4.txt`.
 //!
-//! Millrace adds two tagged fields (KIP-482), which a reader that does not know them skips.
+//! Millrace adds some tagged fields (KIP-482), which a reader that does not know them skips.
 
 use crate::messages::traits::{Decodable, Encodable};
 use crate::{Error, check};
@@ -75,7 +75,11 @@ impl GroupRecord {
             GroupRecord::OffsetCommit(_, Some(value)) if value.expire_timestamp != -1 => 1,
             GroupRecord::OffsetCommit(_, Some(value)) if !value.topic_id.is_nil() => 4,
             GroupRecord::GroupMetadata(_, Some(value))
-                if !value.unknown_tagged_fields.is_empty() =>
+                if !value.unknown_tagged_fields.is_empty()
+                    || value
+                        .members
+                        .iter()
+                        .any(|member| !member.unknown_tagged_fields.is_empty()) =>
             {
                 4
             }

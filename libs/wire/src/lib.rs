@@ -41,6 +41,7 @@ pub mod group_records;
 pub mod messages;
 pub mod meta_properties;
 mod own;
+pub mod owner_tag;
 mod parts;
 pub mod properties;
 pub mod record;
