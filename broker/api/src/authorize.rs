@@ -3,15 +3,32 @@
 //! The `authorize` functions write a denial to the audit log. [`RequestContext::may`] does not, so
 //! it serves to filter lists and to try the first of two alternative rights.
 
-use super::{RequestContext, table, topics};
+use super::{Broker, Caller, RequestContext, table, topics};
 use millrace_cluster::reconcile::{HostedTopic, HostedTopics};
+use millrace_limits::Holder;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_security::CLUSTER_NAME;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::Uuid;
 use std::sync::Arc;
 
+impl Caller {
+    /// Returns the identity to which the caller's work and shared resources are charged.
+    pub fn holder(&self, broker: &Broker) -> Holder {
+        if self.access.is_restricted() {
+            self.access.holder(&broker.metadata.acls())
+        } else {
+            Holder::administrator(self.access.principal().to_shared())
+        }
+    }
+}
+
 impl RequestContext {
+    /// See [`Caller::holder`].
+    pub fn holder(&self) -> Holder {
+        self.caller.holder(&self.broker)
+    }
+
     pub(super) fn may(&self, operation: Operation, kind: ResourceType, name: &str) -> bool {
         debug_assert!(
             table::checked_operations(self.api).contains(&(operation, kind)),

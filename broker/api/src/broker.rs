@@ -13,6 +13,7 @@ use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
+use millrace_limits::Ledger;
 use millrace_metadata::{self as metadata, MetadataCommand, MetadataOutput, NewTopic, Placement};
 use millrace_process::log_filter::LogFilter;
 use millrace_quota::telemetry::Telemetry;
@@ -113,6 +114,11 @@ impl Broker {
 
     pub fn id(&self) -> metadata::BrokerId {
         self.static_config.node_id
+    }
+
+    /// Returns the label and the ledger of each pool that requests and connections draw on.
+    pub fn pools(&self) -> Vec<(&'static str, Ledger)> {
+        Vec::new()
     }
 
     /// Returns the certificates of all TLS listeners, including the inter-broker listener.

@@ -9,6 +9,7 @@
 
 use crate::Principal;
 use millrace_config::{BrokerConfig, ListenerSettings};
+use millrace_limits::Holder;
 use millrace_metadata::acls::{
     AclEntry, Acls, Operation, PatternType, Permission, ResourceType, WILDCARD,
 };
@@ -84,6 +85,16 @@ impl Access {
             }
         }
         is_allowed || (!has_acls && self.allows_without_acls)
+    }
+
+    /// Returns the identity to which shared resources are charged. A principal that may alter the
+    /// cluster is an administrator, because it can grant itself every other right.
+    pub fn holder(&self, acls: &Acls) -> Holder {
+        if self.allows(acls, Operation::Alter, ResourceType::Cluster, CLUSTER_NAME) {
+            Holder::administrator(self.principal.to_shared())
+        } else {
+            Holder::tenant(self.principal.to_shared())
+        }
     }
 
     /// Returns true if the operation is allowed on at least one possible resource of this type.

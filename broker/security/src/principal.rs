@@ -22,6 +22,11 @@ impl Principal {
         &self.0
     }
 
+    /// Returns the same text as [`Principal::as_str`], in a form that is cheap to keep.
+    pub fn to_shared(&self) -> Arc<str> {
+        self.0.clone()
+    }
+
     /// Returns the name without its type, as quotas use it.
     pub fn name(&self) -> &str {
         &self.0[USER_PREFIX.len()..]

@@ -114,6 +114,11 @@ metrics! {
     FETCH_SESSIONS: Gauge "millrace_fetch_sessions" []
         "Incremental fetch sessions."
         ; "kafka.server:type=FetchSessionCache,name=NumIncrementalFetchSessions",
+    POOL_HELD: Gauge "millrace_pool_held" ["pool", "principal"]
+        "The amount of a shared pool that each of its five largest holders holds, in the pool's \
+         unit.",
+    POOL_CAPACITY: Gauge "millrace_pool_capacity" ["pool"]
+        "The size of a shared pool: bytes for memory, and otherwise a count.",
     TOPICS: Gauge "millrace_topics" []
         "Topics in the cluster."
         ; "kafka.controller:type=KafkaController,name=GlobalTopicCount",

@@ -21,6 +21,7 @@ mod gather;
 mod groups;
 mod http;
 mod liveness;
+mod pools;
 mod probes;
 mod process;
 mod restart_impact;

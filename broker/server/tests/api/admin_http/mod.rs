@@ -87,6 +87,8 @@ async fn metric_names_types_and_labels_are_stable() {
         millrace_memory_used_bytes gauge [holder]
         millrace_memory_limit_bytes gauge [holder]
         millrace_fetch_sessions gauge []
+        millrace_pool_held gauge [pool, principal]
+        millrace_pool_capacity gauge [pool]
         millrace_topics gauge []
         millrace_partitions gauge [state]
         millrace_topic_partitions gauge [topic]
