@@ -2,14 +2,12 @@
 
 mod holder;
 mod pattern;
+mod shares;
 mod work;
 
 pub use holder::Holder;
 pub use pattern::{Pattern, PatternError, Syntax};
-pub use work::{BudgetExhausted, WorkBudget, WorkPool, WorkStats};
-mod shares;
-
-pub use holder::Holder;
 pub use shares::{
     Holdings, Ledger, MEDIUM_CLASS_BYTES, MemoryBudget, Pool, Reservation, ShareExceeded, ShareRule,
 };
+pub use work::{BudgetExhausted, WorkBudget, WorkPool, WorkStats};
