@@ -124,6 +124,11 @@ impl Headers {
         self.count == 0
     }
 
+    /// Returns the size in wire format, which is at least two bytes for each header.
+    pub fn size_bytes(&self) -> usize {
+        self.bytes.len()
+    }
+
     pub fn iter(&self) -> impl Iterator<Item = (Bytes, Option<Bytes>)> + '_ {
         let mut cursor = Cursor {
             bytes: &self.bytes,
@@ -174,6 +179,11 @@ impl Records {
             index: 0,
             count,
         }
+    }
+
+    /// Returns the size of the whole section, which stays in memory as long as any of its records.
+    pub fn size_bytes(&self) -> usize {
+        self.bytes.len()
     }
 
     fn fail(&mut self, fault: RecordErrorKind) -> Error {

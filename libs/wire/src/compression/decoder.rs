@@ -171,7 +171,8 @@ impl<'a> Decoder<'a> {
         let mut end = 0;
         loop {
             if out.len() - end < STEP {
-                out.resize((out.len() * 2).max(STEP), 0);
+                // The capacity doubles, but only the part that is written becomes resident.
+                out.resize(end + end.clamp(STEP, 16 * STEP), 0);
             }
             match self.fill(&mut out[end..])? {
                 0 => break,
