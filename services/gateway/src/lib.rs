@@ -56,6 +56,8 @@ struct Gateway {
     registry: Option<Arc<registry::Registry>>,
     history: Mutex<history::History>,
     metrics: metrics::Metrics,
+    /// Parses, decompresses and renders untrusted input.
+    work: millrace_limits::WorkPool,
     /// One permit for each read, search or tail in progress.
     scans: Arc<Semaphore>,
     /// One permit for each KiB of the large request bodies in memory.

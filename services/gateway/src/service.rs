@@ -39,6 +39,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         registry: config.store.take().map(registry::Registry::start),
         history: Default::default(),
         metrics: Default::default(),
+        work: millrace_limits::WorkPool::new(config.work_threads),
         scans: Arc::new(Semaphore::new(config.max_scans)),
         body_memory: Arc::new(Semaphore::new(body_memory.div_ceil(1024))),
         stop: stop.clone(),

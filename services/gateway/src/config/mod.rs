@@ -54,6 +54,7 @@ pub struct Config {
     pub(crate) max_instances: usize,
     pub(crate) instance_timeout: Duration,
     pub(crate) max_scans: usize,
+    pub(crate) work_threads: usize,
     pub(crate) max_scan_bytes: u64,
     pub(crate) scan_timeout: Duration,
 }
@@ -112,6 +113,7 @@ impl Config {
             max_request_bytes: settings.positive::<u32>("request.max.bytes")? as usize,
             max_instances: settings.positive("consumer.instances.max")?,
             instance_timeout: Duration::from_millis(millis("consumer.instance.timeout.ms")?),
+            work_threads: settings.positive("work.threads")?,
             max_scans: settings.positive::<u16>("scans.max")?.into(),
             max_scan_bytes: settings.positive("scan.max.bytes")?,
             scan_timeout: Duration::from_millis(millis("scan.timeout.ms")?),

@@ -72,6 +72,9 @@ pub const SETTINGS: &[(&str, &str, &str)] = &[
     ("scans.max", "64", "The most reads, searches and tails in progress on one replica."),
     ("scan.max.bytes", "10737418240", "A search ends after scanning this many bytes."),
     ("scan.timeout.ms", "600000", "A search ends after this time."),
+    ("work.threads", "2",
+     "The threads that parse, decompress and render. There are at least two, and a tenant uses at \
+      most half of them. Allow about 100 MiB of memory for each."),
     ("log.format", "", "`text` or `json`. By default, text on a terminal and JSON otherwise."),
 ];
 
