@@ -13,6 +13,7 @@
 //! `apply` depends only on the raft entries.
 
 pub mod aborted;
+mod active_producers;
 pub mod append;
 mod append_times;
 mod batch_effect;

@@ -9,7 +9,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 /// The maximum number of producers tracked per partition. Beyond it, the producer that has been
 /// idle longest is evicted as if it had expired. Producers with an open transaction are never
-/// evicted, because the last stable offset depends on them.
+/// evicted, because the last stable offset depends on them. They do not count either, so that they
+/// leave room for the other producers. Their coordinators limit their number.
 pub const MAX_PRODUCERS: usize = 10_000;
 
 const VERSION: u8 = 1;
@@ -20,8 +21,8 @@ const NO_TRANSACTION: i64 = -1;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerStates {
     by_id: BTreeMap<i64, Producer>,
-    /// Producer ids by last written offset, which is the eviction order.
-    by_last_offset: BTreeMap<Offset, i64>,
+    /// Producer ids by whether they have an open transaction, and then by last written offset.
+    eviction_order: BTreeMap<(bool, Offset), i64>,
     /// Open transactions by their first offset.
     open: BTreeMap<Offset, i64>,
 }
@@ -50,7 +51,7 @@ impl ProducerStates {
 
     /// Returns the last offset written by any tracked producer.
     pub fn last_offset(&self) -> Option<Offset> {
-        self.by_last_offset.keys().next_back().copied()
+        self.by_id.values().map(Producer::last_offset).max()
     }
 
     /// Updates the state for an appended batch.
@@ -58,7 +59,7 @@ impl ProducerStates {
         let mut producer = self.take(batch.producer_id);
         producer.record(batch);
         self.put(batch.producer_id, producer);
-        self.evict_beyond(MAX_PRODUCERS);
+        self.evict_beyond(MAX_PRODUCERS + self.open.len());
     }
 
     /// Updates the state for an appended marker. Returns the first offset of the transaction it
@@ -67,7 +68,7 @@ impl ProducerStates {
         let mut producer = self.take(marker.producer_id);
         let started = producer.end_transaction(marker);
         self.put(marker.producer_id, producer);
-        self.evict_beyond(MAX_PRODUCERS);
+        self.evict_beyond(MAX_PRODUCERS + self.open.len());
         started
     }
 
@@ -79,7 +80,7 @@ impl ProducerStates {
         let Some(producer) = self.by_id.remove(&producer_id) else {
             return Producer::unknown();
         };
-        self.by_last_offset.remove(&producer.last_offset);
+        self.eviction_order.remove(&eviction_key(&producer));
         if let Some(start) = producer.transaction_start {
             self.open.remove(&start);
         }
@@ -87,8 +88,8 @@ impl ProducerStates {
     }
 
     fn put(&mut self, producer_id: i64, producer: Producer) {
-        self.by_last_offset
-            .insert(producer.last_offset, producer_id);
+        self.eviction_order
+            .insert(eviction_key(&producer), producer_id);
         if let Some(start) = producer.transaction_start {
             self.open.insert(start, producer_id);
         }
@@ -97,12 +98,7 @@ impl ProducerStates {
 
     fn evict_beyond(&mut self, limit: usize) {
         while self.by_id.len() > limit {
-            let idle = self
-                .by_last_offset
-                .values()
-                .copied()
-                .find(|id| self.by_id[id].transaction_start.is_none());
-            let Some(producer_id) = idle else {
+            let Some((&(false, _), &producer_id)) = self.eviction_order.first_key_value() else {
                 return;
             };
             self.remove(producer_id);
@@ -161,7 +157,11 @@ impl ProducerStates {
                     "producer ids must be in ascending order",
                 ));
             }
-            if producers.by_last_offset.contains_key(&producer.last_offset) {
+            let keys = [false, true].map(|is_open| (is_open, producer.last_offset));
+            if keys
+                .iter()
+                .any(|key| producers.eviction_order.contains_key(key))
+            {
                 return Err(reader.invalid(
                     "last offset of a producer",
                     producer.last_offset.0,
@@ -181,6 +181,10 @@ impl ProducerStates {
         }
         Ok(producers)
     }
+}
+
+fn eviction_key(producer: &Producer) -> (bool, Offset) {
+    (producer.transaction_start.is_some(), producer.last_offset)
 }
 
 fn decode_recent(reader: &mut Reader<'_>) -> Result<VecDeque<RecentBatch>, DecodeError> {

@@ -2,12 +2,14 @@
 //! advance (long polling).
 
 use super::aborted::{AbortedIndex, AbortedTransaction};
+use super::active_producers::ActiveProducers;
 use super::command::PartitionRejection;
 use super::epochs::{LeaderEpochs, leader_epoch_of};
 use super::producer::{ProducerBatch, is_ahead};
 use super::verification::Verifications;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
+use millrace_limits::Holder;
 use millrace_raft::RaftError;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
@@ -190,6 +192,7 @@ struct Shared {
     /// The subscriber to role changes.
     role_changes: OnceLock<(GroupId, Arc<RoleChanges>)>,
     retry_guard: Mutex<RetryOrderGuard>,
+    active_producers: Mutex<ActiveProducers>,
     verifications: Verifications,
 }
 
@@ -219,6 +222,7 @@ impl PartitionView {
                 waiters: Semaphore::new(MAX_WAITERS),
                 role_changes: OnceLock::new(),
                 retry_guard: Mutex::default(),
+                active_producers: Mutex::default(),
                 verifications: Verifications::default(),
             }),
         }
@@ -253,6 +257,17 @@ impl PartitionView {
     /// batch that is not next in its producer's sequence.
     pub(super) fn must_await_earlier_batch(&self, batch: &ProducerBatch) -> bool {
         self.shared.retry_guard.lock().defer(batch, Instant::now())
+    }
+
+    /// Returns false if the producer must retry its batch later, because the partition would forget
+    /// an active producer of another principal.
+    pub fn admit_producer(&self, holder: &Holder, producer_id: i64) -> bool {
+        let mut active = self.shared.active_producers.lock();
+        active.admit(holder, producer_id, Instant::now())
+    }
+
+    pub(super) fn expire_active_producers(&self) {
+        self.shared.active_producers.lock().expire(Instant::now());
     }
 
     pub fn positions(&self) -> Positions {

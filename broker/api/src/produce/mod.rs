@@ -341,6 +341,9 @@ fn check(
             ));
         }
     }
+    if let Ok(batch) = &batch {
+        admit_producer(ctx, &leader_replica, batch)?;
+    }
     let ack = match acks {
         0 => Ack::Proposed,
         1 => Ack::Persisted,
@@ -348,6 +351,20 @@ fn check(
         _ => Ack::Committed { voters: min_isr },
     };
     Ok((leader_replica, batch, ack))
+}
+
+fn admit_producer(
+    ctx: &RequestContext,
+    leader_replica: &LocalReplica,
+    batch: &Batch,
+) -> Result<(), ProduceRejection> {
+    let (header, view) = (batch.header(), leader_replica.handle.view());
+    if !header.has_producer_id() || view.admit_producer(&ctx.holder(), header.producer_id) {
+        return Ok(());
+    }
+    // Every client retries this error.
+    let reason = "This principal has too many active producers in the partition; reuse producers.";
+    Err(ProduceRejection::without_log_start(ErrorCode::NotEnoughReplicas, reason).with_message())
 }
 
 async fn finish_append(index: i32, mut state: AppendState) -> PartitionProduceResponse {

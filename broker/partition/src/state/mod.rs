@@ -17,7 +17,7 @@ use super::command::{AppendOrigin, Command, Output, PartitionRejection};
 use super::committed::{CommittedState, PartitionFault};
 use super::config::TopicConfig;
 use super::epochs::leader_epoch_of;
-use super::producer::Producer;
+use super::producer::{Producer, ProducerRejection};
 use super::producers::IdleProducers;
 use super::tail::{PendingEntry, UncommittedTail};
 use super::view::{PartitionView, Positions, Role};
@@ -156,6 +156,7 @@ impl Partition {
     /// Removes producers that have been idle for `producer.id.expiration.ms` and returns their
     /// number. Every replica must call this every few minutes.
     pub fn expire_producers(&mut self, now_ms: i64) -> usize {
+        self.view.expire_active_producers();
         let expired = self.idle.expired(
             &self.committed.producers,
             now_ms,
@@ -178,6 +179,12 @@ impl Partition {
                 required,
                 finalized,
             })
+        }
+    }
+
+    fn cancel_ended_verifications(&mut self) {
+        for (producer_id, last_epoch) in self.pending_ends.drain(..) {
+            self.view.verifications().cancel(producer_id, last_epoch);
         }
     }
 
@@ -261,10 +268,19 @@ impl StateMachine for Partition {
             .ok_or(PartitionRejection::NotLeader { term })?;
         self.check_version(&command)?;
         self.pending_ends = ended_transactions(&command);
-        let (prepared, pending) = match command {
+        let result = match command {
             Command::Append(append) => self.prepare_append(tail, append),
             Command::SetLogStart(command) => self.prepare_log_start(tail, command),
-        }?;
+        };
+        // The coordinator does not repeat a marker that is rejected for its epoch. The verification
+        // must end now, or it would admit a batch once the partition has forgotten that epoch.
+        if let Err(PartitionRejection::Producer(ProducerRejection::InvalidProducerEpoch {
+            ..
+        })) = result
+        {
+            self.cancel_ended_verifications();
+        }
+        let (prepared, pending) = result?;
         self.pending = pending;
         Ok(prepared)
     }
@@ -319,10 +335,8 @@ impl StateMachine for Partition {
         };
         debug_assert_eq!(tail.term, term);
         tail.push(index, pending);
-        for (producer_id, last_epoch) in self.pending_ends.drain(..) {
-            self.view.verifications().cancel(producer_id, last_epoch);
-        }
         let log_end = tail.log_end;
+        self.cancel_ended_verifications();
         self.view.publish(|positions| positions.log_end = log_end);
     }
 

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used)]
 
 mod appends;
+mod eviction;
 mod histories;
 mod rejections;
 mod replicas;

@@ -1,0 +1,113 @@
+//! Keeps one principal from pushing another principal's producers out of a partition.
+//!
+//! A partition forgets a producer after [`MAX_PRODUCERS`] others have written, and would then
+//! append a retried batch twice. The log does not name principals, so the replicas cannot choose
+//! fairly which producer to forget. Instead, the leader tracks the recent writers in the same
+//! order, and delays a tenant's new producer while it would displace an active producer of a
+//! principal that has fewer. A principal that is alone in a partition is never delayed.
+
+use crate::producers::MAX_PRODUCERS;
+use millrace_limits::{Holder, Holdings};
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+/// How long a producer may retry a batch. This is the default of `delivery.timeout.ms`.
+const ACTIVE_PERIOD: Duration = Duration::from_secs(120);
+
+#[derive(Debug)]
+struct LastWrite {
+    producer_id: i64,
+    owner: Arc<str>,
+    at: Instant,
+}
+
+/// The producers that have sent a batch to this leader within [`ACTIVE_PERIOD`].
+#[derive(Debug, Default)]
+pub(super) struct ActiveProducers {
+    /// Each producer's last write by its serial number, so the first is displaced next.
+    writes: BTreeMap<u64, LastWrite>,
+    serial_by_producer: BTreeMap<i64, u64>,
+    last_serial: u64,
+    counts: Holdings,
+}
+
+impl ActiveProducers {
+    /// Records a write, or returns false if it must be retried later.
+    pub(super) fn admit(&mut self, holder: &Holder, producer_id: i64, now: Instant) -> bool {
+        self.expire(now);
+        let serial = self.serial_by_producer.get(&producer_id);
+        let owner = match serial.and_then(|serial| self.writes.remove(serial)) {
+            Some(previous) => previous.owner,
+            None => {
+                if !self.make_room_for(holder) {
+                    return false;
+                }
+                self.counts.add(holder.name(), 1);
+                holder.name().clone()
+            }
+        };
+        self.last_serial += 1;
+        self.serial_by_producer
+            .insert(producer_id, self.last_serial);
+        let write = LastWrite {
+            producer_id,
+            owner,
+            at: now,
+        };
+        self.writes.insert(self.last_serial, write);
+        true
+    }
+
+    pub(super) fn expire(&mut self, now: Instant) {
+        while self
+            .oldest()
+            .is_some_and(|write| now >= write.at + ACTIVE_PERIOD)
+        {
+            self.remove_oldest();
+        }
+    }
+
+    fn make_room_for(&mut self, holder: &Holder) -> bool {
+        if self.writes.len() < MAX_PRODUCERS {
+            return true;
+        }
+        let own_count = self.counts.held_by(holder.name());
+        let has_fewer = |write: &LastWrite| self.counts.held_by(&write.owner) < own_count;
+        if !holder.is_administrator() && self.oldest().is_some_and(has_fewer) {
+            return false;
+        }
+        self.remove_oldest();
+        true
+    }
+
+    fn oldest(&self) -> Option<&LastWrite> {
+        self.writes.values().next()
+    }
+
+    fn remove_oldest(&mut self) {
+        if let Some((_, write)) = self.writes.pop_first() {
+            self.serial_by_producer.remove(&write.producer_id);
+            self.counts.subtract(&write.owner, 1);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const FULL: i64 = MAX_PRODUCERS as i64;
+
+    #[test]
+    fn flood_displaces_its_own_and_idle_producers_only() {
+        let (mut active, now) = (ActiveProducers::default(), Instant::now());
+        let (alice, mallory) = (Holder::tenant("alice"), Holder::tenant("mallory"));
+        assert!((1..=2 * FULL).all(|id| active.admit(&mallory, id, now)));
+        assert!(active.admit(&alice, 0, now));
+        assert!((1..FULL).all(|id| active.admit(&mallory, id, now)));
+        assert!(!active.admit(&mallory, FULL, now));
+        assert!(active.admit(&mallory, 1, now), "known producers continue");
+        assert!(active.admit(&mallory, FULL, now + ACTIVE_PERIOD));
+    }
+}

@@ -1,0 +1,59 @@
+//! Rules that must hold when the table of producers is full.
+
+use super::*;
+use crate::producers::MAX_PRODUCERS;
+
+const PRODUCER_ID: i64 = 0;
+
+/// Writes one batch each for more producers than the partition tracks.
+fn flood(leader: &mut Replica, batch: fn(i64, i16, i32, usize) -> Bytes) {
+    for producer_id in (1..).take(MAX_PRODUCERS + 1) {
+        leader.submit(append(batch(producer_id, 0, 0, 1))).unwrap();
+    }
+    leader.apply_all();
+}
+
+#[test]
+fn marker_that_is_rejected_for_its_epoch_cancels_the_verification() {
+    for (transaction_version, marker_epoch) in [(1, 0), (2, 1)] {
+        let mut leader = Replica::leader();
+        let view = leader.partition.view();
+        let write = || {
+            let batch = transactional(PRODUCER_ID, 0, 0, 1);
+            let append = Append::new(batch, NOW_MS, AppendOrigin::Client, &TopicConfig::default());
+            let is_v2 = transaction_version == 2;
+            Command::Append(
+                append
+                    .unwrap()
+                    .with_guard(TransactionGuard::Verified { is_v2 }),
+            )
+        };
+        leader
+            .submit(append(idempotent(PRODUCER_ID, 9, 0, 1)))
+            .unwrap();
+        assert!(view.verifications().begin(PRODUCER_ID, 0).confirm(1));
+        let in_progress = view.verifications().begin(PRODUCER_ID, 0);
+        leader.submit(write()).unwrap_err();
+        let abort = marker(PRODUCER_ID, marker_epoch, ControlType::Abort);
+        let origin = AppendOrigin::TransactionMarkers {
+            transaction_version,
+        };
+        leader.submit(append_of(origin, abort, NOW_MS)).unwrap_err();
+        flood(&mut leader, idempotent);
+        let not_verified = PartitionRejection::TransactionNotVerified {
+            producer_id: PRODUCER_ID,
+        };
+        assert_eq!(leader.submit(write()), Err(not_verified));
+        assert!(!in_progress.confirm(1));
+    }
+}
+
+#[test]
+fn open_transactions_leave_room_for_idempotent_producers() {
+    let mut leader = Replica::leader();
+    flood(&mut leader, transactional);
+    let write = || append(idempotent(PRODUCER_ID, 0, 0, 1));
+    let first = leader.submit(write()).unwrap();
+    leader.apply_all();
+    assert_eq!(offsets(&leader.submit(write()).unwrap()), offsets(&first));
+}
