@@ -27,6 +27,11 @@ async fn add(ctx: &RequestContext, request: &AddOffsetsToTxnRequest) -> Result<i
     let producer = transactions::producer(request.producer_id, request.producer_epoch);
     let coordinators = &ctx.broker.transactions;
     coordinators
-        .add_partitions(&request.transactional_id, producer, &partitions)
+        .add_partitions(
+            &ctx.state_owner(),
+            &request.transactional_id,
+            producer,
+            &partitions,
+        )
         .await
 }

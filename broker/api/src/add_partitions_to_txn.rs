@@ -109,7 +109,7 @@ async fn add(
             .await
     } else {
         coordinators
-            .add_partitions(id, producer, &partitions)
+            .add_partitions(&ctx.state_owner(), id, producer, &partitions)
             .await
             .map(|_| Partitions::new())
     };

@@ -1,7 +1,7 @@
 //! ConsumerGroupHeartbeat: the single RPC with which a member joins or leaves a consumer group and
 //! receives its assignment (KIP-848).
 
-use super::groups::{client, message, name, optional_name, string};
+use super::groups::{admit_member, client, message, name, optional_name, string};
 use super::{Reply, RequestContext, code};
 use millrace_group::consumer::pattern::TopicFilter;
 use millrace_group::consumer::{
@@ -69,21 +69,13 @@ async fn process(
         return left.await?;
     }
     let input = heartbeat(ctx, request);
-    if input.epoch == JOIN_EPOCH
-        || input.topics.is_some()
-        || input.pattern.is_some()
-        || input.rack_id.is_some()
-    {
-        let present_bytes =
-            coordinator.inspect(|groups| groups.member_bytes(group, &input.member_id));
-        let growth = input.member_bytes(group).saturating_sub(present_bytes);
-        ctx.broker.groups.admit_members(growth).map_err(|code| {
-            GroupRejection::new(
-                code,
-                "The broker's memory for group members is full; raise millrace.memory.bytes.",
-            )
-        })?;
-    }
+    let owner = ctx.state_owner();
+    let growth = coordinator.inspect(|groups| groups.heartbeat_growth(&owner, group, &input));
+    admit_member(ctx, &owner, growth).await.map_err(|code| {
+        let message = "This principal's share of the broker's memory for group members is full; \
+             remove members or raise millrace.memory.bytes.";
+        GroupRejection::new(code, message)
+    })?;
     let result = coordinator.step(|state_machine, now, effects| {
         state_machine.consumer_heartbeat(now, effects, group, &input)
     });

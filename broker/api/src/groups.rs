@@ -4,9 +4,12 @@ use super::topics;
 use super::{RequestContext, text};
 use millrace_cluster::reconcile::HostedTopics;
 use millrace_group::classic::ClientInfo;
+use millrace_group::memory::MemberGrowth;
 use millrace_group::{GroupRejection, Name};
+use millrace_limits::Holder;
 use millrace_metadata::Topic;
 use millrace_wire::ErrorCode;
+use millrace_wire::features::{MILLRACE_VERSION, MillraceVersion};
 use millrace_wire::messages::{GroupId, StrBytes, TopicName, Uuid};
 use std::sync::Arc;
 
@@ -31,9 +34,44 @@ pub fn require_group_id(group: &GroupId) -> Result<&str, ErrorCode> {
     }
 }
 
+impl RequestContext {
+    /// Returns the holder that is charged for the coordinator state that this request creates.
+    ///
+    /// An empty name means that no owner is stored, and that only the total is limited. That is the
+    /// case below level 2 of `millrace.version`, and in a cluster without access control.
+    pub(super) fn state_owner(&self) -> Holder {
+        let holder = self.holder();
+        let is_open = holder.is_administrator() && &**holder.name() == "User:ANONYMOUS";
+        if is_open || !self.stores_owners() {
+            Holder::administrator(Name::default())
+        } else {
+            holder
+        }
+    }
+
+    pub(super) fn stores_owners(&self) -> bool {
+        let level = self.broker.metadata.image().level(MILLRACE_VERSION.name);
+        level >= MillraceVersion::Principals.level()
+    }
+}
+
+/// Reserves memory for the records of a member's request, which bounds the caller's part of the
+/// coordinator's append queue, and checks that the member fits in its owner's share.
+pub async fn admit_member(
+    ctx: &RequestContext,
+    owner: &Holder,
+    growth: MemberGrowth,
+) -> Result<(), ErrorCode> {
+    if growth.record_bytes > 0 && ctx.reserve_response(growth.record_bytes).await.is_err() {
+        return Err(ErrorCode::CoordinatorLoadInProgress);
+    }
+    ctx.broker.groups.admit_members(owner, growth.state_bytes)
+}
+
 pub fn client(ctx: &RequestContext) -> ClientInfo {
     ClientInfo {
         id: ctx.client_id.as_ref().map(name).unwrap_or_default(),
+        owner: ctx.state_owner().name().clone(),
         // Formatted like Java's `InetAddress.toString()`.
         host: format!("/{}", ctx.caller.address.ip().to_canonical()).into(),
     }

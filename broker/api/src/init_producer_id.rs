@@ -102,11 +102,10 @@ async fn init(
     let expected = transactions::producer(request.producer_id, request.producer_epoch);
     let expected = (expected.id != NO_PRODUCER_ID).then_some(expected);
     let first_reusable_producer_id = broker.metadata.image().last_rewind.producer_id;
-    let admitted = broker.transactions.admit(id);
+    let owner = ctx.state_owner();
+    broker.transactions.admit_id(&owner, id).await?;
     let result = broker.transaction_step(id, |transactions, step| {
-        if transactions.get(id).is_none() {
-            admitted?;
-        }
+        step.new_owner = Some(owner.name().clone());
         step.first_reusable_producer_id = first_reusable_producer_id;
         transactions.init_producer(step, id, request.transaction_timeout_ms, expected)
     });

@@ -1,6 +1,6 @@
 //! JoinGroup: adds a member to a classic group, and responds once the next generation is formed.
 
-use super::groups::{client, code, name, optional_name, require_group_id, string};
+use super::groups::{admit_member, client, code, name, optional_name, require_group_id, string};
 use super::{Reply, RequestContext};
 use millrace_group::classic::JoinParams;
 use millrace_group::effects::Ticket;
@@ -69,10 +69,9 @@ async fn join(ctx: &RequestContext, request: JoinGroupRequest) -> Result<JoinRes
         can_skip_assignment: ctx.version >= FIRST_VERSION_WITH_SKIP_ASSIGNMENT,
     };
     ctx.release_request(request);
-    let present_bytes = coordinator.inspect(|groups| groups.member_bytes(&group, &join.member_id));
-    ctx.broker
-        .groups
-        .admit_members(join.member_bytes(&group).saturating_sub(present_bytes))?;
+    let owner = ctx.state_owner();
+    let growth = coordinator.inspect(|groups| groups.join_growth(&owner, &group, &join));
+    admit_member(ctx, &owner, growth).await?;
     let reply = coordinator.step_deferred(|state_machine, now, effects, ticket| {
         state_machine.join(now, effects, &group, JoinParams { ticket, ..join });
     });

@@ -4,7 +4,6 @@ use super::groups::{code, optional_name, resolve_topic};
 use super::{Reply, RequestContext};
 use millrace_coordinator::coordinator::Coordinator;
 use millrace_group::classic::MemberIdentity;
-use millrace_group::memory::offset_bytes;
 use millrace_group::state_machine::{CommitParams, CommitPartition, GroupStateMachine};
 use millrace_metadata::acls::Operation;
 use millrace_wire::ErrorCode;
@@ -104,6 +103,7 @@ async fn commit(
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
     admit(ctx, &coordinator, group, &partitions).await?;
     let commit = CommitParams {
+        owner: ctx.state_owner().name().clone(),
         identity: MemberIdentity {
             member_id: &request.member_id,
             instance_id: instance_id.as_deref(),
@@ -126,18 +126,13 @@ pub(super) async fn admit(
     group: &str,
     partitions: &[CommitPartition],
 ) -> Result<usize, ErrorCode> {
-    let record_bytes = |entry: &CommitPartition| {
-        offset_bytes(
-            group,
-            &entry.topic,
-            entry.metadata.as_deref().unwrap_or_default(),
-        )
-    };
+    let owner = ctx.state_owner();
+    let record_bytes = |entry: &CommitPartition| entry.bytes(group, owner.name());
     let bytes: usize = partitions.iter().map(record_bytes).sum();
     if bytes > MAX_COMMIT_BYTES || ctx.reserve_response(bytes).await.is_err() {
         return Err(ErrorCode::InvalidCommitOffsetSize);
     }
-    let growth = coordinator.inspect(|groups| groups.commit_growth(group, partitions));
-    ctx.broker.groups.admit_offsets(growth)?;
+    let growth = coordinator.inspect(|groups| groups.commit_growth(&owner, group, partitions));
+    ctx.broker.groups.admit_offsets(&owner, growth)?;
     Ok(bytes)
 }

@@ -51,7 +51,10 @@ async fn sync(ctx: &RequestContext, request: SyncGroupRequest) -> Result<SyncRes
         assignments: assignments.collect(),
     };
     ctx.release_request(request);
-    ctx.broker.groups.admit_members(sync.assignment_bytes())?;
+    let growth = coordinator.inspect(|groups| groups.sync_growth(&group, &sync));
+    ctx.broker
+        .groups
+        .admit_members(&ctx.state_owner(), growth)?;
     let reply = coordinator.step_deferred(|state_machine, now, effects, ticket| {
         state_machine.sync(now, effects, &group, SyncParams { ticket, ..sync });
     });

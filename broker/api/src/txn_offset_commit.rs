@@ -84,7 +84,8 @@ async fn commit(
     let (broker, group) = (&ctx.broker, require_group_id(&request.group_id)?);
     let coordinator = broker.groups.coordinator_for(group).await?;
     let bytes = offset_commit::admit(ctx, &coordinator, group, &partitions).await?;
-    broker.groups.admit_pending_offsets(bytes)?;
+    let owner = ctx.state_owner();
+    broker.groups.admit_pending_offsets(&owner, bytes)?;
     let write = TransactionalWrite {
         transactional_id: request.transactional_id.as_str().into(),
         producer: transactions::producer(request.producer_id, request.producer_epoch),
@@ -101,9 +102,10 @@ async fn commit(
         .view();
     broker
         .transactions
-        .verify(&write, &[(OFFSETS_TOPIC, index, view)])
+        .verify(&owner, &write, &[(OFFSETS_TOPIC, index, view)])
         .await[0]?;
     let commit = CommitParams {
+        owner: owner.name().clone(),
         identity: MemberIdentity {
             member_id: &request.member_id,
             instance_id: request.group_instance_id.as_deref(),

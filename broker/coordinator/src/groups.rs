@@ -2,23 +2,24 @@
 //! leads, loaded when it becomes leader.
 
 use super::coordinator::Coordinator;
+use super::group_shares::GroupBudgets;
 use super::replication;
 use super::settings_cache::SettingsCache;
 use super::slots::CoordinatorSlots;
-use super::state_budget::StateBudget;
 use millrace_cluster::reconcile::Replicas;
-use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
+use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::BrokerConfig;
 use millrace_group::catalog::TopicCatalog;
 use millrace_group::effects::Effects;
 use millrace_group::settings::CoordinatorSettings;
 use millrace_group::state_machine::GroupStateMachine;
+use millrace_limits::ShareRule;
 use millrace_metadata::{self as metadata, MetadataImage};
 use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use uuid::Uuid;
@@ -39,11 +40,8 @@ pub struct GroupCoordinators {
     catalog: Mutex<(Arc<MetadataImage>, Arc<TopicCatalog>)>,
     settings_cache: Mutex<SettingsCache>,
     expiry_interval: Duration,
-    offset_budget: StateBudget,
-    /// A little larger than `offset_budget`, so that transactions keep working at that limit.
-    pending_budget: StateBudget,
-    member_budget: StateBudget,
-    slots: CoordinatorSlots<GroupStateMachine>,
+    pub(crate) budgets: GroupBudgets,
+    pub(crate) slots: CoordinatorSlots<GroupStateMachine>,
 }
 
 impl GroupCoordinators {
@@ -61,14 +59,8 @@ impl GroupCoordinators {
             usize::try_from(config.offsets_topic_replication_factor).unwrap_or(1);
         let image = metadata.image();
         let catalog = Arc::new(TopicCatalog::from_image(&image));
-        let budget = |holder| StateBudget::new(holder, memory.share(holder));
         let groups = Arc::new(GroupCoordinators {
-            offset_budget: budget(MemoryHolder::GroupOffsets),
-            pending_budget: StateBudget::new(
-                MemoryHolder::GroupOffsets,
-                memory.share(MemoryHolder::GroupOffsets) / 8 * 9,
-            ),
-            member_budget: budget(MemoryHolder::GroupMembers),
+            budgets: GroupBudgets::new(memory, ShareRule::new(config.principal_share_percent)),
             slots: CoordinatorSlots::new(
                 replicas.clone(),
                 ms(config.offsets_commit_timeout_ms.into()),
@@ -119,7 +111,7 @@ impl GroupCoordinators {
         self.slots.ready()
     }
 
-    fn new_state_machine(&self) -> GroupStateMachine {
+    pub(crate) fn new_state_machine(&self) -> GroupStateMachine {
         GroupStateMachine::new(self.settings(), self.catalog())
     }
 
@@ -134,53 +126,6 @@ impl GroupCoordinators {
             cached.0 = image;
         }
         cached.1.clone()
-    }
-
-    /// Returns the estimated memory of all committed offsets on this broker.
-    pub fn offset_bytes(&self) -> usize {
-        self.measure(GroupStateMachine::offset_bytes)
-    }
-
-    /// Returns the estimated memory of all group members on this broker.
-    pub fn membership_bytes(&self) -> usize {
-        self.measure(GroupStateMachine::membership_bytes)
-    }
-
-    fn measure(&self, bytes: fn(&GroupStateMachine) -> usize) -> usize {
-        self.ready()
-            .iter()
-            .map(|coordinator| coordinator.inspect(bytes))
-            .sum()
-    }
-
-    /// Checks that the committed offsets may grow by this much. Must not be called within a step.
-    pub fn admit_offsets(&self, growth_bytes: usize) -> Result<(), ErrorCode> {
-        let is_admitted = self
-            .offset_budget
-            .admit(growth_bytes, Instant::now(), || self.offset_bytes());
-        is_admitted
-            .then_some(())
-            .ok_or(ErrorCode::InvalidCommitOffsetSize)
-    }
-
-    /// Checks that there is memory for offsets until their transaction ends. The error is retriable.
-    pub fn admit_pending_offsets(&self, bytes: usize) -> Result<(), ErrorCode> {
-        let is_admitted = self
-            .pending_budget
-            .admit(bytes, Instant::now(), || self.offset_bytes());
-        is_admitted
-            .then_some(())
-            .ok_or(ErrorCode::CoordinatorLoadInProgress)
-    }
-
-    /// Checks that the group members may grow by this much. Must not be called within a step.
-    pub fn admit_members(&self, growth_bytes: usize) -> Result<(), ErrorCode> {
-        let is_admitted = self
-            .member_budget
-            .admit(growth_bytes, Instant::now(), || self.membership_bytes());
-        is_admitted
-            .then_some(())
-            .ok_or(ErrorCode::GroupMaxSizeReached)
     }
 
     async fn run(self: Arc<GroupCoordinators>, stop: CancellationToken) {

@@ -10,10 +10,12 @@
 //! append fails, the state machine is discarded and rebuilt from the log.
 
 pub mod coordinator;
+mod group_shares;
 mod group_transactions;
 mod groups;
 mod log;
 mod machine;
+mod release;
 mod replication;
 mod settings_cache;
 mod slots;
@@ -22,4 +24,5 @@ mod transactions;
 
 pub use groups::{GroupCoordinators, OFFSETS_TOPIC};
 pub use machine::CoordinatorMachine;
+pub use release::{PrincipalReport, ReleaseMode};
 pub use transactions::{TRANSACTION_STATE_TOPIC, TransactionCoordinators, TransactionalWrite};

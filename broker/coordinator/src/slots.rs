@@ -102,13 +102,23 @@ impl<M: CoordinatorMachine> CoordinatorSlots<M> {
 
     /// Returns the coordinators of all partitions that this broker leads.
     pub async fn all(&self, new: NewMachine<'_, M>) -> Result<Vec<Arc<Coordinator<M>>>, ErrorCode> {
+        Ok(self.by_partition(new).await?.into_values().collect())
+    }
+
+    /// Like [`Self::all`], by the index of each coordinator's partition.
+    pub async fn by_partition(
+        &self,
+        new: NewMachine<'_, M>,
+    ) -> Result<BTreeMap<i32, Arc<Coordinator<M>>>, ErrorCode> {
         let Some(topic) = self.topic() else {
-            return Ok(Vec::new());
+            return Ok(BTreeMap::new());
         };
-        let mut all = Vec::new();
+        let mut all = BTreeMap::new();
         for partition in partitions(&topic) {
             match self.get(partition, new).await {
-                Ok(coordinator) => all.push(coordinator),
+                Ok(coordinator) => {
+                    all.insert(partition, coordinator);
+                }
                 Err(ErrorCode::NotCoordinator) => {}
                 Err(error) => return Err(error),
             }

@@ -3,10 +3,12 @@
 //! Measuring the state means walking all of it, so the budget adds the growth of each admitted
 //! request to its last measurement and measures again from time to time. Requests that add nothing
 //! are always admitted, so existing groups keep working at the limit.
+//! Each principal has a share of the limit: see docs/design/coordinator-shares.md.
 
 use millrace_common::log_limiter::LogLimiter;
-use millrace_common::memory_plan::MemoryHolder;
+use millrace_limits::{Holder, Holdings, Ledger, ShareRule};
 use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// State can also grow without a request, when a partition is loaded or a topic gains partitions.
@@ -16,61 +18,98 @@ const MAX_MEASUREMENT_AGE: Duration = Duration::from_secs(1);
 const MIN_MEASUREMENT_AGE: Duration = Duration::from_millis(100);
 
 pub(crate) struct StateBudget {
-    holder: MemoryHolder,
+    /// The name of the pool in metrics and logs.
+    pool: &'static str,
     limit_bytes: usize,
+    rule: ShareRule,
     estimate: Mutex<Estimate>,
     log_limiter: LogLimiter,
 }
 
 #[derive(Default)]
 struct Estimate {
-    bytes: usize,
+    measured: Holdings,
     measured_at: Option<Instant>,
+    /// The measurement, plus the growth that was admitted since.
+    current: Holdings,
+}
+
+/// Adds the bytes that another pool has taken from the same memory. They reduce the room of all
+/// principals alike.
+pub(crate) fn with_unavailable(mut usage: Holdings, bytes: usize) -> Holdings {
+    usage.add(&Arc::default(), bytes);
+    usage
 }
 
 impl StateBudget {
-    pub fn new(holder: MemoryHolder, limit_bytes: usize) -> StateBudget {
+    pub fn new(pool: &'static str, limit_bytes: usize, rule: ShareRule) -> StateBudget {
         StateBudget {
-            holder,
+            pool,
             limit_bytes,
+            rule,
             estimate: Mutex::default(),
             log_limiter: LogLimiter::default(),
         }
     }
 
-    /// Returns whether the state may grow by `growth_bytes`. `measure` returns its present size.
+    pub fn limit_bytes(&self) -> usize {
+        self.limit_bytes
+    }
+
+    /// Returns the pool's name and a ledger with this usage, for metrics.
+    pub fn report(&self, usage: Holdings) -> (&'static str, Ledger) {
+        (
+            self.pool,
+            Ledger::with_holdings(self.limit_bytes, self.rule, usage),
+        )
+    }
+
+    /// Makes the next request measure the state again.
+    pub fn invalidate(&self) {
+        self.estimate.lock().measured_at = None;
+    }
+
+    /// Returns whether the holder's state may grow by `growth_bytes`. `measure` returns the present
+    /// size of all state.
     pub fn admit(
         &self,
+        holder: &Holder,
         growth_bytes: usize,
         now: Instant,
-        measure: impl FnOnce() -> usize,
+        measure: impl FnOnce() -> Holdings,
     ) -> bool {
         if growth_bytes == 0 {
             return true;
         }
         let mut estimate = self.estimate.lock();
-        let fits = |estimate: &Estimate| estimate.bytes + growth_bytes <= self.limit_bytes;
-        let max_age = if fits(&estimate) {
-            MAX_MEASUREMENT_AGE
-        } else {
+        let check =
+            |usage: &Holdings| usage.check(self.rule, self.limit_bytes, holder, growth_bytes);
+        // A measurement delays all callers, so a tenant that was measured at its limit causes none.
+        let may_fit = holder.is_administrator() || check(&estimate.measured).is_ok();
+        let max_age = if may_fit && check(&estimate.current).is_err() {
             MIN_MEASUREMENT_AGE
+        } else {
+            MAX_MEASUREMENT_AGE
         };
         if estimate.measured_at.is_none_or(|at| now >= at + max_age) {
+            let measured = measure();
             *estimate = Estimate {
-                bytes: measure(),
+                current: measured.clone(),
+                measured,
                 measured_at: Some(now),
             };
         }
-        if fits(&estimate) {
-            estimate.bytes += growth_bytes;
+        let Err(exceeded) = check(&estimate.current) else {
+            estimate.current.add(holder.name(), growth_bytes);
             return true;
-        }
+        };
         if let Some(more) = self.log_limiter.try_acquire() {
             tracing::warn!(
-                holder = self.holder.label(),
-                used_bytes = estimate.bytes,
+                pool = self.pool,
+                principal = &**holder.name(),
+                used_bytes = exceeded.held,
                 growth_bytes,
-                limit_bytes = self.limit_bytes,
+                limit_bytes = exceeded.limit,
                 more,
                 "rejecting a request that would exceed the memory for groups or transactions; \
                  remove unused ones or raise millrace.memory.bytes"
@@ -84,21 +123,47 @@ impl StateBudget {
 mod tests {
     use super::*;
 
+    fn used(bytes: usize) -> Holdings {
+        with_unavailable(Holdings::default(), bytes)
+    }
+
+    fn budget(limit_bytes: usize) -> (StateBudget, Holder, Instant) {
+        let budget = StateBudget::new("test", limit_bytes, ShareRule::DEFAULT);
+        (budget, Holder::administrator("admin"), Instant::now())
+    }
+
     #[test]
     fn growth_is_rejected_at_the_limit_until_state_is_freed() {
-        let budget = StateBudget::new(MemoryHolder::GroupOffsets, 100);
-        let start = Instant::now();
-        assert!(budget.admit(50, start, || 30));
-        assert!(!budget.admit(21, start, || unreachable!("measured too recently")));
-        assert!(budget.admit(0, start, || unreachable!("nothing is added")));
-        assert!(budget.admit(21, start + MIN_MEASUREMENT_AGE, || 10));
+        let (budget, admin, start) = budget(100);
+        assert!(budget.admit(&admin, 50, start, || used(30)));
+        assert!(!budget.admit(&admin, 21, start, || unreachable!("measured too recently")));
+        assert!(budget.admit(&admin, 0, start, || unreachable!("nothing is added")));
+        assert!(budget.admit(&admin, 21, start + MIN_MEASUREMENT_AGE, || used(10)));
     }
 
     #[test]
     fn growth_without_requests_is_noticed() {
-        let budget = StateBudget::new(MemoryHolder::GroupMembers, 100);
-        let start = Instant::now();
-        assert!(budget.admit(1, start, || 0));
-        assert!(!budget.admit(1, start + MAX_MEASUREMENT_AGE, || 100));
+        let (budget, admin, start) = budget(100);
+        assert!(budget.admit(&admin, 1, start, || used(0)));
+        assert!(!budget.admit(&admin, 1, start + MAX_MEASUREMENT_AGE, || used(100)));
+    }
+
+    #[test]
+    fn tenant_at_its_limit_leaves_room_and_causes_no_measurement() {
+        let (budget, admin, start) = budget(800);
+        let (mallory, mut usage) = (Holder::tenant("mallory"), Holdings::default());
+        usage.add(mallory.name(), 350);
+        assert!(!budget.admit(&mallory, 1, start, || usage));
+        let admit = |holder: &Holder, bytes| {
+            budget.admit(
+                holder,
+                bytes,
+                start + MIN_MEASUREMENT_AGE,
+                || unreachable!(),
+            )
+        };
+        assert!(!admit(&mallory, 1));
+        assert!(admit(&Holder::tenant("alice"), 175));
+        assert!(admit(&admin, 275));
     }
 }

@@ -6,7 +6,8 @@
 
 use crate::Name;
 use crate::classic::{ClientInfo, JoinParams, SyncParams};
-use crate::consumer::HeartbeatParams;
+use crate::offsets::CommittedOffset;
+use crate::state_machine::CommitPartition;
 use bytes::Bytes;
 
 /// The fixed costs of structs, map entries and timers.
@@ -23,12 +24,39 @@ const INCLUDED_ASSIGNMENT_BYTES: usize = 1024;
 /// The number of records that a member of a consumer group has.
 const RECORDS_PER_MEMBER: usize = 3;
 
-pub(crate) fn group_bytes(group: &str) -> usize {
-    GROUP_BYTES + group.len()
+/// The memory that a request of a member needs.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct MemberGrowth {
+    /// The bytes that the request adds to its caller's share of the members' memory.
+    pub state_bytes: usize,
+    /// The size of the state that the request rewrites, which can be far larger than the request.
+    pub record_bytes: usize,
 }
 
-pub fn offset_bytes(group: &str, topic: &str, metadata: &str) -> usize {
-    OFFSET_BYTES + group.len() + topic.len() + metadata.len()
+pub(crate) fn group_bytes(group: &str, owner: &str) -> usize {
+    GROUP_BYTES + group.len() + owner.len()
+}
+
+fn offset_bytes(group: &str, topic: &str, metadata: &str, owner: &str) -> usize {
+    OFFSET_BYTES + group.len() + topic.len() + metadata.len() + owner.len()
+}
+
+impl CommittedOffset {
+    pub(crate) fn bytes(&self, group: &str, topic: &str) -> usize {
+        offset_bytes(group, topic, &self.metadata, &self.owner)
+    }
+}
+
+impl CommitPartition {
+    /// Returns the cost of the offset once `owner` has committed it.
+    pub fn bytes(&self, group: &str, owner: &str) -> usize {
+        offset_bytes(
+            group,
+            &self.topic,
+            self.metadata.as_deref().unwrap_or_default(),
+            owner,
+        )
+    }
 }
 
 /// Returns the cost of a member, without its subscription and assignment.
@@ -57,7 +85,7 @@ pub(crate) fn assignment_bytes(assignment: &[u8]) -> usize {
 
 impl JoinParams {
     /// Returns the cost of the member that this request describes.
-    pub fn member_bytes(&self, group: &str) -> usize {
+    pub(crate) fn member_bytes(&self, group: &str) -> usize {
         let id = if self.member_id.is_empty() {
             &self.new_member_id
         } else {
@@ -67,21 +95,8 @@ impl JoinParams {
     }
 }
 
-impl HeartbeatParams {
-    /// Returns the cost of the member, as far as this request describes it.
-    pub fn member_bytes(&self, group: &str) -> usize {
-        let names = self
-            .topics
-            .iter()
-            .flatten()
-            .chain(&self.rack_id)
-            .chain(&self.pattern);
-        member_bytes(group, &self.member_id, &self.instance_id, &self.client) + names_bytes(names)
-    }
-}
-
 impl SyncParams {
-    pub fn assignment_bytes(&self) -> usize {
+    pub(crate) fn assignment_bytes(&self) -> usize {
         let assignments = self.assignments.iter();
         assignments
             .map(|(_, assignment)| assignment_bytes(assignment))

@@ -6,6 +6,7 @@ use millrace_wire::group_records::{
     EXPIRE_TIMESTAMP_TAG, GroupRecord, OffsetCommitKey, OffsetCommitValue,
 };
 use millrace_wire::messages::StrBytes;
+use millrace_wire::owner_tag;
 use std::collections::{BTreeMap, HashMap};
 use uuid::Uuid;
 
@@ -21,6 +22,8 @@ pub struct CommittedOffset {
     pub expire_ms: Option<i64>,
     /// Nil if unknown.
     pub topic_id: Uuid,
+    /// The principal that committed the offset. Empty if it is unknown.
+    pub owner: Name,
 }
 
 pub type OffsetsByTopic = BTreeMap<Name, BTreeMap<i32, CommittedOffset>>;
@@ -117,12 +120,13 @@ impl CommittedOffset {
     }
 
     pub fn record(&self, group: &str, topic: &str, partition: i32) -> GroupRecord {
-        let value = OffsetCommitValue::default()
+        let mut value = OffsetCommitValue::default()
             .with_offset(self.offset)
             .with_leader_epoch(self.leader_epoch)
             .with_metadata(self.metadata.clone())
             .with_commit_timestamp(self.commit_ms)
             .with_topic_id(self.topic_id);
+        owner_tag::write(&mut value.unknown_tagged_fields, &self.owner);
         let value = match self.expire_ms {
             None => value,
             Some(ms) if self.topic_id.is_nil() => value.with_expire_timestamp(ms),
@@ -148,6 +152,7 @@ impl CommittedOffset {
             commit_ms: value.commit_timestamp,
             expire_ms: Some(expire_ms).filter(|ms| *ms != -1),
             topic_id: value.topic_id,
+            owner: owner_tag::read(&value.unknown_tagged_fields),
         }
     }
 }
@@ -176,6 +181,7 @@ mod tests {
             commit_ms,
             expire_ms: None,
             topic_id: Uuid::nil(),
+            owner: Name::default(),
         }
     }
 

@@ -4,8 +4,8 @@
 //! one that is later in the log wins, whichever transaction ends first.
 
 use crate::Name;
-use crate::memory::offset_bytes;
 use crate::offsets::CommittedOffset;
+use millrace_limits::Holdings;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
@@ -32,6 +32,9 @@ struct PendingPartition {
 #[derive(Debug, Default)]
 pub struct PendingOffsets {
     by_group: BTreeMap<Name, BTreeMap<TopicPartition, PendingPartition>>,
+    /// The group and partition of each offset, by producer ID and sequence number. With it, the
+    /// work for a marker does not depend on the offsets of other producers.
+    by_producer: BTreeMap<(i64, u64), (Name, TopicPartition)>,
     next_sequence: u64,
 }
 
@@ -48,6 +51,10 @@ impl PendingOffsets {
         key: TopicPartition,
         committed: CommittedOffset,
     ) {
+        self.by_producer.insert(
+            (producer_id, self.next_sequence),
+            (group.clone(), key.clone()),
+        );
         let partitions = self.by_group.entry(group.clone()).or_default();
         partitions
             .entry(key)
@@ -87,11 +94,18 @@ impl PendingOffsets {
     }
 
     pub fn producer_ids(&self) -> BTreeSet<i64> {
-        let partitions = self.by_group.values().flat_map(BTreeMap::values);
-        partitions
-            .flat_map(|it| &it.offsets)
-            .map(|it| it.producer_id)
-            .collect()
+        self.by_producer.keys().map(|(id, _)| *id).collect()
+    }
+
+    /// Returns the pending offsets of a group, each with its topic.
+    pub(crate) fn offsets(&self, group: &str) -> impl Iterator<Item = (&Name, &CommittedOffset)> {
+        let partitions = self.by_group.get(group).into_iter().flatten();
+        partitions.flat_map(|((topic, _), pending)| {
+            pending
+                .offsets
+                .iter()
+                .map(move |offset| (topic, &offset.committed))
+        })
     }
 
     /// Records that a commit outside any transaction has set the partition's offset.
@@ -107,11 +121,15 @@ impl PendingOffsets {
         let Some(partitions) = self.by_group.get_mut(group) else {
             return false;
         };
-        let existed = partitions.remove(&(topic.into(), partition)).is_some();
+        let removed = partitions.remove(&(topic.into(), partition));
+        for offset in removed.iter().flat_map(|pending| &pending.offsets) {
+            self.by_producer
+                .remove(&(offset.producer_id, offset.sequence));
+        }
         if partitions.is_empty() {
             self.by_group.remove(group);
         }
-        existed
+        removed.is_some()
     }
 
     /// Removes a producer's offsets with these sequence numbers. If `is_commit`, returns those that
@@ -123,35 +141,37 @@ impl PendingOffsets {
         is_commit: bool,
     ) -> Vec<(Name, TopicPartition, CommittedOffset)> {
         let mut effective = Vec::new();
-        self.by_group.retain(|group, partitions| {
-            partitions.retain(|key, pending| {
-                let ended = pending.offsets.extract_if(.., |it| {
-                    it.producer_id == producer_id && sequences.contains(&it.sequence)
-                });
-                if let Some(last) = ended.last()
-                    && is_commit
-                    && last.sequence >= pending.superseded_below
-                {
-                    pending.superseded_below = last.sequence;
-                    effective.push((group.clone(), key.clone(), last.committed));
-                }
-                !pending.offsets.is_empty()
+        let range = (producer_id, sequences.start)..(producer_id, sequences.end);
+        let indexed = self.by_producer.extract_if(range, |_, _| true);
+        for (group, key) in BTreeSet::from_iter(indexed.map(|(_, location)| location)) {
+            let partitions = self.by_group.get_mut(&group);
+            let Some(pending) = partitions.and_then(|partitions| partitions.get_mut(&key)) else {
+                continue;
+            };
+            let ended = pending.offsets.extract_if(.., |it| {
+                it.producer_id == producer_id && sequences.contains(&it.sequence)
             });
-            !partitions.is_empty()
-        });
+            if let Some(last) = ended.last()
+                && is_commit
+                && last.sequence >= pending.superseded_below
+            {
+                pending.superseded_below = last.sequence;
+                effective.push((group.clone(), key.clone(), last.committed));
+            }
+            if pending.offsets.is_empty() {
+                self.remove(&group, &key.0, key.1);
+            }
+        }
         effective
     }
 
-    pub fn bytes(&self) -> usize {
-        let mut bytes = 0;
-        for (group, partitions) in &self.by_group {
-            for ((topic, _), pending) in partitions {
-                for offset in &pending.offsets {
-                    bytes += offset_bytes(group, topic, &offset.committed.metadata);
-                }
+    /// Adds the cost of each pending offset to its owner's usage.
+    pub fn measure(&self, usage: &mut Holdings) {
+        for group in self.by_group.keys() {
+            for (topic, committed) in self.offsets(group) {
+                usage.add(&committed.owner, committed.bytes(group, topic));
             }
         }
-        bytes
     }
 }
 

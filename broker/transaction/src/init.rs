@@ -39,6 +39,7 @@ impl TransactionStateMachine {
             return Err(ErrorCode::ConcurrentTransactions.into());
         }
         let mut next = Transaction {
+            owner: current.owner.clone(),
             previous_id: current.previous_id,
             recoverable_epoch: expected.map(|expected| expected.epoch),
             ..Transaction::new(current.producer, timeout_ms)

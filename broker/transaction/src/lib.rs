@@ -20,12 +20,14 @@
 mod end;
 mod init;
 mod marker;
+mod owners;
 mod state_machine;
 #[cfg(test)]
 mod tests;
 mod transaction;
 
 pub use marker::Marker;
+pub use owners::Usage;
 pub use state_machine::{Rejection, Step, TransactionStateMachine};
 pub use transaction::{Partitions, ProducerEpoch, Protocol, Transaction, TransactionState};
 

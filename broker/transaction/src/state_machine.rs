@@ -1,6 +1,6 @@
 //! All transactional IDs of one `__transaction_state` partition.
 
-use crate::{Marker, Name, Partitions, ProducerEpoch, Transaction, TransactionState};
+use crate::{Marker, Name, Partitions, ProducerEpoch, Transaction, TransactionState, Usage};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
 use millrace_wire::transaction_records::{TransactionLogKey, TransactionRecord};
@@ -14,6 +14,8 @@ pub struct Step {
     pub new_producer_id: Option<i64>,
     /// Producer IDs below this predate a disaster recovery, which may have lost their latest epochs.
     pub first_reusable_producer_id: i64,
+    /// The principal that sent the request, if it becomes the owner of the transactional ID.
+    pub new_owner: Option<Name>,
     pub records: Vec<TransactionRecord>,
     /// The transactions that this step prepared, with the partitions that need their markers.
     pub prepared: Vec<(Name, Marker, Partitions)>,
@@ -54,7 +56,7 @@ pub struct TransactionStateMachine {
     log_end: i64,
     /// The position after the last replayed record.
     replayed_end: i64,
-    bytes: usize,
+    usage: Usage,
 }
 
 impl TransactionStateMachine {
@@ -67,8 +69,8 @@ impl TransactionStateMachine {
     }
 
     /// Returns the estimated memory of all transactional IDs.
-    pub fn bytes(&self) -> usize {
-        self.bytes
+    pub fn usage(&self) -> &Usage {
+        &self.usage
     }
 
     /// Returns the log position that a partition leader records with a verification.
@@ -186,6 +188,9 @@ impl TransactionStateMachine {
     pub(crate) fn write(&mut self, step: &mut Step, id: &str, mut next: Option<Transaction>) {
         if let Some(next) = &mut next {
             (next.update_ms, next.position) = (step.now_ms, self.log_end);
+            if let Some(owner) = &step.new_owner {
+                next.owner = owner.clone();
+            }
         }
         let key = StrBytes::from_string(id.to_owned());
         step.records.push(TransactionRecord {
@@ -204,10 +209,10 @@ impl TransactionStateMachine {
         let id = Name::from(id);
         self.unfinished.remove(&id);
         if let Some(previous) = self.transactions.remove(&id) {
-            self.bytes -= Transaction::bytes(&id, &previous.partitions);
+            self.usage.subtract(&id, &previous);
         }
         if let Some(next) = next {
-            self.bytes += Transaction::bytes(&id, &next.partitions);
+            self.usage.add(&id, &next);
             if next.state.is_unfinished() {
                 self.unfinished.insert(id.clone());
             }

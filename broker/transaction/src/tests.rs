@@ -6,6 +6,7 @@
 use crate::TransactionState::{CompleteAbort, CompleteCommit, Ongoing, PrepareCommit};
 use crate::*;
 use bytes::Bytes;
+use millrace_limits::Holder;
 use millrace_wire::ErrorCode::{
     ConcurrentTransactions, InvalidProducerIdMapping, InvalidTxnState, ProducerFenced,
 };
@@ -93,6 +94,21 @@ impl Harness {
             it.complete(step, ID, &marker);
             marker
         })
+    }
+
+    /// Starts with an ongoing transaction of producer 1, which alice began.
+    fn owned_by_alice() -> Harness {
+        let mut harness = Harness::at_epoch(0);
+        let added = harness.step(|machine, step| {
+            step.new_owner = Some("alice".into());
+            machine.add_partitions(step, ID, producer(1, 0), &partition(0))
+        });
+        added.unwrap();
+        harness
+    }
+
+    fn release(&mut self, owner: &str) -> bool {
+        self.step(|machine, step| machine.release(step, owner))
     }
 
     fn time_out(&mut self) {
@@ -258,7 +274,41 @@ fn only_idle_ids_expire() {
     harness.now_ms += 100;
     harness.step(|it, step| it.expire(step, 100));
     assert_eq!(
-        (harness.machine.get(ID), harness.machine.bytes()),
+        (harness.machine.get(ID), harness.machine.usage().ids.total()),
         (None, 0)
     );
+}
+
+#[test]
+fn owner_pays_only_for_growth_and_another_tenant_for_everything() {
+    let machine = Harness::owned_by_alice().machine;
+    let (alice, bob) = (Holder::tenant("alice"), Holder::tenant("bob"));
+    assert_eq!(machine.id_growth(&alice, ID), 0);
+    assert_eq!(machine.partition_growth(&alice, ID, &partition(0)), 0);
+    assert_ne!(machine.partition_growth(&alice, ID, &partition(1)), 0);
+    assert_ne!(machine.id_growth(&bob, ID), 0);
+    assert_eq!(
+        machine.partition_growth(&bob, ID, &partition(0)),
+        machine.usage().partitions.held_by("alice")
+    );
+}
+
+#[test]
+fn release_deletes_an_id_only_after_its_markers_and_keeps_a_commit() {
+    for is_commit in [false, true] {
+        let mut harness = Harness::owned_by_alice();
+        assert!(harness.release("bob"));
+        assert_eq!(harness.state(), Ongoing);
+        if is_commit {
+            harness.end(producer(1, 0), true, Protocol::V2).unwrap();
+        }
+        assert!(!harness.release("alice"));
+        assert!(!harness.release("alice"));
+        assert_eq!(harness.complete().is_commit, is_commit);
+        assert!(harness.release("alice"));
+        assert_eq!(
+            harness.add(producer(1, 1)),
+            Err(InvalidProducerIdMapping.into())
+        );
+    }
 }

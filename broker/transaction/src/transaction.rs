@@ -3,6 +3,7 @@
 use crate::Name;
 use bytes::Bytes;
 use millrace_wire::messages::StrBytes;
+use millrace_wire::owner_tag;
 use millrace_wire::transaction_records::TransactionLogValue;
 use millrace_wire::transaction_records::transaction_log_value::PartitionsSchema;
 use serde::{Deserialize, Serialize};
@@ -14,11 +15,6 @@ pub type Partitions = BTreeMap<Name, BTreeSet<i32>>;
 /// The tagged field that stores `recoverable_epoch`. Kafka keeps that epoch only in memory, and its
 /// tools skip unknown tags.
 const RECOVERABLE_EPOCH_TAG: i32 = 10_000;
-
-/// The estimated memory of a transactional ID, a topic in its transaction, and a partition.
-const ID_BYTES: usize = 256;
-const TOPIC_BYTES: usize = 256;
-const PARTITION_BYTES: usize = 8;
 
 /// A producer ID and one of its epochs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -109,6 +105,8 @@ impl TransactionState {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transaction {
     pub producer: ProducerEpoch,
+    /// The principal that last initialized the ID or added partitions. Empty if it is unknown.
+    pub owner: Name,
     /// The producer ID that ran out of epochs before the current one.
     pub(crate) previous_id: Option<i64>,
     /// The producer ID that takes over when the prepared transaction completes.
@@ -131,6 +129,7 @@ impl Transaction {
     pub(crate) fn new(producer: ProducerEpoch, timeout_ms: i32) -> Transaction {
         Transaction {
             producer,
+            owner: Name::default(),
             previous_id: None,
             next_id: None,
             recoverable_epoch: None,
@@ -166,14 +165,6 @@ impl Transaction {
         partitions.is_some_and(|partitions| partitions.contains(&partition))
     }
 
-    /// Estimates the memory of a transactional ID with these partitions.
-    pub fn bytes(id: &str, partitions: &Partitions) -> usize {
-        let topics = partitions.iter();
-        let bytes =
-            topics.map(|(name, all)| TOPIC_BYTES + name.len() + all.len() * PARTITION_BYTES);
-        ID_BYTES + id.len() + bytes.sum::<usize>()
-    }
-
     pub(crate) fn to_record(&self) -> TransactionLogValue {
         let topics = self.partitions.iter().map(|(topic, partitions)| {
             PartitionsSchema::default()
@@ -198,6 +189,7 @@ impl Transaction {
                 .unknown_tagged_fields
                 .insert(RECOVERABLE_EPOCH_TAG, epoch);
         }
+        owner_tag::write(&mut value.unknown_tagged_fields, &self.owner);
         value
     }
 
@@ -215,6 +207,7 @@ impl Transaction {
                 id: value.producer_id,
                 epoch: value.producer_epoch,
             },
+            owner: owner_tag::read(&value.unknown_tagged_fields),
             previous_id: Some(value.previous_producer_id).filter(|id| *id >= 0),
             next_id: Some(value.next_producer_id).filter(|id| *id >= 0),
             recoverable_epoch: recoverable

@@ -134,6 +134,7 @@ impl TransactionalAppends {
             producer,
             protocol,
         };
+        let owner = ctx.state_owner();
         tokio::spawn(async move {
             if let Some(previous) = previous {
                 let _ = previous.await;
@@ -147,7 +148,7 @@ impl TransactionalAppends {
                 (&*replica.topic.topic.name, it.index, replica.handle.view())
             });
             let leaders: Vec<_> = leaders.collect();
-            let results = broker.transactions.verify(&write, &leaders).await;
+            let results = broker.transactions.verify(&owner, &write, &leaders).await;
             for ((batch, state), result) in batches.into_iter().zip(results) {
                 let _ = state.send(match result {
                     Ok(()) => batch.append(guard),

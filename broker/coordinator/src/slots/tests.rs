@@ -102,6 +102,7 @@ impl Partition {
 
 fn commit_params(offset: i64) -> CommitParams<'static> {
     CommitParams {
+        owner: "".into(),
         identity: MemberIdentity {
             member_id: "",
             instance_id: None,

@@ -10,6 +10,7 @@ use crate::OFFSETS_TOPIC;
 use crate::coordinator::CommitBarrier;
 use futures_util::future::join_all;
 use millrace_common::ports::Ack;
+use millrace_limits::Holder;
 use millrace_metadata::BrokerId;
 use millrace_partition::epochs::leader_epoch_of;
 use millrace_partition::{AppendOrigin, PartitionRejection, ProducerRejection, TransactionGuard};
@@ -97,6 +98,7 @@ impl TransactionCoordinators {
     ) -> bool {
         let coordinator_epoch = leader_epoch_of(coordinator.term).unwrap_or(0);
         let (mut backoff, mut warned_at) = (MIN_RETRY_BACKOFF, Instant::now());
+        let holder = holder_of(coordinator, id);
         while !coordinator.has_failed() {
             self.remove_deleted(&mut remaining).await;
             let requests = self
@@ -104,6 +106,7 @@ impl TransactionCoordinators {
                 .into_iter()
                 .map(|(broker, partitions)| {
                     self.send_markers(
+                        &holder,
                         broker,
                         MarkerRequest {
                             marker,
@@ -189,7 +192,19 @@ impl TransactionCoordinators {
     }
 
     /// Returns the partitions that no longer need the marker.
-    async fn send_markers(&self, broker: BrokerId, request: MarkerRequest) -> Vec<(Name, i32)> {
+    async fn send_markers(
+        &self,
+        holder: &Holder,
+        broker: BrokerId,
+        request: MarkerRequest,
+    ) -> Vec<(Name, i32)> {
+        // Thousands of one principal's transactions can time out together. The wait is limited, because
+        // the partitions may get another leader meanwhile.
+        let pool = self.budgets.markers.to(broker);
+        let Ok(_reservation) = tokio::time::timeout(RPC_TIMEOUT, pool.reserve(holder, 1)).await
+        else {
+            return Vec::new();
+        };
         if broker == self.replicas.cluster().me() {
             self.handle_markers(&request).await
         } else {
@@ -275,7 +290,24 @@ impl TransactionCoordinators {
             appended
         };
         let appended = appended.await.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
-        appended.map(drop).map_err(|error| marker_error(&error))
+        let result = appended.map(drop).map_err(|error| marker_error(&error));
+        // The coordinator takes this error as final, but a deposed leader cannot see a transaction
+        // that its successor has opened.
+        if result == Err(ErrorCode::InvalidProducerEpoch) {
+            let confirmed = tokio::time::timeout(RPC_TIMEOUT, handle.confirm_leadership()).await;
+            if !matches!(confirmed, Ok(Ok(()))) {
+                return Err(ErrorCode::NotLeaderOrFollower);
+            }
+        }
+        result
+    }
+}
+
+/// Returns the holder that is charged for the markers of a transactional ID.
+fn holder_of(coordinator: &TransactionCoordinator, id: &str) -> Holder {
+    match coordinator.inspect(|transactions| Some(transactions.get(id)?.owner.clone())) {
+        Some(owner) if !owner.is_empty() => Holder::tenant(owner),
+        _ => Holder::administrator(Name::default()),
     }
 }
 

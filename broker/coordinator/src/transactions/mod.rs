@@ -3,10 +3,11 @@
 //!
 //! `markers.rs` finishes prepared transactions, `verify.rs` is the partition leader's side of a
 //! transactional write, and `rpc.rs` carries both between brokers. `strays.rs` finds the partitions
-//! that a rewind of the metadata has forgotten.
+//! that a rewind of the metadata has forgotten. `shares.rs` limits each principal.
 
 mod markers;
 mod rpc;
+mod shares;
 mod strays;
 mod verify;
 
@@ -14,11 +15,11 @@ pub use verify::TransactionalWrite;
 
 use crate::coordinator::{CommitBarrier, Coordinator};
 use crate::slots::CoordinatorSlots;
-use crate::state_budget::StateBudget;
 use crate::{GroupCoordinators, replication};
 use millrace_cluster::reconcile::Replicas;
-use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
+use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::BrokerConfig;
+use millrace_limits::{Holder, ShareRule};
 use millrace_metadata::MetadataHandle;
 use millrace_transaction::{
     Name, Partitions, ProducerEpoch, Rejection, Step, Transaction, TransactionStateMachine,
@@ -52,10 +53,8 @@ pub struct TransactionCoordinators {
     replicas: Replicas,
     metadata: MetadataHandle,
     groups: Arc<GroupCoordinators>,
-    slots: CoordinatorSlots<TransactionStateMachine>,
-    /// New IDs may use only part of the memory, so that existing producers keep working.
-    id_budget: StateBudget,
-    partition_budget: StateBudget,
+    pub(crate) slots: CoordinatorSlots<TransactionStateMachine>,
+    pub(crate) budgets: shares::TransactionBudgets,
     /// The IDs whose markers are being written. Each channel closes when that is done.
     completing: Mutex<HashMap<Name, watch::Receiver<()>>>,
     strays: strays::StrayCache,
@@ -80,14 +79,15 @@ impl TransactionCoordinators {
             usize::try_from(config.transaction_state_log_replication_factor).unwrap_or(1),
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(replicated));
-        let holder = MemoryHolder::Transactions;
         let this = Arc::new(TransactionCoordinators {
             slots: CoordinatorSlots::new(replicas.clone(), COMMIT_TIMEOUT),
             replicas,
             metadata,
             groups,
-            id_budget: StateBudget::new(holder, memory.share(holder) / 4 * 3),
-            partition_budget: StateBudget::new(holder, memory.share(holder)),
+            budgets: shares::TransactionBudgets::new(
+                memory,
+                ShareRule::new(config.principal_share_percent),
+            ),
             completing: Mutex::default(),
             strays: strays::StrayCache::default(),
             stop,
@@ -107,21 +107,14 @@ impl TransactionCoordinators {
         self.slots.ready()
     }
 
-    /// Returns the estimated memory of all transactional IDs on this broker.
-    pub fn bytes(&self) -> usize {
-        let ready = self.ready().into_iter();
-        ready
-            .map(|it| it.inspect(TransactionStateMachine::bytes))
-            .sum()
-    }
-
-    /// Checks that there is memory for a new transactional ID.
-    pub fn admit(&self, id: &str) -> Result<(), ErrorCode> {
-        let bytes = Transaction::bytes(id, &Partitions::new());
-        let is_admitted = self
-            .id_budget
-            .admit(bytes, std::time::Instant::now(), || self.bytes());
-        is_admitted.then_some(()).ok_or(ErrorCode::PolicyViolation)
+    async fn coordinator_for(&self, id: &str) -> Result<Arc<TransactionCoordinator>, ErrorCode> {
+        if id.is_empty() {
+            return Err(ErrorCode::InvalidRequest);
+        }
+        let partition = self.slots.partition_for(id)?;
+        self.slots
+            .get(partition, &TransactionStateMachine::default)
+            .await
     }
 
     /// Runs a step on the coordinator of `id`, and returns its result once that is certain. While
@@ -131,16 +124,9 @@ impl TransactionCoordinators {
         id: &str,
         step: impl Fn(&mut TransactionStateMachine, &mut Step) -> Result<T, Rejection>,
     ) -> Result<T, Rejection> {
-        if id.is_empty() {
-            return Err(ErrorCode::InvalidRequest.into());
-        }
         let deadline = Instant::now() + COMPLETION_WAIT_TIMEOUT;
         loop {
-            let partition = self.slots.partition_for(id)?;
-            let coordinator = self
-                .slots
-                .get(partition, &TransactionStateMachine::default)
-                .await?;
+            let coordinator = self.coordinator_for(id).await?;
             let (result, barrier, has_records) = self.submit(&coordinator, &step);
             match result {
                 Err(Rejection::Completing) if self.await_completion(id, deadline).await => continue,
@@ -169,19 +155,14 @@ impl TransactionCoordinators {
     /// Adds partitions to the producer's transaction, and returns the coordinator's log position.
     pub async fn add_partitions(
         self: &Arc<Self>,
+        holder: &Holder,
         id: &str,
         producer: ProducerEpoch,
         partitions: &Partitions,
     ) -> Result<i64, Rejection> {
-        // Markers release this memory again, so the client may retry.
-        let bytes = Transaction::bytes("", partitions);
-        if !self
-            .partition_budget
-            .admit(bytes, std::time::Instant::now(), || self.bytes())
-        {
-            return Err(Rejection::Completing);
-        }
+        self.admit_partitions(holder, id, partitions).await?;
         self.request(id, |transactions, step| {
+            step.new_owner = Some(holder.name().clone());
             transactions.add_partitions(step, id, producer, partitions)?;
             Ok(transactions.log_end())
         })
@@ -190,7 +171,7 @@ impl TransactionCoordinators {
 
     /// Runs a step and starts writing the markers of the transactions that it prepares. Also
     /// returns whether the step has records.
-    fn submit<T>(
+    pub(crate) fn submit<T>(
         self: &Arc<Self>,
         coordinator: &Arc<TransactionCoordinator>,
         run: impl FnOnce(&mut TransactionStateMachine, &mut Step) -> T,

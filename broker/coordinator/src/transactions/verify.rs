@@ -4,6 +4,7 @@
 use super::rpc::Request;
 use super::{TRANSACTION_STATE_TOPIC, TransactionCoordinators};
 use millrace_group::placement::partition_of;
+use millrace_limits::Holder;
 use millrace_partition::PartitionView;
 use millrace_transaction::{Name, Partitions, ProducerEpoch, Protocol, Rejection};
 use millrace_wire::ErrorCode;
@@ -14,7 +15,8 @@ use tokio::time::Instant;
 
 /// How long a write waits for a coordinator that is moving or loading, and how often it retries.
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(1);
-const VERIFY_RETRY_BACKOFF: Duration = Duration::from_millis(10);
+const MIN_RETRY_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_RETRY_BACKOFF: Duration = Duration::from_millis(100);
 
 /// The transaction that a Produce or TxnOffsetCommit request claims to belong to.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -28,6 +30,29 @@ pub struct TransactionalWrite {
 pub(super) struct VerifyRequest {
     write: TransactionalWrite,
     partitions: Partitions,
+    /// The producer's principal, and whether it is an administrator. Absent if it has no name.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    owner: Option<(Name, bool)>,
+}
+
+impl VerifyRequest {
+    fn new(holder: &Holder, write: TransactionalWrite, partitions: Partitions) -> VerifyRequest {
+        let name = holder.name();
+        let owner = (!name.is_empty()).then(|| (name.clone(), holder.is_administrator()));
+        VerifyRequest {
+            write,
+            partitions,
+            owner,
+        }
+    }
+
+    fn holder(&self) -> Holder {
+        match self.owner.clone() {
+            Some((name, false)) => Holder::tenant(name),
+            Some((name, true)) => Holder::administrator(name),
+            None => Holder::administrator(Name::default()),
+        }
+    }
 }
 
 /// The coordinator's log position and the partitions that are not in the transaction, or an error
@@ -40,6 +65,7 @@ impl TransactionCoordinators {
     /// every error after which the write may be retried.
     pub async fn verify(
         self: &Arc<Self>,
+        holder: &Holder,
         write: &TransactionalWrite,
         leaders: &[(&str, i32, &PartitionView)],
     ) -> Vec<Result<(), ErrorCode>> {
@@ -47,6 +73,7 @@ impl TransactionCoordinators {
         let retriable = Err(ErrorCode::CoordinatorNotAvailable);
         let mut results = vec![retriable; leaders.len()];
         let deadline = Instant::now() + VERIFY_TIMEOUT;
+        let mut backoff = MIN_RETRY_BACKOFF;
         loop {
             let (mut pending, mut partitions) = (Vec::new(), Partitions::new());
             for ((topic, index, view), result) in leaders.iter().zip(&mut results) {
@@ -63,8 +90,8 @@ impl TransactionCoordinators {
             if pending.is_empty() {
                 return results;
             }
-            let write = write.clone();
-            let response = self.send_verify(VerifyRequest { write, partitions }).await;
+            let request = VerifyRequest::new(holder, write.clone(), partitions);
+            let response = self.send_verify(request).await;
             for (topic, index, verification, result) in pending {
                 *result = match &response {
                     Err(code) => Err(*code),
@@ -78,7 +105,8 @@ impl TransactionCoordinators {
             if !results.contains(&retriable) || Instant::now() >= deadline {
                 return results;
             }
-            tokio::time::sleep(VERIFY_RETRY_BACKOFF).await;
+            tokio::time::sleep(backoff).await;
+            backoff = MAX_RETRY_BACKOFF.min(2 * backoff);
         }
     }
 
@@ -94,6 +122,9 @@ impl TransactionCoordinators {
         let response = if broker == self.replicas.cluster().me() {
             self.handle_verify(&request).await
         } else {
+            let (pool, holder) = (self.budgets.verifications.to(broker), request.holder());
+            let reserved = tokio::time::timeout(VERIFY_TIMEOUT, pool.reserve(&holder, 1)).await;
+            let _reservation = reserved.map_err(|_| unavailable)?;
             self.call(broker, Request::Verify(request))
                 .await
                 .ok_or(unavailable)?
@@ -106,7 +137,9 @@ impl TransactionCoordinators {
     }
 
     pub(super) async fn handle_verify(self: &Arc<Self>, request: &VerifyRequest) -> VerifyResponse {
-        let VerifyRequest { write, partitions } = request;
+        let VerifyRequest {
+            write, partitions, ..
+        } = request;
         let (id, producer) = (&*write.transactional_id, write.producer);
         let result = match write.protocol {
             Protocol::V1 => {
@@ -119,10 +152,41 @@ impl TransactionCoordinators {
                 .await
             }
             Protocol::V2 => {
-                let added = self.add_partitions(id, producer, partitions).await;
+                let added = self
+                    .add_partitions(&request.holder(), id, producer, partitions)
+                    .await;
                 added.map(|position| (position, Partitions::new()))
             }
         };
         result.map_err(|rejection: Rejection| rejection.code().code())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn request_carries_its_holder_and_has_no_new_field_without_an_owner() {
+        for holder in [
+            Holder::tenant("a"),
+            Holder::administrator("a"),
+            Holder::administrator(""),
+        ] {
+            let write = TransactionalWrite {
+                transactional_id: "id".into(),
+                producer: ProducerEpoch { id: 1, epoch: 0 },
+                protocol: Protocol::V2,
+            };
+            let request = VerifyRequest::new(&holder, write, Partitions::new());
+            let json = serde_json::to_string(&request).unwrap();
+            assert_eq!(json.contains("owner"), !holder.name().is_empty());
+            let received = serde_json::from_str::<VerifyRequest>(&json)
+                .unwrap()
+                .holder();
+            assert_eq!(received.name(), holder.name());
+            assert_eq!(received.is_administrator(), holder.is_administrator());
+        }
     }
 }

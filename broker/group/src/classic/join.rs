@@ -78,7 +78,7 @@ impl ClassicGroup {
             None if join.supports_member_id_required => {
                 let due_ms = ctx.now.monotonic_ms + session_ms(join.session_timeout_ms);
                 ctx.timers.set(self.pending_timer(&new_id), due_ms);
-                self.pending_joins.insert(new_id.clone());
+                self.pending_joins.insert(new_id.clone(), join.client.owner);
                 let response = JoinResult::failed(ErrorCode::MemberIdRequired, new_id);
                 ctx.effects.respond_to_join(join.ticket, response);
             }
@@ -96,7 +96,7 @@ impl ClassicGroup {
             return Err(ErrorCode::InconsistentGroupProtocol);
         }
         let id = join.member_id.clone();
-        if self.pending_joins.contains(&id) {
+        if self.pending_joins.contains_key(&id) {
             // Static members never receive `MEMBER_ID_REQUIRED`, so they cannot be pending.
             if join.instance_id.is_some() {
                 return Err(ErrorCode::UnknownMemberId);

@@ -48,7 +48,7 @@ impl ClassicGroup {
                 let id = self.instances.get(instance);
                 id.cloned().ok_or(ErrorCode::UnknownMemberId)?
             }
-            _ if self.pending_joins.contains(&member.member_id) => {
+            _ if self.pending_joins.contains_key(&member.member_id) => {
                 self.remove_pending(ctx, &member.member_id);
                 return Ok(());
             }
@@ -63,6 +63,28 @@ impl ClassicGroup {
         };
         self.remove_and_rebalance(ctx, &id);
         Ok(())
+    }
+
+    /// Returns the ID and the owner of each member, including those that have only received an ID.
+    pub(crate) fn member_owners(&self) -> Vec<(&Name, &Name)> {
+        let members = self
+            .members()
+            .map(|member| (&member.id, &member.client.owner));
+        members.chain(&self.pending_joins).collect()
+    }
+
+    /// Removes members with one rebalance. A group without other members is empty at once.
+    pub(crate) fn remove_members(&mut self, ctx: &mut StepContext<'_>, ids: &[Name]) {
+        for id in ids {
+            self.pending_joins.remove(id);
+            ctx.timers.cancel(&self.pending_timer(id));
+            self.remove_member(ctx, id);
+        }
+        if self.initial_rebalance.is_some() && self.members.is_empty() {
+            self.complete_join(ctx);
+        } else if self.state != ClassicGroupState::Empty {
+            self.rebalance(ctx);
+        }
     }
 
     /// Handles the expiry of a member's session timer.
@@ -82,7 +104,7 @@ impl ClassicGroup {
 
     /// Handles a client that did not rejoin in time with the member ID it was given.
     pub fn pending_timed_out(&mut self, ctx: &mut StepContext<'_>, id: &Name) {
-        if self.pending_joins.contains(id) {
+        if self.pending_joins.contains_key(id) {
             self.remove_pending(ctx, id);
         }
     }

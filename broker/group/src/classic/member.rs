@@ -10,6 +10,8 @@ pub struct ClientInfo {
     pub id: Name,
     /// In Kafka's format, such as `/127.0.0.1`.
     pub host: Name,
+    /// The principal that is charged for the member. Empty if it is unknown.
+    pub owner: Name,
 }
 
 #[derive(Clone, Debug)]

@@ -26,7 +26,7 @@ impl ClassicGroup {
                     .respond_to_sync(ticket, SyncResult::failed(error));
             }
         }
-        for id in &self.pending_joins {
+        for id in self.pending_joins.keys() {
             ctx.timers.cancel(&self.pending_timer(id));
         }
         ctx.timers.cancel(&self.join_timer());
@@ -39,10 +39,11 @@ impl ClassicGroup {
     pub fn from_downgrade(
         ctx: &mut StepContext<'_>,
         id: Name,
+        owner: Name,
         generation: i32,
         members: Vec<Member>,
     ) -> ClassicGroup {
-        let mut group = ClassicGroup::new(id, ctx.now.wall_ms);
+        let mut group = ClassicGroup::new(id, owner, ctx.now.wall_ms);
         group.generation = generation;
         group.protocol_type = Some(PROTOCOL_TYPE.into());
         group.leader = members.first().map(|member| member.id.clone());

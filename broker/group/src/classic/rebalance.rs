@@ -82,7 +82,7 @@ impl ClassicGroup {
 
     /// Starts the next generation. Dynamic members that did not rejoin are removed; static members
     /// stay.
-    fn complete_join(&mut self, ctx: &mut StepContext<'_>) {
+    pub(super) fn complete_join(&mut self, ctx: &mut StepContext<'_>) {
         self.initial_rebalance = None;
         ctx.timers.cancel(&self.join_timer());
         let absent: Vec<Name> = self

@@ -9,6 +9,7 @@ use millrace_wire::group_records::{
     GroupMetadataKey, GroupMetadataValue, GroupRecord, NEEDS_REBALANCE_TAG,
 };
 use millrace_wire::messages::StrBytes;
+use millrace_wire::owner_tag;
 use std::collections::HashMap;
 
 fn text(name: &str) -> StrBytes {
@@ -27,7 +28,7 @@ pub fn tombstone(group: &str) -> GroupRecord {
 impl ClassicGroup {
     pub(super) fn record(&self, assignments: &HashMap<Name, Bytes>, wall_ms: i64) -> GroupRecord {
         let member = |member: &Member| {
-            MemberMetadata::default()
+            let mut value = MemberMetadata::default()
                 .with_member_id(text(&member.id))
                 .with_group_instance_id(member.instance_id.as_deref().map(text))
                 .with_client_id(text(&member.client.id))
@@ -35,7 +36,9 @@ impl ClassicGroup {
                 .with_rebalance_timeout(member.rebalance_timeout_ms)
                 .with_session_timeout(member.session_timeout_ms)
                 .with_subscription(self.metadata_of(member))
-                .with_assignment(assignments.get(&member.id).cloned().unwrap_or_default())
+                .with_assignment(assignments.get(&member.id).cloned().unwrap_or_default());
+            owner_tag::write(&mut value.unknown_tagged_fields, &member.client.owner);
+            value
         };
         let mut value = GroupMetadataValue::default()
             .with_protocol_type(text(self.protocol_type.as_deref().unwrap_or_default()))
@@ -44,6 +47,7 @@ impl ClassicGroup {
             .with_leader(self.leader.as_deref().map(text))
             .with_current_state_timestamp(wall_ms)
             .with_members(self.members.values().map(member).collect());
+        owner_tag::write(&mut value.unknown_tagged_fields, &self.owner);
         if self.state == ClassicGroupState::PreparingRebalance {
             value
                 .unknown_tagged_fields
@@ -63,7 +67,8 @@ impl ClassicGroup {
 
     /// Restores a group from its record.
     pub fn from_record(id: Name, value: &GroupMetadataValue) -> ClassicGroup {
-        let mut group = ClassicGroup::new(id, value.current_state_timestamp);
+        let owner = owner_tag::read(&value.unknown_tagged_fields);
+        let mut group = ClassicGroup::new(id, owner, value.current_state_timestamp);
         group.generation = value.generation;
         group.protocol_type = Some(name(&value.protocol_type)).filter(|kind| !kind.is_empty());
         group.protocol = value.protocol.as_ref().map(name);
@@ -86,6 +91,7 @@ impl ClassicGroup {
                 client: ClientInfo {
                     id: name(&member.client_id),
                     host: name(&member.client_host),
+                    owner: owner_tag::read(&member.unknown_tagged_fields),
                 },
                 rebalance_timeout_ms,
                 session_timeout_ms: member.session_timeout,

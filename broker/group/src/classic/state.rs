@@ -33,6 +33,10 @@ impl ClassicGroupState {
 #[derive(Debug)]
 pub struct ClassicGroup {
     pub id: Name,
+    /// The principal that created the group. Empty if it is unknown.
+    pub(crate) owner: Name,
+    /// True once a commit has named the group, which decides the pool that it is charged to.
+    pub(crate) has_had_commit: bool,
     pub(super) state: ClassicGroupState,
     /// The wall-clock time of the last state change.
     pub(super) state_changed_ms: i64,
@@ -44,7 +48,8 @@ pub struct ClassicGroup {
     /// Maps the instance ID of each static member to its member ID (KIP-345).
     pub(super) instances: HashMap<Name, Name>,
     /// Member IDs that were issued to clients that have not yet rejoined with them (KIP-394).
-    pub(super) pending_joins: BTreeSet<Name>,
+    /// Each maps to its owner.
+    pub(super) pending_joins: BTreeMap<Name, Name>,
     /// Members of this generation that have not yet sent SyncGroup.
     pub(super) pending_syncs: BTreeSet<Name>,
     /// Set during the initial rebalance: the remaining time to wait for more members, and whether a
@@ -67,9 +72,11 @@ pub struct MemberIdentity<'a> {
 }
 
 impl ClassicGroup {
-    pub fn new(id: Name, wall_ms: i64) -> ClassicGroup {
+    pub fn new(id: Name, owner: Name, wall_ms: i64) -> ClassicGroup {
         ClassicGroup {
             id,
+            owner,
+            has_had_commit: false,
             state: ClassicGroupState::Empty,
             state_changed_ms: wall_ms,
             generation: 0,
@@ -78,7 +85,7 @@ impl ClassicGroup {
             leader: None,
             members: BTreeMap::new(),
             instances: HashMap::new(),
-            pending_joins: BTreeSet::new(),
+            pending_joins: BTreeMap::new(),
             pending_syncs: BTreeSet::new(),
             initial_rebalance: None,
         }

@@ -2,6 +2,7 @@
 //! rebalance.
 
 use super::state::{ClassicGroup, ClassicGroupState};
+use super::sync::MAX_GROUP_RECORD_BYTES;
 use super::{JoinParams, Member};
 use crate::effects::{JoinResult, SyncResult};
 use crate::{Name, StepContext};
@@ -39,7 +40,10 @@ impl ClassicGroup {
         match self.state {
             // The protocol metadata is not compared. Consumers list their owned partitions in it,
             // and a restarted consumer owns none.
-            ClassicGroupState::Stable if self.choose_protocol() == self.protocol => {
+            ClassicGroupState::Stable
+                if self.choose_protocol() == self.protocol
+                    && self.record_size(&self.assignments()) <= MAX_GROUP_RECORD_BYTES =>
+            {
                 if let Some(member) = self.members.get_mut(&new_id) {
                     member.awaiting_join = None;
                 }

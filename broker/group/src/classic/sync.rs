@@ -4,6 +4,7 @@
 use super::join::session_ms;
 use super::state::{ClassicGroup, ClassicGroupState, MemberIdentity};
 use crate::effects::{SyncResult, Ticket};
+use crate::memory::names_bytes;
 use crate::{Name, StepContext};
 use bytes::Bytes;
 use millrace_wire::ErrorCode;
@@ -11,7 +12,7 @@ use std::collections::HashMap;
 
 /// Limit on the total size of member metadata and assignments. They are stored in a single record,
 /// and the log accepts twice this size.
-const MAX_GROUP_RECORD_BYTES: usize = 8 << 20;
+pub(super) const MAX_GROUP_RECORD_BYTES: usize = 8 << 20;
 
 #[derive(Clone, Debug)]
 pub struct SyncParams {
@@ -80,9 +81,13 @@ impl ClassicGroup {
         Ok(())
     }
 
-    fn record_size(&self, assignments: &HashMap<Name, Bytes>) -> usize {
+    pub(super) fn record_size(&self, assignments: &HashMap<Name, Bytes>) -> usize {
         let members = self.members.values();
-        let metadata_sizes = members.map(|member| self.metadata_of(member).len());
+        let metadata_sizes = members.map(|member| {
+            let names = [&member.id, &member.client.id, &member.client.owner];
+            names_bytes(names.into_iter().chain(&member.instance_id))
+                + self.metadata_of(member).len()
+        });
         let assignment_sizes = assignments.values().map(Bytes::len);
         metadata_sizes.chain(assignment_sizes).sum()
     }

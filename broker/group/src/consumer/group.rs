@@ -38,6 +38,10 @@ impl GroupState {
 #[derive(Debug)]
 pub struct ConsumerGroup {
     pub id: Name,
+    /// The principal that created the group. Empty if it is unknown.
+    pub(crate) owner: Name,
+    /// True once a commit has named the group, which decides the pool that it is charged to.
+    pub(crate) has_had_commit: bool,
     /// The group epoch, bumped by every change that requires a new target assignment.
     pub(super) epoch: i32,
     /// A hash of the subscribed topics' metadata at the start of the group epoch.
@@ -69,9 +73,11 @@ const FIRST_EPOCH: i32 = 1;
 pub(super) static NO_PARTITIONS: Partitions = Partitions::new();
 
 impl ConsumerGroup {
-    pub fn new(id: Name) -> ConsumerGroup {
+    pub fn new(id: Name, owner: Name) -> ConsumerGroup {
         ConsumerGroup {
             id,
+            owner,
+            has_had_commit: false,
             epoch: FIRST_EPOCH,
             metadata_hash: 0,
             catalog_version: 0,

@@ -48,7 +48,7 @@ impl HeartbeatParams {
         self.rebalance_timeout_ms.is_some() && has_subscription && self.owned.is_some()
     }
 
-    fn initial_metadata(&self) -> MemberMetadata {
+    pub(super) fn initial_metadata(&self) -> MemberMetadata {
         MemberMetadata {
             instance_id: self.instance_id.clone(),
             rack_id: self.rack_id.clone(),
@@ -66,7 +66,7 @@ impl HeartbeatParams {
     }
 
     /// Merges the request into the member's metadata. Returns `None` if nothing changed.
-    fn updated_metadata(&self, previous: &MemberMetadata) -> Option<MemberMetadata> {
+    pub(super) fn updated_metadata(&self, previous: &MemberMetadata) -> Option<MemberMetadata> {
         let differs =
             |sent: &Option<Name>, previous: &Option<Name>| sent.is_some() && sent != previous;
         let has_changed = self.client != previous.client

@@ -89,7 +89,7 @@ impl ConsumerGroup {
 
     /// Removes members and releases their partitions immediately. The new target assignment is
     /// computed on the next heartbeat.
-    pub(super) fn remove_members(&mut self, ctx: &mut StepContext<'_>, ids: &[Name]) {
+    pub(crate) fn remove_members(&mut self, ctx: &mut StepContext<'_>, ids: &[Name]) {
         for id in ids {
             self.cancel_timers(ctx, id);
             let has_target = self.target.members.contains_key(id);

@@ -1,38 +1,103 @@
 //! Estimates the memory of a consumer group.
 
-use super::ConsumerGroup;
+use super::member::{Member, MemberMetadata};
+use super::{ConsumerGroup, HeartbeatParams, JOIN_EPOCH};
+use crate::Name;
+use crate::catalog::TopicCatalog;
+use crate::classic::JoinParams;
 use crate::memory::{
-    ASSIGNED_PARTITION_BYTES, NAME_BYTES, member_bytes, names_bytes, protocols_bytes,
+    ASSIGNED_PARTITION_BYTES, MemberGrowth, NAME_BYTES, member_bytes, names_bytes, protocols_bytes,
 };
+use millrace_limits::{Holder, Holdings};
 use std::collections::BTreeSet;
 
 impl ConsumerGroup {
-    /// Returns the cost of one member without its assignment, or 0 if it is unknown.
-    pub(crate) fn member_bytes(&self, id: &str) -> usize {
-        self.members.get(id).map_or(0, |member| {
-            let metadata = &member.metadata;
-            let names = metadata
-                .topics
-                .iter()
-                .chain(&metadata.rack_id)
-                .chain(&metadata.pattern);
-            let classic = metadata.classic.as_ref();
-            member_bytes(&self.id, id, &metadata.instance_id, &metadata.client)
-                + names_bytes(names)
-                + classic.map_or(0, |classic| protocols_bytes(&classic.protocols))
-        })
+    /// Returns the cost of one member without its assignment.
+    fn member_bytes(&self, id: &str, metadata: &MemberMetadata) -> usize {
+        let names = metadata
+            .topics
+            .iter()
+            .chain(&metadata.rack_id)
+            .chain(&metadata.pattern);
+        let classic = metadata.classic.as_ref();
+        member_bytes(&self.id, id, &metadata.instance_id, &metadata.client)
+            + names_bytes(names)
+            + classic.map_or(0, |classic| protocols_bytes(&classic.protocols))
     }
 
-    pub(crate) fn membership_bytes(&self) -> usize {
-        let members: usize = self.members.keys().map(|id| self.member_bytes(id)).sum();
-        let assigned = self
-            .target
-            .members
-            .values()
-            .flat_map(|topics| topics.values());
-        let matched = self.patterns.values().map(|pattern| pattern.topics.len());
-        members
-            + assigned.map(BTreeSet::len).sum::<usize>() * ASSIGNED_PARTITION_BYTES
-            + matched.sum::<usize>() * NAME_BYTES
+    /// Adds the cost of the members to their owners' usage. The topics that match a pattern are
+    /// charged to its first subscriber.
+    pub(crate) fn measure_members(&self, usage: &mut Holdings) {
+        let mut charged_patterns = BTreeSet::new();
+        for (id, Member { metadata, .. }) in &self.members {
+            let target = self.target.members.get(id).into_iter().flatten();
+            let assigned: usize = target.map(|(_, partitions)| partitions.len()).sum();
+            let pattern = metadata
+                .pattern
+                .as_ref()
+                .filter(|pattern| charged_patterns.insert(*pattern));
+            let resolved = pattern.and_then(|pattern| self.patterns.get(pattern));
+            let bytes = self.member_bytes(id, metadata)
+                + assigned * ASSIGNED_PARTITION_BYTES
+                + resolved.map_or(0, |resolved| resolved.topics.len() * NAME_BYTES);
+            usage.add(&metadata.client.owner, bytes);
+        }
+    }
+
+    /// Returns the member that a request updates or, for a static member, replaces.
+    fn present_member(&self, id: &Name, instance_id: Option<&Name>) -> Option<&Member> {
+        let by_instance = || self.members.get(self.instances.get(instance_id?)?);
+        self.members.get(id).or_else(by_instance)
+    }
+
+    pub(crate) fn join_growth(&self, holder: &Holder, join: &JoinParams) -> MemberGrowth {
+        let present = self.present_member(&join.member_id, join.instance_id.as_ref());
+        MemberGrowth {
+            state_bytes: join
+                .member_bytes(&self.id)
+                .saturating_sub(self.paid_bytes(holder, present)),
+            record_bytes: 0,
+        }
+    }
+
+    pub(crate) fn heartbeat_growth(
+        &self,
+        holder: &Holder,
+        catalog: &TopicCatalog,
+        request: &HeartbeatParams,
+    ) -> MemberGrowth {
+        let present = self.present_member(&request.member_id, request.instance_id.as_ref());
+        let is_join = request.epoch == JOIN_EPOCH;
+        let next = match present {
+            Some(member) => request
+                .updated_metadata(&member.metadata)
+                .or_else(|| is_join.then(|| member.metadata.clone())),
+            None => is_join.then(|| request.initial_metadata()),
+        };
+        let Some(next) = next else {
+            return MemberGrowth::default();
+        };
+        let record_bytes = self.member_bytes(&request.member_id, &next);
+        let is_added =
+            |topic: &&Name| present.is_none_or(|member| !member.metadata.topics.contains(*topic));
+        let added_topics = next
+            .topics
+            .iter()
+            .filter(is_added)
+            .filter_map(|topic| catalog.topic_by_name(topic));
+        // A topic that the group already consumes adds no partitions to the assignments.
+        let new_topics = added_topics.filter(|topic| !self.owners.contains_key(&(topic.id, 0)));
+        let partitions: usize = new_topics.map(|topic| topic.racks.len()).sum();
+        MemberGrowth {
+            state_bytes: record_bytes.saturating_sub(self.paid_bytes(holder, present))
+                + partitions * ASSIGNED_PARTITION_BYTES,
+            record_bytes,
+        }
+    }
+
+    /// Returns the part of a member's cost for which `holder` needs no further room.
+    fn paid_bytes(&self, holder: &Holder, member: Option<&Member>) -> usize {
+        let paid = member.filter(|member| !holder.pays_to_take_from(&member.metadata.client.owner));
+        paid.map_or(0, |member| self.member_bytes(&member.id, &member.metadata))
     }
 }

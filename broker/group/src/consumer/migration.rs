@@ -45,7 +45,7 @@ impl ConsumerGroup {
         ctx: &mut StepContext<'_>,
         group: &ClassicGroup,
     ) -> Result<ConsumerGroup, consumer_protocol::Error> {
-        let mut upgraded = ConsumerGroup::new(group.id.clone());
+        let mut upgraded = ConsumerGroup::new(group.id.clone(), group.owner.clone());
         upgraded.epoch = group.generation().max(0);
         upgraded.target.epoch = upgraded.epoch;
         for member in group.members() {
@@ -181,7 +181,13 @@ impl ConsumerGroup {
             group = &*self.id,
             "downgraded consumer group to classic group"
         );
-        ClassicGroup::from_downgrade(ctx, self.id.clone(), self.epoch, members)
+        ClassicGroup::from_downgrade(
+            ctx,
+            self.id.clone(),
+            self.owner.clone(),
+            self.epoch,
+            members,
+        )
     }
 }
 

@@ -20,6 +20,7 @@ use millrace_wire::group_records::{
     ConsumerGroupTargetAssignmentMetadataValue, GroupRecord,
 };
 use millrace_wire::messages::StrBytes;
+use millrace_wire::owner_tag;
 
 fn text(name: &str) -> StrBytes {
     StrBytes::from_string(name.to_owned())
@@ -43,7 +44,7 @@ impl Member {
                 .with_session_timeout_ms(classic.session_timeout_ms)
                 .with_supported_protocols(protocols.collect())
         });
-        let value = ConsumerGroupMemberMetadataValue::default()
+        let mut value = ConsumerGroupMemberMetadataValue::default()
             .with_instance_id(optional(&said.instance_id))
             .with_rack_id(optional(&said.rack_id))
             .with_client_id(text(&said.client.id))
@@ -53,6 +54,7 @@ impl Member {
             .with_rebalance_timeout_ms(said.rebalance_timeout_ms)
             .with_server_assignor(optional(&said.assignor))
             .with_classic_member_metadata(classic);
+        owner_tag::write(&mut value.unknown_tagged_fields, &said.client.owner);
         GroupRecord::ConsumerGroupMemberMetadata(member_key(group, &self.id), Some(value))
     }
 }
@@ -110,9 +112,10 @@ fn decode_partitions(topics: &[TopicPartitions], member_epoch: i32) -> Partition
 
 impl ConsumerGroup {
     pub(super) fn record(&self) -> GroupRecord {
-        let value = ConsumerGroupMetadataValue::default()
+        let mut value = ConsumerGroupMetadataValue::default()
             .with_epoch(self.epoch)
             .with_metadata_hash(self.metadata_hash);
+        owner_tag::write(&mut value.unknown_tagged_fields, &self.owner);
         GroupRecord::ConsumerGroupMetadata(group_key(&self.id), Some(value))
     }
 
@@ -238,6 +241,7 @@ impl ConsumerGroup {
         match record {
             GroupRecord::ConsumerGroupMetadata(_, Some(value)) => {
                 self.epoch = value.epoch;
+                self.owner = owner_tag::read(&value.unknown_tagged_fields);
                 self.metadata_hash = value.metadata_hash;
             }
             GroupRecord::ConsumerGroupMetadata(_, None) => return false,
@@ -335,6 +339,7 @@ impl ConsumerGroup {
             client: ClientInfo {
                 id: name(&value.client_id),
                 host: name(&value.client_host),
+                owner: owner_tag::read(&value.unknown_tagged_fields),
             },
             rebalance_timeout_ms: value.rebalance_timeout_ms,
             topics: value.subscribed_topic_names.iter().map(name).collect(),

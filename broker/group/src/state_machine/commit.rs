@@ -14,6 +14,8 @@ use uuid::Uuid;
 #[derive(Clone, Debug)]
 pub struct CommitParams<'a> {
     pub identity: MemberIdentity<'a>,
+    /// The principal that is charged for the offsets.
+    pub owner: Name,
     /// The request's API version.
     pub version: i16,
     /// The retention time chosen by the client, or -1 for the broker's default.
@@ -61,7 +63,7 @@ impl GroupStateMachine {
             // A client that is not a member commits under this group ID, so create an empty group.
             None if commit.identity.generation < 0 => {
                 let id = Name::from(group);
-                let group = ClassicGroup::new(id.clone(), -1);
+                let group = ClassicGroup::new(id.clone(), commit.owner.clone(), -1);
                 self.groups.insert(id.clone(), Group::Classic(group));
                 id
             }
@@ -70,6 +72,7 @@ impl GroupStateMachine {
             }
             None => return Err(ErrorCode::IllegalGeneration),
         };
+        self.groups.entry(id.clone()).and_modify(Group::note_commit);
         let catalog = self.catalog.clone();
         let validator = match self.group_with_context(now, effects, &id) {
             None => return Err(ErrorCode::UnknownServerError),
@@ -114,6 +117,7 @@ impl GroupStateMachine {
                 commit_ms: now.wall_ms,
                 expire_ms,
                 topic_id: entry.topic_id,
+                owner: commit.owner.clone(),
             };
             let record = committed.record(&id, &entry.topic, entry.partition);
             effects.records.push(record);

@@ -138,7 +138,7 @@ impl GroupStateMachine {
             None => {}
         }
         let id = Name::from(group);
-        let consumer_group = ConsumerGroup::new(id.clone());
+        let consumer_group = ConsumerGroup::new(id.clone(), request.client.owner.clone());
         self.groups.insert(id, Group::Consumer(consumer_group));
         Ok(())
     }

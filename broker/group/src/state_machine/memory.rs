@@ -1,55 +1,104 @@
-//! Estimates the memory of all groups, and how much a request would add to it.
+//! Estimates the memory of all groups by owner, and how much a request would add to it.
 
 use super::{CommitPartition, Group, GroupStateMachine};
-use crate::memory::{group_bytes, offset_bytes};
+use crate::classic::{JoinParams, SyncParams};
+use crate::consumer::{ConsumerGroup, HeartbeatParams, JOIN_EPOCH};
+use crate::memory::{MemberGrowth, group_bytes};
+use millrace_limits::{Holder, Holdings};
 
 impl GroupStateMachine {
-    /// Returns the cost of all groups and their committed offsets.
-    pub fn offset_bytes(&self) -> usize {
-        let mut bytes: usize = self.groups.keys().map(|id| group_bytes(id)).sum();
-        bytes += self.pending.bytes();
+    /// Adds the cost of the groups and of their committed and pending offsets to `usage`.
+    pub fn measure_offsets(&self, usage: &mut Holdings) {
+        for (id, group) in &self.groups {
+            usage.add(group.owner(), group_bytes(id, group.owner()));
+        }
+        self.pending.measure(usage);
         for (group, topics) in self.offsets.groups() {
             for (topic, partitions) in topics {
                 for committed in partitions.values() {
-                    bytes += offset_bytes(group, topic, &committed.metadata);
+                    usage.add(&committed.owner, committed.bytes(group, topic));
                 }
             }
         }
-        bytes
     }
 
-    /// Returns the cost of all members, and of the groups that have no offsets.
-    pub fn membership_bytes(&self) -> usize {
-        let bytes = |(id, group): (&crate::Name, &Group)| {
-            let members = match group {
-                Group::Classic(group) => group.membership_bytes(),
-                Group::Consumer(group) => group.membership_bytes(),
+    /// Adds the cost of all members, and of the groups that only members have caused, to `usage`.
+    pub fn measure_members(&self, usage: &mut Holdings) {
+        for (id, group) in &self.groups {
+            let has_had_commit = match group {
+                Group::Classic(group) => {
+                    group.measure_members(usage);
+                    group.has_had_commit
+                }
+                Group::Consumer(group) => {
+                    group.measure_members(usage);
+                    group.has_had_commit
+                }
             };
-            members + self.offsets.for_group(id).map_or(group_bytes(id), |_| 0)
-        };
-        self.groups.iter().map(bytes).sum()
-    }
-
-    /// Returns the cost of one member without its assignment, or 0 if it is unknown.
-    pub fn member_bytes(&self, group: &str, member: &str) -> usize {
-        match self.groups.get(group) {
-            Some(Group::Classic(group)) => group.member_bytes(member),
-            Some(Group::Consumer(group)) => group.member_bytes(member),
-            None => 0,
+            // A commit admits its group to the larger pool for offsets. If the group returned here when it
+            // lost its offsets, its owner could exceed its share.
+            if !has_had_commit && self.offsets.for_group(id).is_none() {
+                usage.add(group.owner(), group_bytes(id, group.owner()));
+            }
         }
     }
 
-    /// Returns how much a commit would add to [`Self::offset_bytes`].
-    pub fn commit_growth(&self, group: &str, partitions: &[CommitPartition]) -> usize {
+    pub fn join_growth(&self, holder: &Holder, group: &str, join: &JoinParams) -> MemberGrowth {
+        match self.groups.get(group) {
+            Some(Group::Classic(group)) => group.join_growth(holder, join),
+            Some(Group::Consumer(group)) => group.join_growth(holder, join),
+            None => MemberGrowth {
+                state_bytes: group_bytes(group, holder.name())
+                    + join.member_bytes(group)
+                    + join.protocol_type.len(),
+                record_bytes: 0,
+            },
+        }
+    }
+
+    pub fn sync_growth(&self, group: &str, sync: &SyncParams) -> usize {
+        match self.groups.get(group) {
+            Some(Group::Classic(group)) => group.sync_growth(sync),
+            _ => sync.assignment_bytes(),
+        }
+    }
+
+    pub fn heartbeat_growth(
+        &self,
+        holder: &Holder,
+        group: &str,
+        request: &HeartbeatParams,
+    ) -> MemberGrowth {
+        match self.groups.get(group) {
+            Some(Group::Consumer(group)) => group.heartbeat_growth(holder, &self.catalog, request),
+            _ if request.epoch == JOIN_EPOCH => {
+                let empty = ConsumerGroup::new(group.into(), holder.name().clone());
+                let mut growth = empty.heartbeat_growth(holder, &self.catalog, request);
+                growth.state_bytes += group_bytes(group, holder.name());
+                growth
+            }
+            _ => MemberGrowth::default(),
+        }
+    }
+
+    /// Returns how much a commit would add to the holder's part of [`Self::measure_offsets`].
+    pub fn commit_growth(
+        &self,
+        holder: &Holder,
+        group: &str,
+        partitions: &[CommitPartition],
+    ) -> usize {
         let topics = self.offsets.for_group(group);
         let growth = |entry: &CommitPartition| {
             let metadata = entry.metadata.as_deref().unwrap_or_default();
             match topics.and_then(|topics| topics.get(&entry.topic)?.get(&entry.partition)) {
-                Some(committed) => metadata.len().saturating_sub(committed.metadata.len()),
-                None => offset_bytes(group, &entry.topic, metadata),
+                Some(committed) if !holder.pays_to_take_from(&committed.owner) => {
+                    metadata.len().saturating_sub(committed.metadata.len())
+                }
+                _ => entry.bytes(group, holder.name()),
             }
         };
-        let new_group = self.groups.get(group).map_or(group_bytes(group), |_| 0);
+        let new_group = topics.map_or(group_bytes(group, holder.name()), |_| 0);
         new_group + partitions.iter().map(growth).sum::<usize>()
     }
 }

@@ -9,11 +9,13 @@ mod commit;
 mod consumer;
 mod expiry;
 mod memory;
+mod release;
 mod replay;
 mod transaction;
 
 pub use admin::{ClassicGroupDescription, ClassicMemberDescription, GroupListing};
 pub use commit::{CommitParams, CommitPartition};
+pub use release::OwnedCounts;
 
 use super::catalog::TopicCatalog;
 use super::classic::{
@@ -61,6 +63,20 @@ impl Group {
         match self {
             Group::Classic(group) => group.members().len(),
             Group::Consumer(group) => group.members().len(),
+        }
+    }
+
+    fn note_commit(&mut self) {
+        match self {
+            Group::Classic(group) => group.has_had_commit = true,
+            Group::Consumer(group) => group.has_had_commit = true,
+        }
+    }
+
+    fn owner(&self) -> &Name {
+        match self {
+            Group::Classic(group) => &group.owner,
+            Group::Consumer(group) => &group.owner,
         }
     }
 
@@ -161,7 +177,7 @@ impl GroupStateMachine {
                 return effects.respond_to_join(join.ticket, response);
             }
             let id = Name::from(group);
-            let group = ClassicGroup::new(id.clone(), now.wall_ms);
+            let group = ClassicGroup::new(id.clone(), join.client.owner.clone(), now.wall_ms);
             self.groups.insert(id, Group::Classic(group));
         }
         match self.group_with_context(now, effects, group) {

@@ -6,6 +6,7 @@ use crate::consumer::ConsumerGroup;
 use crate::effects::Effects;
 use crate::{Name, Now, StepContext};
 use millrace_wire::group_records::GroupRecord;
+use millrace_wire::owner_tag;
 
 impl GroupStateMachine {
     /// Applies the next record of the log.
@@ -17,9 +18,9 @@ impl GroupStateMachine {
             GroupRecord::OffsetCommit(key, value) => {
                 self.offsets.replay(key, value.as_ref());
                 let (group, topic, partition) = (&*key.group, &*key.topic, key.partition);
-                if value.is_some() {
+                if let Some(value) = value {
                     self.pending.supersede(group, topic, partition);
-                    self.ensure_group(group);
+                    self.ensure_group(group, &owner_tag::read(&value.unknown_tagged_fields));
                 } else {
                     self.pending.remove(group, topic, partition);
                 }
@@ -46,11 +47,12 @@ impl GroupStateMachine {
 
     /// Creates an empty group for offsets that have no group record, as when a group never had
     /// members.
-    pub(super) fn ensure_group(&mut self, group: &str) {
+    pub(super) fn ensure_group(&mut self, group: &str, owner: &Name) {
         if !self.groups.contains_key(group) {
             let id = Name::from(group);
             // With no state timestamp, each offset expires by its own commit time.
-            let group = ClassicGroup::new(id.clone(), -1);
+            let mut group = ClassicGroup::new(id.clone(), owner.clone(), -1);
+            group.has_had_commit = true;
             self.groups.insert(id, Group::Classic(group));
         }
     }
@@ -61,7 +63,7 @@ impl GroupStateMachine {
             if ConsumerGroup::is_tombstone(record) {
                 return;
             }
-            let group = ConsumerGroup::new(id.clone());
+            let group = ConsumerGroup::new(id.clone(), Name::default());
             self.groups.insert(id.clone(), Group::Consumer(group));
         }
         if let Some(Group::Consumer(group)) = self.groups.get_mut(id)

@@ -32,7 +32,7 @@ impl GroupStateMachine {
         for (group, (topic, partition), committed) in
             self.pending.end(producer_id, sequences, is_commit)
         {
-            self.ensure_group(&group);
+            self.ensure_group(&group, &committed.owner);
             self.offsets.set(&group, topic, partition, committed);
         }
     }
@@ -41,8 +41,8 @@ impl GroupStateMachine {
     pub fn replay_in_transaction(&mut self, producer_id: i64, record: &GroupRecord) {
         if let GroupRecord::OffsetCommit(key, Some(value)) = record {
             let (group, topic) = (Name::from(&*key.group), Name::from(&*key.topic));
-            self.ensure_group(&group);
             let committed = CommittedOffset::from_record(value);
+            self.ensure_group(&group, &committed.owner);
             self.pending
                 .add(producer_id, &group, (topic, key.partition), committed);
         }

@@ -14,7 +14,7 @@
 //! ```
 //!
 //! `beat` and `quit` send ConsumerGroupHeartbeat, and `forget` sends OffsetDelete. `owns=-` reports
-//! no owned partitions, which a joining member always does.
+//! no owned partitions, which a joining member always does. `as=P` names the principal.
 //!
 //! MEMBER names the client and is also the member ID it is assigned. Without `id=`, it joins with
 //! an empty member ID. PROTOCOLS is a list such as `range,sticky`, and the metadata for each
@@ -91,6 +91,10 @@ impl<'a> ScriptLine<'a> {
         self.options
             .get(key)
             .map_or(default, |text| text.parse().unwrap())
+    }
+
+    fn owner(&self) -> Name {
+        self.options.get("as").copied().unwrap_or_default().into()
     }
 
     fn instance(&self) -> Option<Name> {
@@ -179,6 +183,7 @@ impl Harness {
             ["commit", group, id, generation] => {
                 let instance = None;
                 let commit = CommitParams {
+                    owner: line.owner(),
                     identity: identity(id, generation, &instance),
                     version: i16::try_from(line.int_option("v", 8)).unwrap(),
                     retention_ms: line.int_option("keep", -1).into(),
@@ -273,6 +278,7 @@ impl Harness {
             client: ClientInfo {
                 id: "c".into(),
                 host: "/h".into(),
+                owner: line.owner(),
             },
             protocol_type: line
                 .options
@@ -334,6 +340,7 @@ impl Harness {
             client: ClientInfo {
                 id: "c".into(),
                 host: "/h".into(),
+                owner: line.owner(),
             },
             instance_id: line.instance(),
             rack_id: option("rack"),
@@ -504,7 +511,8 @@ fn partitions(line: &ScriptLine<'_>) -> Vec<CommitPartition> {
         let (topic, partition) = item.split_once('/').unwrap();
         CommitPartition {
             topic: topic.into(),
-            topic_id: uuid::Uuid::nil(),
+            // Only the record version with a topic ID can name an owner.
+            topic_id: Uuid::from_u128((!line.owner().is_empty()).into()),
             partition: partition.parse().unwrap(),
             offset: offset.parse().unwrap(),
             leader_epoch: -1,

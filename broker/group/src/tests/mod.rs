@@ -10,4 +10,5 @@ mod migration;
 mod offsets;
 mod ownership;
 mod pending_rebalance;
+mod principals;
 mod replay;

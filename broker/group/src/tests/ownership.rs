@@ -569,6 +569,7 @@ fn client() -> ClientInfo {
     ClientInfo {
         id: "c".into(),
         host: "/h".into(),
+        owner: "".into(),
     }
 }
 

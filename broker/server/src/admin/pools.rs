@@ -9,6 +9,8 @@ use millrace_limits::Ledger;
 fn ledgers(broker: &Broker) -> Vec<(&'static str, Ledger)> {
     let mut ledgers = Vec::new();
     ledgers.extend(broker.pools());
+    ledgers.extend(broker.groups.pools());
+    ledgers.extend(broker.transactions.pools());
     ledgers
 }
 

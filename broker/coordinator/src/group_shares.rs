@@ -1,0 +1,112 @@
+//! Each principal's share of the memory for offsets and members.
+//!
+//! The methods here lock every coordinator, so they must not be called within a step.
+
+use crate::GroupCoordinators;
+use crate::state_budget::{StateBudget, with_unavailable};
+use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
+use millrace_group::state_machine::GroupStateMachine;
+use millrace_limits::{Holder, Holdings, Ledger, ShareRule};
+use millrace_wire::ErrorCode;
+use std::time::Instant;
+
+pub(crate) struct GroupBudgets {
+    offsets: StateBudget,
+    /// Pending offsets use what the committed ones leave of this budget. It is larger than
+    /// `offsets`, so that transactions keep working at that limit.
+    pending: StateBudget,
+    members: StateBudget,
+}
+
+impl GroupBudgets {
+    pub fn new(memory: MemoryPlan, rule: ShareRule) -> GroupBudgets {
+        let offset_bytes = memory.share(MemoryHolder::GroupOffsets);
+        let member_bytes = memory.share(MemoryHolder::GroupMembers);
+        GroupBudgets {
+            offsets: StateBudget::new("group_offsets", offset_bytes, rule),
+            pending: StateBudget::new("pending_offsets", offset_bytes / 4 * 5, rule),
+            members: StateBudget::new("group_members", member_bytes, rule),
+        }
+    }
+
+    pub fn invalidate(&self) {
+        for budget in [&self.offsets, &self.pending, &self.members] {
+            budget.invalidate();
+        }
+    }
+}
+
+impl GroupCoordinators {
+    /// Returns the estimated memory of all offsets on this broker.
+    pub fn offset_bytes(&self) -> usize {
+        self.offset_usage().total()
+    }
+
+    /// Returns the estimated memory of all group members on this broker.
+    pub fn membership_bytes(&self) -> usize {
+        self.member_usage().total()
+    }
+
+    /// Returns the label and the ledger of each pool, for metrics.
+    pub fn pools(&self) -> [(&'static str, Ledger); 3] {
+        [
+            self.budgets.offsets.report(self.offset_usage()),
+            self.budgets.pending.report(self.pending_usage()),
+            self.budgets.members.report(self.member_usage()),
+        ]
+    }
+
+    /// Checks that the holder's committed offsets may grow by this much.
+    pub fn admit_offsets(&self, holder: &Holder, bytes: usize) -> Result<(), ErrorCode> {
+        let budget = &self.budgets.offsets;
+        let is_admitted = budget.admit(holder, bytes, Instant::now(), || self.offset_usage());
+        is_admitted
+            .then_some(())
+            .ok_or(ErrorCode::InvalidCommitOffsetSize)
+    }
+
+    /// Checks that there is memory for offsets until their transaction ends. The error is retriable.
+    pub fn admit_pending_offsets(&self, holder: &Holder, bytes: usize) -> Result<(), ErrorCode> {
+        let is_admitted = self
+            .budgets
+            .pending
+            .admit(holder, bytes, Instant::now(), || {
+                let pending = self.pending_usage();
+                // A failover can bring more committed offsets than their budget allows.
+                let committed = self.offset_bytes().saturating_sub(pending.total());
+                with_unavailable(pending, committed.min(self.budgets.offsets.limit_bytes()))
+            });
+        is_admitted
+            .then_some(())
+            .ok_or(ErrorCode::CoordinatorLoadInProgress)
+    }
+
+    /// Checks that the holder's group members may grow by this much.
+    pub fn admit_members(&self, holder: &Holder, bytes: usize) -> Result<(), ErrorCode> {
+        let budget = &self.budgets.members;
+        let is_admitted = budget.admit(holder, bytes, Instant::now(), || self.member_usage());
+        is_admitted
+            .then_some(())
+            .ok_or(ErrorCode::GroupMaxSizeReached)
+    }
+
+    fn offset_usage(&self) -> Holdings {
+        self.measure(GroupStateMachine::measure_offsets)
+    }
+
+    fn pending_usage(&self) -> Holdings {
+        self.measure(|groups, usage| groups.pending().measure(usage))
+    }
+
+    fn member_usage(&self) -> Holdings {
+        self.measure(GroupStateMachine::measure_members)
+    }
+
+    fn measure(&self, add: fn(&GroupStateMachine, &mut Holdings)) -> Holdings {
+        let mut usage = Holdings::default();
+        for coordinator in self.ready() {
+            coordinator.inspect(|groups| add(groups, &mut usage));
+        }
+        usage
+    }
+}

@@ -1,0 +1,152 @@
+//! Each principal's share of the memory for transactions, and of the requests between brokers.
+
+use super::TransactionCoordinators;
+use crate::state_budget::{StateBudget, with_unavailable};
+use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
+use millrace_limits::{Holder, Holdings, Ledger, Pool, ShareRule};
+use millrace_metadata::BrokerId;
+use millrace_transaction::{Partitions, Rejection, Usage};
+use millrace_wire::ErrorCode;
+use parking_lot::Mutex;
+use std::collections::BTreeMap;
+use std::time::Instant;
+
+/// The requests of one kind that may be in flight to one broker. Verifications and markers together
+/// stay below the limit of 1,024 for all requests, so that they cannot block metadata changes.
+const MAX_REQUESTS_PER_BROKER: usize = 384;
+
+pub(crate) struct TransactionBudgets {
+    /// New IDs may use only part of the memory, so that existing producers keep working.
+    ids: StateBudget,
+    /// The partitions of transactions use what the IDs leave of this budget.
+    partitions: StateBudget,
+    /// A verification can wait for markers, so the two must not share a pool.
+    pub(super) verifications: RequestPools,
+    pub(super) markers: RequestPools,
+}
+
+impl TransactionBudgets {
+    pub fn new(memory: MemoryPlan, rule: ShareRule) -> TransactionBudgets {
+        let bytes = memory.share(MemoryHolder::Transactions);
+        let requests = || RequestPools {
+            rule,
+            by_broker: Mutex::default(),
+        };
+        TransactionBudgets {
+            ids: StateBudget::new("transactional_ids", bytes / 4 * 3, rule),
+            partitions: StateBudget::new("transaction_partitions", bytes, rule),
+            verifications: requests(),
+            markers: requests(),
+        }
+    }
+
+    pub fn invalidate(&self) {
+        self.ids.invalidate();
+        self.partitions.invalidate();
+    }
+}
+
+/// The requests in flight, with a pool for each broker so that a silent broker delays no other.
+pub(super) struct RequestPools {
+    rule: ShareRule,
+    by_broker: Mutex<BTreeMap<BrokerId, Pool>>,
+}
+
+impl RequestPools {
+    pub fn to(&self, broker: BrokerId) -> Pool {
+        let new = || Pool::new(MAX_REQUESTS_PER_BROKER, self.rule);
+        self.by_broker
+            .lock()
+            .entry(broker)
+            .or_insert_with(new)
+            .clone()
+    }
+
+    fn fullest(&self) -> Ledger {
+        let pools = self.by_broker.lock();
+        let fullest = pools.values().max_by_key(|pool| pool.used());
+        fullest.map_or(
+            Ledger::new(MAX_REQUESTS_PER_BROKER, self.rule),
+            Pool::ledger,
+        )
+    }
+}
+
+impl TransactionCoordinators {
+    /// Returns the estimated memory of all transactional IDs on this broker.
+    pub fn bytes(&self) -> usize {
+        let usage = self.usage();
+        usage.ids.total() + usage.partitions.total()
+    }
+
+    /// Returns the label and the ledger of each pool, for metrics.
+    pub fn pools(&self) -> [(&'static str, Ledger); 4] {
+        let (budgets, usage) = (&self.budgets, self.usage());
+        [
+            budgets.ids.report(usage.ids),
+            budgets.partitions.report(usage.partitions),
+            ("transaction_verifications", budgets.verifications.fullest()),
+            ("transaction_markers", budgets.markers.fullest()),
+        ]
+    }
+
+    /// Checks that the holder owns the transactional ID, or has room for it.
+    pub async fn admit_id(&self, holder: &Holder, id: &str) -> Result<(), ErrorCode> {
+        let coordinator = self.coordinator_for(id).await?;
+        let bytes = coordinator.inspect(|transactions| transactions.id_growth(holder, id));
+        self.admit_id_bytes(holder, bytes)
+    }
+
+    fn admit_id_bytes(&self, holder: &Holder, bytes: usize) -> Result<(), ErrorCode> {
+        let TransactionBudgets {
+            ids, partitions, ..
+        } = &self.budgets;
+        let is_admitted = ids.admit(holder, bytes, Instant::now(), || {
+            let (usage, reserved) = (self.usage(), partitions.limit_bytes() - ids.limit_bytes());
+            with_unavailable(usage.ids, usage.partitions.total().saturating_sub(reserved))
+        });
+        is_admitted.then_some(()).ok_or(ErrorCode::PolicyViolation)
+    }
+
+    pub(super) async fn admit_partitions(
+        &self,
+        holder: &Holder,
+        id: &str,
+        partitions: &Partitions,
+    ) -> Result<(), Rejection> {
+        let (id_bytes, bytes) = self.coordinator_for(id).await?.inspect(|transactions| {
+            // Adding partitions can take an ID over, but never creates one.
+            let id_bytes = transactions
+                .get(id)
+                .map_or(0, |_| transactions.id_growth(holder, id));
+            (
+                id_bytes,
+                transactions.partition_growth(holder, id, partitions),
+            )
+        });
+        self.admit_id_bytes(holder, id_bytes)?;
+        let budget = &self.budgets.partitions;
+        let is_admitted = budget.admit(holder, bytes, Instant::now(), || self.partition_usage());
+        // Markers release this memory again, so the client may retry.
+        is_admitted.then_some(()).ok_or(Rejection::Completing)
+    }
+
+    fn partition_usage(&self) -> Holdings {
+        let usage = self.usage();
+        // A failover can bring more IDs than their budget allows.
+        let id_bytes = usage.ids.total().min(self.budgets.ids.limit_bytes());
+        with_unavailable(usage.partitions, id_bytes)
+    }
+
+    fn usage(&self) -> Usage {
+        let mut sum = Usage::default();
+        for coordinator in self.ready() {
+            coordinator.inspect(|transactions| {
+                sum.ids.extend(transactions.usage().ids.iter());
+                sum.partitions
+                    .extend(transactions.usage().partitions.iter());
+            });
+        }
+        sum
+    }
+}

@@ -1,0 +1,88 @@
+//! The memory of each principal, and the release of its state.
+
+use super::harness::Harness;
+use crate::effects::Effects;
+use millrace_limits::Holdings;
+
+/// Mallory has groups of both protocols to herself, and shares one group with Alice.
+fn populated() -> Harness {
+    let mut harness = Harness::new();
+    harness.run(
+        "topics t=2
+         join classic a range as=mallory
+         advance 3000
+         sync classic a 1
+         beat consumer a 0 topics=t as=mallory
+         commit consumer a 2 t/0=1 v=9 as=mallory
+         beat left a 0 topics=t as=mallory
+         quit left a -1
+         beat shared a 0 topics=t as=mallory
+         commit shared a 2 t/0=1 v=9 as=mallory
+         beat shared b 0 topics=t as=alice",
+    );
+    harness
+}
+
+fn usage(harness: &Harness) -> Holdings {
+    let mut usage = Holdings::default();
+    harness.state_machine.measure_members(&mut usage);
+    harness.state_machine.measure_offsets(&mut usage);
+    usage
+}
+
+/// Releases Mallory's state and reloads. Returns the numbers of removed members and offsets.
+fn release(harness: &mut Harness, delete_offsets: bool) -> (usize, usize) {
+    let mut effects = Effects::default();
+    let removed =
+        harness
+            .state_machine
+            .release(harness.now, &mut effects, "mallory", delete_offsets);
+    harness.log.extend(effects.records);
+    harness.run("reload");
+    (removed.members, removed.offsets)
+}
+
+#[test]
+fn all_state_keeps_its_owner_across_a_reload() {
+    let mut harness = populated();
+    let before = usage(&harness);
+    assert_eq!(before.held_by(""), 0);
+    assert_ne!(before.held_by("alice"), 0);
+    harness.run("reload");
+    assert_eq!(usage(&harness), before);
+}
+
+#[test]
+fn release_deletes_offsets_only_on_request_and_never_in_a_shared_group() {
+    let mut harness = populated();
+    harness.run("join pending a range v=4 as=mallory\njoin waiting a range as=mallory");
+    assert_eq!(release(&mut harness, false), (5, 0));
+    assert_eq!(harness.state_machine.groups().count(), 2);
+    assert_eq!(release(&mut harness, true), (0, 1));
+    let groups = &harness.state_machine;
+    assert_eq!(groups.groups().count(), 1);
+    assert!(groups.offsets().get("shared", "t", 0).is_some());
+    assert_eq!(groups.count_owned("alice").members, 1);
+}
+
+#[test]
+fn names_count_toward_the_size_limit_of_a_group_record() {
+    let mut harness = Harness::new();
+    let long = "x".repeat(32_000);
+    for number in 0..270 {
+        harness.run(&format!("join g m{number} range instance={number}{long}"));
+    }
+    harness.run("advance 3000\nadvance 3000\nsync g m0 1");
+    let group = harness.state_machine.describe("g").unwrap();
+    assert_eq!(group.state, "CompletingRebalance");
+}
+
+#[test]
+fn group_that_loses_its_offsets_does_not_fill_the_memory_for_members() {
+    let mut harness = Harness::new();
+    harness.run("beat g a 0 topics=t\ncommit g a 2 t/0=1 v=9\nquit g a -1\nforget g t/0=0");
+    assert!(harness.state_machine.offsets().for_group("g").is_none());
+    let mut usage = Holdings::default();
+    harness.state_machine.measure_members(&mut usage);
+    assert_eq!(usage.total(), 0);
+}
