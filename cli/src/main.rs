@@ -28,6 +28,7 @@ mod log_dirs;
 mod metadata_quorum;
 mod pattern;
 mod perf;
+mod principals;
 mod reassign;
 mod server;
 mod source;
@@ -98,6 +99,7 @@ const TOOLS: &[Tool] = tools! {
     "kafka-verifiable-consumer" => verifiable::consumer::run,
     "kafka-verifiable-producer" => verifiable::producer::run,
     "millrace-balancer" => balancer::run,
+    "millrace-principals" => principals::run,
     "zookeeper-server-start" => zookeeper::start,
     "zookeeper-server-stop" => zookeeper::stop,
 };

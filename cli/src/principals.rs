@@ -1,0 +1,165 @@
+//! `millrace-principals`: shows or releases what one principal holds on all brokers.
+
+use crate::connect::Connection;
+use crate::failure::Failure;
+use crate::{Output, args, table};
+use clap::{ArgGroup, Parser};
+use millrace_client::wire::features::{MILLRACE_VERSION, MillraceVersion};
+use millrace_client::wire::messages::{
+    ReleasePrincipalRequest, ReleasePrincipalResponse, StrBytes,
+};
+use millrace_client::{Client, Error, TopicSelection};
+use std::collections::BTreeMap;
+
+/// Show or release the connections, transactions and group state of one principal.
+#[derive(Debug, Parser)]
+#[command(name = "millrace-principals", group = ArgGroup::new("action").required(true))]
+struct PrincipalsArgs {
+    #[command(flatten)]
+    connection: Connection,
+    /// The principal, as ACLs name it.
+    #[arg(long, value_name = "User:name")]
+    principal: String,
+    /// Show what the principal holds on each broker.
+    #[arg(long, group = "action")]
+    describe: bool,
+    /// Close its connections, abort its transactions, delete its transactional IDs and remove its
+    /// group members. Deny the principal first, or its clients take everything again.
+    #[arg(long, group = "action")]
+    release: bool,
+    /// Also delete its committed offsets, in groups that no other principal uses.
+    #[arg(long, conflicts_with = "describe")]
+    delete_offsets: bool,
+    /// Also delete the configs that it has set on groups that no other principal uses.
+    #[arg(long, conflicts_with = "describe")]
+    delete_group_configs: bool,
+}
+
+/// Each broker's response, or the reason why there is none.
+type Responses = BTreeMap<i32, Result<ReleasePrincipalResponse, String>>;
+
+pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
+    let args: PrincipalsArgs = args::parse(args)?;
+    let request = ReleasePrincipalRequest::default()
+        .with_principal(StrBytes::from_string(args.principal.clone()))
+        .with_describe_only(args.describe)
+        .with_delete_offsets(args.delete_offsets)
+        .with_delete_group_configs(args.delete_group_configs);
+    let responses = send_to_all(&args.connection.admin_client()?, &request).await?;
+    let mut rows = vec![["BROKER", "RESOURCE", "COUNT"].map(String::from)];
+    for (broker, response) in &responses {
+        for resource in response.iter().flat_map(|response| &response.resources) {
+            rows.push([
+                broker.to_string(),
+                resource.name.to_string(),
+                resource.count.to_string(),
+            ]);
+        }
+    }
+    let problems = problems(&responses);
+    if rows.len() > 1 {
+        write!(out, "{}", table::padded(&rows))?;
+    } else if problems.is_empty() && args.release {
+        writeln!(out, "Nothing to release for {}.", args.principal)?;
+    } else if problems.is_empty() {
+        writeln!(out, "{} holds nothing.", args.principal)?;
+    }
+    if problems.is_empty() {
+        return Ok(());
+    }
+    Err(Failure::on_stderr(format!(
+        "{}\nThe result is incomplete. It is safe to repeat the command.",
+        problems.join("\n")
+    )))
+}
+
+async fn send_to_all(
+    client: &Client,
+    request: &ReleasePrincipalRequest,
+) -> Result<Responses, Failure> {
+    // ApiVersions does not list this API, and a broker that lacks it would close the connection.
+    let features = client.describe_features().await?;
+    let feature = features.by_name.get(MILLRACE_VERSION.name);
+    let supported = feature.and_then(|feature| feature.supported);
+    if supported.is_none_or(|(_, max)| max < MillraceVersion::Principals.level()) {
+        return Err(Failure::on_stderr(
+            "This tool requires a Millrace cluster that supports level 2 of millrace.version.",
+        ));
+    }
+    let cluster = client.describe_cluster(true).await?;
+    client.refresh(TopicSelection::None, false).await?;
+    let mut responses = Responses::new();
+    for broker in cluster.brokers {
+        let send = async {
+            client
+                .broker(broker.id)
+                .await?
+                .send_version(0, request)
+                .await
+        };
+        let response = if broker.is_fenced {
+            Err("it is down".to_owned())
+        } else {
+            send.await.map_err(|error| error.to_string())
+        };
+        responses.insert(broker.id, response);
+    }
+    Ok(responses)
+}
+
+/// Returns a line for each broker that failed, or else for each partition that all brokers skipped.
+fn problems(responses: &Responses) -> Vec<String> {
+    let mut problems = Vec::new();
+    let mut skip_counts: BTreeMap<(&str, i32), usize> = BTreeMap::new();
+    for (broker, response) in responses {
+        let response = match response {
+            Ok(response) => response,
+            Err(reason) => {
+                problems.push(format!("Broker {broker} did not answer: {reason}"));
+                continue;
+            }
+        };
+        if let Err(error) = Error::check(response.error_code, response.error_message.as_deref()) {
+            problems.push(format!("Broker {broker} failed: {error}"));
+            continue;
+        }
+        for (topic, skipped) in [
+            ("__consumer_offsets", &response.skipped_group_partitions),
+            (
+                "__transaction_state",
+                &response.skipped_transaction_partitions,
+            ),
+        ] {
+            for index in skipped {
+                *skip_counts.entry((topic, *index)).or_default() += 1;
+            }
+        }
+    }
+    skip_counts.retain(|_, count| *count == responses.len());
+    for (topic, index) in skip_counts.into_keys() {
+        problems.push(format!("No broker coordinated {topic}-{index}."));
+    }
+    problems
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn missing_broker_or_coordinator_is_a_failure() {
+        let skipping = |skipped| {
+            Ok(ReleasePrincipalResponse::default().with_skipped_group_partitions(skipped))
+        };
+        let with_second = |second| problems(&[(1, skipping(vec![1])), (2, second)].into());
+        assert!(with_second(skipping(vec![0])).is_empty());
+        assert_eq!(
+            with_second(skipping(vec![0, 1])),
+            ["No broker coordinated __consumer_offsets-1."]
+        );
+        assert_eq!(
+            with_second(Err("it is down".to_owned())),
+            ["Broker 2 did not answer: it is down"]
+        );
+    }
+}
