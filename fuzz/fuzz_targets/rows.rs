@@ -1,5 +1,3 @@
 #![no_main]
 
-libfuzzer_sys::fuzz_target!(|input: &[u8]| {
-    millrace_fuzz_targets::rows::run(input);
-});
+millrace_fuzz_targets::entry_point!(rows);

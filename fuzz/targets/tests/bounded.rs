@@ -5,10 +5,7 @@
 #[path = "bounded/mutate.rs"]
 mod mutate;
 
-use millrace_fuzz_targets::{
-    frame_header, log_segment, oauth_token, partition_snapshot, peer_frame, properties,
-    request_decoder, response_decoder, rows, sasl_message, wire_batch,
-};
+use millrace_fuzz_targets::{gateway_request, servers};
 use mutate::Mutator;
 use std::fmt::Write as _;
 use std::panic::{AssertUnwindSafe, catch_unwind};
@@ -21,6 +18,9 @@ const COST_OF_PROPERTIES: usize = 40;
 
 /// The same for targets that sign a token or derive a key in some runs.
 const COST_OF_CRYPTOGRAPHY: usize = 4;
+
+/// The same for targets that send a request to a server, or compile a pattern.
+const COST_OF_REQUEST: usize = 50;
 
 fn env_number(name: &str) -> Option<u64> {
     let text = std::env::var(name).ok()?;
@@ -74,7 +74,9 @@ macro_rules! targets {
     ($($target:ident: $cost:expr,)*) => {
         $(#[test]
         fn $target() {
-            check(stringify!($target), $cost, $target::run, &$target::seeds());
+            use millrace_fuzz_targets::$target::{run, seeds};
+            check(stringify!($target), $cost, run, &seeds());
+            servers::stop();
         })*
 
         #[test]
@@ -94,16 +96,33 @@ macro_rules! targets {
     };
 }
 
+#[test]
+fn most_ordinary_gateway_requests_succeed() {
+    let seeds = gateway_request::seeds();
+    let statuses = Vec::from_iter(
+        seeds
+            .iter()
+            .filter_map(|seed| gateway_request::status(seed)),
+    );
+    servers::stop();
+    let successes = statuses.iter().filter(|status| **status < 300).count();
+    assert!(2 * successes > seeds.len(), "{statuses:?}");
+}
+
 targets! {
+    broker_request: COST_OF_REQUEST,
     frame_header: 1,
+    gateway_request: COST_OF_REQUEST,
     log_segment: 1,
     oauth_token: COST_OF_CRYPTOGRAPHY,
     partition_snapshot: 1,
+    pattern: COST_OF_REQUEST,
     peer_frame: 1,
     properties: COST_OF_PROPERTIES,
     request_decoder: 1,
     response_decoder: 1,
     rows: 1,
     sasl_message: COST_OF_CRYPTOGRAPHY,
+    telemetry_push: COST_OF_REQUEST,
     wire_batch: 1,
 }

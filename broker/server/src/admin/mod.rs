@@ -23,7 +23,7 @@ mod http;
 mod liveness;
 mod pools;
 mod probes;
-mod process;
+pub mod process;
 mod restart_impact;
 pub mod strays;
 mod transactions;

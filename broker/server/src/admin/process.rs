@@ -23,7 +23,8 @@ impl ProcessStats {
     }
 }
 
-fn cpu_seconds() -> Option<f64> {
+/// Returns the user and system time of all threads.
+pub fn cpu_seconds() -> Option<f64> {
     let text = fs::read_to_string("/proc/self/stat").ok()?;
     // The second field is the program name, which may contain any character. User and system time
     // are fields 14 and 15.

@@ -3,7 +3,9 @@
 
 use super::raw::TARGET;
 use bytes::BufMut as _;
-use millrace_common::varint;
+use millrace_server::test_util::requests::{
+    self, ElementPath, FieldValues, plausible_number, present,
+};
 use millrace_wire::check::schema::{Field, Kind};
 use millrace_wire::check::{request_schema, request_shape};
 use millrace_wire::{ApiKey, BatchBuilder, BatchSettings};
@@ -74,12 +76,6 @@ pub fn cases(api: ApiKey, version: i16) -> Vec<Case> {
     cases
 }
 
-fn present(fields: &'static [Field], version: i16) -> impl Iterator<Item = &'static Field> {
-    fields
-        .iter()
-        .filter(move |field| field.tag.is_none() && field.is_in(version))
-}
-
 fn find_arrays(fields: &'static [Field], version: i16, arrays: &mut Vec<&'static Field>) {
     for field in present(fields, version) {
         if field.is_array {
@@ -121,109 +117,80 @@ impl Case {
     }
 
     fn encode(&self, size: usize, topic_id: Uuid) -> Vec<u8> {
-        let mut encoder = Encoder {
+        let mut values = ExtremeValues {
             case: *self,
             size,
             topic_id,
-            is_flexible: self.api.is_flexible(self.version),
-            out: Vec::new(),
         };
-        encoder.fields(request_schema(self.api).fields, 0, None);
+        let mut body = requests::body(self.api, self.version, &mut values);
         if self.extreme == Extreme::Padded {
-            encoder.out.put_bytes(0, size);
+            body.put_bytes(0, size);
         }
-        encoder.out
+        body
     }
 }
 
-struct Encoder {
+struct ExtremeValues {
     case: Case,
     /// The number of elements in the enlarged array, or of bytes in a large field or the padding.
     size: usize,
     topic_id: Uuid,
-    is_flexible: bool,
-    out: Vec<u8>,
 }
 
-impl Encoder {
-    /// `index` is the position in the enlarged array, if its elements must differ.
-    fn fields(&mut self, fields: &'static [Field], depth: usize, index: Option<usize>) {
-        for field in present(fields, self.case.version) {
-            if !field.is_array {
-                self.value(field, depth, index);
-                continue;
-            }
-            let is_enlarged = self
+impl ExtremeValues {
+    fn is_enlarged(&self, field: &Field) -> bool {
+        self.case
+            .array
+            .is_some_and(|array| std::ptr::eq(array, field))
+    }
+
+    /// Returns the position in the enlarged array, if its elements must differ.
+    fn index(&self, path: &ElementPath) -> Option<usize> {
+        let is_distinct = matches!(
+            self.case.extreme,
+            Extreme::Distinct | Extreme::DistinctLongNames
+        );
+        let (_, index) = path.iter().find(|(array, _)| self.is_enlarged(array))?;
+        is_distinct.then_some(*index)
+    }
+}
+
+impl FieldValues for ExtremeValues {
+    fn array_length(&mut self, field: &Field, _: bool) -> Option<usize> {
+        if self.is_enlarged(field) {
+            return Some(self.size);
+        }
+        // A joining consumer must not own partitions.
+        let is_empty = (self.case.api, field.name)
+            == (ApiKey::ConsumerGroupHeartbeat, "TopicPartitions")
+            && self
                 .case
                 .array
-                .is_some_and(|array| std::ptr::eq(array, field));
-            let is_distinct = matches!(
-                self.case.extreme,
-                Extreme::Distinct | Extreme::DistinctLongNames
-            );
-            // A joining consumer must not own partitions.
-            let is_empty = (self.case.api, field.name)
-                == (ApiKey::ConsumerGroupHeartbeat, "TopicPartitions")
-                && self
-                    .case
-                    .array
-                    .is_none_or(|array| !array.name.ends_with("Partitions"));
-            let count = if is_enlarged {
-                self.size
-            } else {
-                usize::from(!is_empty)
-            };
-            self.length(Some(count), 4);
-            for position in 0..count {
-                self.value(
-                    field,
-                    depth + 1,
-                    (is_enlarged && is_distinct).then_some(position).or(index),
-                );
-            }
-        }
-        if self.is_flexible {
-            self.out.put_u8(0);
+                .is_none_or(|array| !array.name.ends_with("Partitions"));
+        Some(usize::from(!is_empty))
+    }
+
+    fn number(&mut self, field: &Field, bytes: usize, path: &ElementPath) -> i64 {
+        plausible_number(field.name, bytes, self.index(path))
+    }
+
+    fn uuid(&mut self, path: &ElementPath) -> u128 {
+        match self.index(path) {
+            _ if self.case.api == ApiKey::Metadata => 0,
+            Some(index) => index as u128,
+            None => self.topic_id.as_u128(),
         }
     }
 
-    fn value(&mut self, field: &'static Field, depth: usize, index: Option<usize>) {
-        let is_nullable = !field.is_array && field.is_nullable_in(self.case.version);
-        match field.kind {
-            Kind::Fixed(16) if self.case.api == ApiKey::Metadata => self.out.put_u128(0),
-            Kind::Fixed(16) => self
-                .out
-                .put_u128(index.map_or(self.topic_id.as_u128(), |index| index as u128)),
-            Kind::Fixed(bytes) => self.out.put_int(number(field.name, bytes, index), bytes),
-            Kind::String => {
-                let text = self.string(field.name, is_nullable, depth, index);
-                self.length(text.as_ref().map(String::len), 2);
-                self.out.put_slice(text.unwrap_or_default().as_bytes());
-            }
-            Kind::Bytes => {
-                let bytes = match self.case.extreme {
-                    Extreme::LargeFields => vec![0; self.size],
-                    _ => batch(),
-                };
-                self.length(Some(bytes.len()), 4);
-                self.out.put_slice(&bytes);
-            }
-            Kind::Structure(structure) => {
-                if is_nullable {
-                    self.out.put_u8(1);
-                }
-                self.fields(structure.fields, depth, index);
-            }
+    fn bytes(&mut self, _: &Field) -> Vec<u8> {
+        match self.case.extreme {
+            Extreme::LargeFields => vec![0; self.size],
+            _ => batch(),
         }
     }
 
-    fn string(
-        &self,
-        name: &str,
-        is_nullable: bool,
-        depth: usize,
-        index: Option<usize>,
-    ) -> Option<String> {
+    fn string(&mut self, field: &Field, is_nullable: bool, path: &ElementPath) -> Option<String> {
+        let (name, depth, index) = (field.name, path.len(), self.index(path));
         let is_long = match self.case.extreme {
             Extreme::DistinctLongNames | Extreme::LargeFields => true,
             Extreme::RepeatedUnderLongNames => depth == 0,
@@ -245,35 +212,6 @@ impl Encoder {
             text.push_str(&"x".repeat(LONG_STRING_BYTES - text.len()));
         }
         Some(text)
-    }
-
-    fn length(&mut self, length: Option<usize>, bytes: usize) {
-        if self.is_flexible {
-            varint::put(&mut self.out, length.map_or(0, |length| length as u64 + 1))
-        } else {
-            self.out
-                .put_int(length.map_or(-1, |length| length as i64), bytes)
-        }
-    }
-}
-
-/// Returns a value that gets the request past validation, where the field's name suggests one.
-fn number(name: &str, bytes: usize, index: Option<usize>) -> i64 {
-    const TOPIC_RESOURCE: i64 = 2;
-    const GROUP_RESOURCE: i64 = 32;
-    match name {
-        "Acks" | "IncludeDocumentation" | "IncludeSynonyms" => 1,
-        "ResourceType" => index.map_or(TOPIC_RESOURCE, |_| GROUP_RESOURCE),
-        "GenerationIdOrMemberEpoch"
-        | "ReplicaId"
-        | "CurrentLeaderEpoch"
-        | "LastFetchedEpoch"
-        | "RetentionTimeMs" => -1,
-        "SessionTimeoutMs" => 6_000,
-        "MaxBytes" | "PartitionMaxBytes" => i32::MAX.into(),
-        _ if name.ends_with("Ms") => 1_000,
-        _ if bytes >= 4 => index.unwrap_or(0) as i64,
-        _ => 0,
     }
 }
 

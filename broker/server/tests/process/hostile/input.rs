@@ -4,6 +4,7 @@ use bytes::{Bytes, BytesMut};
 use millrace_client::wire::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use millrace_client::wire::messages::{ProduceRequest, StrBytes, TopicName};
 use millrace_client::wire::{ApiKey, encode_request};
+pub use millrace_server::test_util::requests::request;
 use std::io::Write as _;
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -158,19 +159,6 @@ fn frame(body: &[u8]) -> Bytes {
     let mut bytes = (body.len() as i32).to_be_bytes().to_vec();
     bytes.extend_from_slice(body);
     bytes.into()
-}
-
-/// Builds a request frame with a valid header and an arbitrary body.
-pub fn request(api: ApiKey, version: i16, body: &[u8]) -> Bytes {
-    let mut bytes = Vec::new();
-    bytes.extend((api as i16).to_be_bytes());
-    bytes.extend(version.to_be_bytes());
-    bytes.extend([0, 0, 0, 1, 0xff, 0xff]);
-    if api.request_header_version(version) >= 2 {
-        bytes.push(0);
-    }
-    bytes.extend_from_slice(body);
-    frame(&bytes)
 }
 
 /// Builds a Produce request with one record whose value is 1 GiB of zeros, which compresses to a

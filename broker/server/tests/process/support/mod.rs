@@ -3,7 +3,8 @@
 pub mod contents;
 pub mod corruption;
 pub mod multi_broker;
-pub mod ports;
 pub mod server;
 pub mod small_disk;
 pub mod wait;
+
+pub use millrace_server::test_util::ports;

@@ -1,4 +1,7 @@
-//! An in-process broker for tests of clients and tools.
+//! An in-process broker for tests of clients and tools, and for fuzz targets.
+
+pub mod ports;
+pub mod requests;
 
 use crate::server::Server;
 use millrace_config::{BrokerConfig, ConfigSources};
@@ -41,9 +44,14 @@ pub struct BackgroundBroker {
 
 impl BackgroundBroker {
     pub fn start() -> BackgroundBroker {
+        BackgroundBroker::start_with(&[])
+    }
+
+    /// Starts the broker with further settings, each as `name=value`.
+    pub fn start_with(overrides: &[String]) -> BackgroundBroker {
         let directory = tempfile::tempdir().expect("a temporary directory");
         let runtime = Runtime::new().expect("a runtime");
-        let server = runtime.block_on(start_server(directory.path(), &[]));
+        let server = runtime.block_on(start_server(directory.path(), overrides));
         BackgroundBroker {
             bootstrap: server.addresses[0].1.to_string(),
             server: Some(server),
