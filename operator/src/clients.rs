@@ -206,3 +206,6 @@ impl KafkaClients {
         Ok(Security::default().with_tls(&settings)?)
     }
 }
+
+#[cfg(test)]
+mod tests;

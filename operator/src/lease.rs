@@ -42,6 +42,14 @@ impl Fence {
         }
     }
 
+    #[cfg(test)]
+    pub fn always_open() -> Fence {
+        Fence {
+            open_until_ms: Arc::new(u64::MAX.into()),
+            ..Fence::closed()
+        }
+    }
+
     pub fn is_open(&self) -> bool {
         self.is_open_at(Instant::now())
     }

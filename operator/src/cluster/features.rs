@@ -14,8 +14,8 @@ pub fn is_rolled_out(pods: &PodStates) -> bool {
 
 /// Returns the level to finalize, if any. It comes from the brokers, which may run another release
 /// than the operator.
-fn pending_level(features: &Features, name: &str) -> Option<i16> {
-    let feature = features.by_name.get(name)?;
+fn pending_level(features: &Features) -> Option<i16> {
+    let feature = features.by_name.get(MILLRACE_VERSION.name)?;
     let (_, highest) = feature.supported?;
     (highest > feature.finalized.unwrap_or(0)).then_some(highest)
 }
@@ -24,7 +24,7 @@ fn pending_level(features: &Features, name: &str) -> Option<i16> {
 pub async fn finalize(clients: &KafkaClients, cluster: &ClusterEndpoint) -> Result<(), Error> {
     let operation = async move |client: Client| {
         let features = client.describe_features().await?;
-        let Some(level) = pending_level(&features, MILLRACE_VERSION.name) else {
+        let Some(level) = pending_level(&features) else {
             return Ok(());
         };
         let levels = BTreeMap::from([(MILLRACE_VERSION.name.to_owned(), level)]);
@@ -50,19 +50,16 @@ mod tests {
                 supported,
                 finalized,
             };
-            pending_level(
-                &Features {
-                    by_name: [(MILLRACE_VERSION.name.to_owned(), feature)].into(),
-                    epoch: None,
-                },
-                MILLRACE_VERSION.name,
-            )
+            pending_level(&Features {
+                by_name: [(MILLRACE_VERSION.name.to_owned(), feature)].into(),
+                epoch: None,
+            })
         };
         assert_eq!(pending(Some((0, 1)), None), Some(1));
         assert_eq!(pending(Some((0, 9)), Some(1)), Some(9));
         assert_eq!(pending(Some((0, 9)), Some(9)), None);
         assert_eq!(
-            pending_level(&Features::default(), MILLRACE_VERSION.name),
+            pending_level(&Features::default()),
             None,
             "the feature is unknown"
         );
