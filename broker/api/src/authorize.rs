@@ -21,6 +21,16 @@ impl Caller {
             Holder::administrator(self.access.principal().to_shared())
         }
     }
+
+    /// Returns the identity to which the memory of requests and responses is charged. Without
+    /// authentication all clients are one administrator, so their addresses tell them apart.
+    pub(crate) fn memory_holder(&self, broker: &Broker) -> Holder {
+        let holder = self.holder(broker);
+        match &self.anonymous_name {
+            Some(name) if holder.is_administrator() => Holder::administrator(name.clone()),
+            _ => holder,
+        }
+    }
 }
 
 impl RequestContext {

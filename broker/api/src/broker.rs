@@ -4,6 +4,8 @@ use super::api_error::ApiError;
 use super::fetch::FetchSessions;
 use super::init_producer_id::ProducerIds;
 use super::memory::MemoryPools;
+use super::net::ConnectionLimits;
+use super::pools;
 use super::produce::ValidationPool;
 use super::push_telemetry;
 use super::throttle::Quotas;
@@ -13,7 +15,7 @@ use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
-use millrace_limits::Ledger;
+use millrace_limits::{Pool, ShareRule};
 use millrace_metadata::{self as metadata, MetadataCommand, MetadataOutput, NewTopic, Placement};
 use millrace_process::log_filter::LogFilter;
 use millrace_quota::telemetry::Telemetry;
@@ -43,6 +45,7 @@ pub struct BrokerParts {
     pub listeners: Vec<Arc<ListenerSecurity>>,
     pub metrics: Arc<Metrics>,
     pub memory: MemoryPools,
+    pub connections: Arc<ConnectionLimits>,
     /// Canceled at shutdown, to end waiting requests.
     pub stopping: CancellationToken,
 }
@@ -61,6 +64,9 @@ pub struct Broker {
     pub listeners: Vec<Arc<ListenerSecurity>>,
     pub metrics: Arc<Metrics>,
     pub memory: MemoryPools,
+    pub connections: Arc<ConnectionLimits>,
+    /// The blocking threads that read from disk for requests.
+    pub(super) disk_reads: Pool,
     pub quotas: Quotas,
     /// Rate-limits log lines about slow requests.
     pub(super) log_limiter: LogLimiter,
@@ -85,8 +91,9 @@ impl Broker {
             config.controller_quota_window_num,
             config.controller_quota_window_size_seconds,
         );
+        let rule = ShareRule::new(config.principal_share_percent);
         Broker {
-            quotas: Quotas::new(QuotaLimiter::new(windows, controller_windows)),
+            quotas: Quotas::new(QuotaLimiter::new(windows, controller_windows, rule)),
             effective: Mutex::new(EffectiveConfig::new(parts.config.clone())),
             static_config: parts.config,
             log_filter: parts.log_filter,
@@ -102,6 +109,7 @@ impl Broker {
             sessions: FetchSessions::new(
                 usize::try_from(slots).unwrap_or(0),
                 parts.memory.plan.share(MemoryHolder::FetchSessions),
+                rule,
             ),
             producer_ids: ProducerIds::default(),
             validation: ValidationPool::new(parts.memory.codecs.clone()),
@@ -109,16 +117,13 @@ impl Broker {
             telemetry_permits: tokio::sync::Semaphore::new(push_telemetry::MAX_CONCURRENT_PUSHES),
             config_lock: tokio::sync::Mutex::default(),
             memory: parts.memory,
+            connections: parts.connections,
+            disk_reads: Pool::new(pools::MAX_DISK_READS, rule),
         }
     }
 
     pub fn id(&self) -> metadata::BrokerId {
         self.static_config.node_id
-    }
-
-    /// Returns the label and the ledger of each pool that requests and connections draw on.
-    pub fn pools(&self) -> Vec<(&'static str, Ledger)> {
-        Vec::new()
     }
 
     /// Returns the certificates of all TLS listeners, including the inter-broker listener.

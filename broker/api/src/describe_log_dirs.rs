@@ -33,7 +33,7 @@ pub async fn handle(
     });
     let replicas = ctx.broker.replicas.clone();
     let config = ctx.broker.config();
-    let work = tokio::task::spawn_blocking(move || describe(&replicas, &config, &filter));
+    let work = ctx.read_from_disk(move || describe(&replicas, &config, &filter));
     let mut response = DescribeLogDirsResponse::default();
     match work.await {
         Ok(results) => response.results = results,

@@ -68,6 +68,7 @@ mod offset_commit;
 mod offset_delete;
 mod offset_fetch;
 mod offset_for_leader_epoch;
+mod pools;
 mod produce;
 mod push_telemetry;
 mod remove_raft_voter;
@@ -96,7 +97,7 @@ pub use throttle::{Mute, watch_quotas as follow_quotas};
 
 use bytes::Bytes;
 use memory::RequestMemory;
-use millrace_common::budget::Reservation;
+use millrace_limits::{Holder, Reservation};
 use millrace_security::{Access, AuditLog, SaslSession};
 use millrace_wire::frame::RequestHeader;
 use millrace_wire::messages;
@@ -125,6 +126,8 @@ pub struct Caller {
     /// The client's principal, and what it may do.
     pub access: Access,
     pub audit: Arc<AuditLog>,
+    /// The name of the address as a holder, if the client is anonymous.
+    pub anonymous_name: Option<Arc<str>>,
     /// Present on a SASL listener.
     pub sasl: Option<tokio::sync::Mutex<SaslSession>>,
     /// Once this is canceled, the connection sends its pending responses and closes.
@@ -147,6 +150,8 @@ pub struct RequestContext {
     pub version: i16,
     pub client_id: Option<messages::StrBytes>,
     received_at: Instant,
+    /// See [`Caller::memory_holder`].
+    memory_holder: Holder,
     memory: Mutex<RequestMemory>,
     waited_us: Arc<AtomicU64>,
     started: StartedFlag,
@@ -225,6 +230,7 @@ pub fn serve(
     caller: &Arc<Caller>,
     mut header: RequestHeader,
     body: Bytes,
+    memory_holder: Holder,
     frame_memory: Option<Reservation>,
     started: StartedFlag,
 ) -> ResponseFuture {
@@ -262,6 +268,7 @@ pub fn serve(
         version,
         client_id: header.client_id,
         received_at: Instant::now(),
+        memory_holder,
         memory: Mutex::new(RequestMemory::new(frame_memory)),
         waited_us: observation.waited_us(),
         started,

@@ -14,8 +14,9 @@
 //! later one, so waiting cannot deadlock.
 
 use super::{Reply, RequestContext};
-use millrace_common::budget::{MemoryBudget, MemoryCounter, Reservation};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan, MemoryUsage};
+use millrace_config::BrokerConfig;
+use millrace_limits::{Holder, Ledger, MemoryBudget, Pool, Reservation, ShareRule};
 use millrace_wire::ApiKey;
 use millrace_wire::check::MessageShape;
 use millrace_wire::messages::traits::Encodable;
@@ -23,6 +24,10 @@ use millrace_wire::messages::traits::Encodable;
 /// Requests and responses up to this size reserve nothing. They count as connection overhead, so
 /// heartbeats and other small requests never wait for memory.
 pub(crate) const UNRESERVED_BYTES: usize = 16 << 10;
+
+/// A connection can have many Produce responses queued, so only those up to this size count as its
+/// overhead. A larger one keeps the reservation of its request's frame.
+const UNRESERVED_PIPELINED_BYTES: usize = 256;
 
 /// The memory of a response struct plus its encoding, as a multiple of the encoded size.
 const RESPONSE_EXPANSION: usize = 4;
@@ -40,33 +45,34 @@ pub struct MemoryPools {
     pub plan: MemoryPlan,
     pub(crate) data: RequestPools,
     control: RequestPools,
-    pub(crate) waiting_fetches: MemoryCounter,
+    pub(crate) waiting_fetches: Pool,
     pub(crate) fetched_records: MemoryBudget,
     responses: MemoryBudget,
     /// Partly built responses that are waiting for a larger reservation.
-    waiting_responses: MemoryCounter,
+    waiting_responses: Pool,
     pub(crate) codecs: MemoryBudget,
 }
 
 impl MemoryPools {
-    /// `data_frame_bytes` overrides the plan's share for Produce and Fetch frames.
-    pub fn new(plan: MemoryPlan, data_frame_bytes: Option<usize>) -> MemoryPools {
-        let budget = |holder| MemoryBudget::new(plan.share(holder));
+    pub fn new(plan: MemoryPlan, config: &BrokerConfig) -> MemoryPools {
+        let rule = ShareRule::new(config.principal_share_percent);
+        let budget = |holder| MemoryBudget::new(plan.share(holder), rule);
+        let data_frame_bytes = usize::try_from(config.queued_max_request_bytes)
+            .unwrap_or(plan.share(MemoryHolder::DataFrames));
         MemoryPools {
             plan,
             data: RequestPools {
-                frames: data_frame_bytes
-                    .map_or_else(|| budget(MemoryHolder::DataFrames), MemoryBudget::new),
+                frames: MemoryBudget::new(data_frame_bytes, rule),
                 requests: budget(MemoryHolder::DataRequests),
             },
             control: RequestPools {
                 frames: budget(MemoryHolder::ControlFrames),
                 requests: budget(MemoryHolder::ControlRequests),
             },
-            waiting_fetches: MemoryCounter::new(plan.share(MemoryHolder::WaitingFetches)),
+            waiting_fetches: Pool::new(plan.share(MemoryHolder::WaitingFetches), rule),
             fetched_records: budget(MemoryHolder::FetchedRecords),
             responses: budget(MemoryHolder::Responses),
-            waiting_responses: MemoryCounter::new(plan.share(MemoryHolder::Responses)),
+            waiting_responses: Pool::new(plan.share(MemoryHolder::Responses), rule),
             codecs: budget(MemoryHolder::Codecs),
         }
     }
@@ -78,8 +84,8 @@ impl MemoryPools {
         }
     }
 
-    pub fn usage(&self) -> Vec<MemoryUsage> {
-        let budgets = [
+    fn budgets(&self) -> [(MemoryHolder, &MemoryBudget); 7] {
+        [
             (MemoryHolder::DataFrames, &self.data.frames),
             (MemoryHolder::DataRequests, &self.data.requests),
             (MemoryHolder::ControlFrames, &self.control.frames),
@@ -87,17 +93,35 @@ impl MemoryPools {
             (MemoryHolder::FetchedRecords, &self.fetched_records),
             (MemoryHolder::Responses, &self.responses),
             (MemoryHolder::Codecs, &self.codecs),
-        ];
-        let budgets = budgets.map(|(holder, budget)| MemoryUsage {
+        ]
+    }
+
+    fn ledgers(&self) -> impl Iterator<Item = (MemoryHolder, Ledger)> {
+        let ledgers = self.budgets().map(|(part, budget)| (part, budget.ledger()));
+        let waiting = (MemoryHolder::WaitingFetches, self.waiting_fetches.ledger());
+        ledgers.into_iter().chain([waiting])
+    }
+
+    pub fn usage(&self) -> Vec<MemoryUsage> {
+        let usage = self.ledgers().map(|(holder, ledger)| MemoryUsage {
             holder,
-            used_bytes: budget.reserved_bytes(),
-            limit_bytes: budget.limit_bytes(),
+            used_bytes: ledger.holdings().total(),
+            limit_bytes: ledger.capacity(),
         });
-        let waiting = self.plan.usage(
-            MemoryHolder::WaitingFetches,
-            self.waiting_fetches.used_bytes(),
-        );
-        budgets.into_iter().chain([waiting]).collect()
+        usage.collect()
+    }
+
+    pub(crate) fn pools(&self) -> Vec<(&'static str, Ledger)> {
+        let pools = self.ledgers().map(|(part, ledger)| (part.label(), ledger));
+        let waiting = ("waiting_responses", self.waiting_responses.ledger());
+        pools.chain([waiting]).collect()
+    }
+
+    /// Returns whether a request waits for memory of any kind that `holder` has reserved.
+    pub(crate) fn is_blocked_by(&self, holder: &Holder) -> bool {
+        self.budgets()
+            .iter()
+            .any(|(_, budget)| budget.is_blocked_by(holder))
     }
 }
 
@@ -197,7 +221,11 @@ impl RequestContext {
             return Err(MemoryError::RequestTooLarge { api, bytes, limit });
         }
         if bytes > UNRESERVED_BYTES {
-            let reservation = pools.for_api(api as i16).requests.reserve(bytes).await;
+            let reservation = pools
+                .for_api(api as i16)
+                .requests
+                .reserve(&self.memory_holder, bytes)
+                .await;
             self.memory.lock().request = SizedReservation::new(reservation, bytes);
         }
         Ok(())
@@ -214,7 +242,12 @@ impl RequestContext {
 
     /// Reserves memory for the records of a Fetch response.
     pub(crate) async fn reserve_records(&self, bytes: usize) {
-        let reservation = self.broker.memory.fetched_records.reserve(bytes).await;
+        let reservation = self
+            .broker
+            .memory
+            .fetched_records
+            .reserve(&self.memory_holder, bytes)
+            .await;
         self.memory.lock().records = SizedReservation::new(reservation, bytes);
     }
 
@@ -252,17 +285,17 @@ impl RequestContext {
         };
         // Doubling keeps the number of waits small for a response that grows entry by entry.
         let wanted = (before + bytes).max(2 * before);
-        let _waiting = if pools.responses.is_available(wanted) {
+        let _waiting = if pools.responses.is_available(&self.memory_holder, wanted) {
             None
         } else {
             Some(
                 pools
                     .waiting_responses
-                    .try_add(before + allocated_bytes)
-                    .ok_or(MemoryError::Overloaded)?,
+                    .try_reserve(&self.memory_holder, before + allocated_bytes)
+                    .map_err(|_| MemoryError::Overloaded)?,
             )
         };
-        let reservation = pools.responses.reserve(wanted).await;
+        let reservation = pools.responses.reserve(&self.memory_holder, wanted).await;
         self.memory.lock().response = SizedReservation::new(reservation, wanted);
         Ok(())
     }
@@ -282,10 +315,20 @@ impl RequestContext {
             self.grow_response(frame_bytes, frame_bytes).await?;
             memory = take();
         }
-        let held = [memory.request, memory.records, memory.response];
-        Ok(held
-            .into_iter()
-            .filter_map(|held| held.reservation)
-            .collect())
+        let is_queued =
+            crate::can_pipeline(self.api as i16) && frame_bytes > UNRESERVED_PIPELINED_BYTES;
+        let frame = memory.frame.filter(|_| is_queued);
+        let held = [
+            frame,
+            memory.request.reservation,
+            memory.response.reservation,
+        ];
+        let mut held = Vec::from_iter(held.into_iter().flatten());
+        // Only the encoding is left, and the client decides how long it stays.
+        for reservation in &mut held {
+            reservation.shrink_to(frame_bytes);
+        }
+        held.extend(memory.records.reservation);
+        Ok(held)
     }
 }

@@ -134,6 +134,7 @@ impl RequestContext {
         ClientIdentity {
             user: self.caller.access.principal().name(),
             client_id: self.client_id.as_deref().unwrap_or_default(),
+            is_administrator: self.memory_holder.is_administrator(),
         }
     }
 
@@ -332,6 +333,7 @@ macro_rules! throttled {
                 let quotas = Quotas::new(QuotaLimiter::new(
                     millrace_quota::QuotaWindows::new(11, 1),
                     millrace_quota::QuotaWindows::new(11, 1),
+                    millrace_limits::ShareRule::DEFAULT,
                 ));
                 let mute = Mute::default();
                 assert_eq!(mute.remaining(&quotas), None);

@@ -5,7 +5,6 @@
 
 pub mod aborted;
 pub mod append_times;
-pub mod budget;
 pub mod entry;
 pub mod ids;
 pub mod injected;

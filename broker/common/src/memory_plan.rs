@@ -37,6 +37,9 @@ pub enum MemoryHolder {
 
 const TOTAL_SHARES: usize = 32;
 
+/// The memory outside all pools that a hostile client can make one connection use.
+const CONNECTION_BYTES: usize = 64 << 10;
+
 impl MemoryHolder {
     /// Returns the holder's metric label and its number of shares.
     fn describe(self) -> (&'static str, usize) {
@@ -105,6 +108,11 @@ impl MemoryPlan {
     /// Returns the most memory that building one response may take.
     pub fn max_response_bytes(self) -> usize {
         self.total_bytes / 4
+    }
+
+    /// Returns how many connections could use as much memory again as the plan divides.
+    pub fn max_connections(self) -> usize {
+        self.total_bytes / CONNECTION_BYTES
     }
 
     /// Returns a holder's usage, with its share as the limit.

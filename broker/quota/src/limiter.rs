@@ -5,6 +5,7 @@ use super::meters::Meters;
 use super::rate::{QuotaWindows, Rate};
 use super::table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
 use super::token_bucket::TokenBucket;
+use millrace_limits::{Holder, Ledger, ShareRule};
 use millrace_metadata::Quotas;
 use parking_lot::{Mutex, RwLock};
 use std::hash::{BuildHasher as _, RandomState};
@@ -41,18 +42,22 @@ struct CurrentQuotas {
 }
 
 impl QuotaLimiter {
-    pub fn new(windows: QuotaWindows, controller_windows: QuotaWindows) -> QuotaLimiter {
+    pub fn new(
+        windows: QuotaWindows,
+        controller_windows: QuotaWindows,
+        rule: ShareRule,
+    ) -> QuotaLimiter {
         QuotaLimiter {
             windows,
             controller_windows,
             enabled: Default::default(),
             current: RwLock::default(),
             hasher: RandomState::new(),
-            produce: Mutex::new(Meters::new(windows)),
-            fetch: Mutex::new(Meters::new(windows)),
-            request: Mutex::new(Meters::new(windows)),
-            mutations: Mutex::new(Meters::new(controller_windows)),
-            addresses: Mutex::new(Meters::new(windows)),
+            produce: Mutex::new(Meters::new(windows, rule)),
+            fetch: Mutex::new(Meters::new(windows, rule)),
+            request: Mutex::new(Meters::new(windows, rule)),
+            mutations: Mutex::new(Meters::new(controller_windows, rule)),
+            addresses: Mutex::new(Meters::new(windows, rule)),
         }
     }
 
@@ -73,6 +78,22 @@ impl QuotaLimiter {
             quotas: quotas.clone(),
             table: Arc::new(table),
         };
+    }
+
+    /// Returns the label and the ledger of each table of meters.
+    pub fn pools(&self, now_ms: u64) -> [(&'static str, Ledger); 5] {
+        let produce = self.produce.lock().ledger(now_ms);
+        let fetch = self.fetch.lock().ledger(now_ms);
+        let request = self.request.lock().ledger(now_ms);
+        let mutations = self.mutations.lock().ledger(now_ms);
+        let addresses = self.addresses.lock().ledger(now_ms);
+        [
+            ("produce_meters", produce),
+            ("fetch_meters", fetch),
+            ("request_meters", request),
+            ("mutation_meters", mutations),
+            ("connection_meters", addresses),
+        ]
     }
 
     fn clear_meters(&self, kind: QuotaKind) {
@@ -132,7 +153,7 @@ impl QuotaLimiter {
             return 0;
         };
         let mut rates = rates.lock();
-        let rate = rates.get(key, now_ms, Rate::default);
+        let rate = rates.get(key, now_ms, || client.holder(), Rate::default);
         rate.record(self.windows, amount, now_ms);
         let excess_ms = rate.excess_ms(self.windows, limit.bound, now_ms);
         match kind {
@@ -148,7 +169,7 @@ impl QuotaLimiter {
             && let Some(rates) = self.rates(kind)
         {
             let mut rates = rates.lock();
-            let rate = rates.get(key, now_ms, Rate::default);
+            let rate = rates.get(key, now_ms, || client.holder(), Rate::default);
             rate.record(self.windows, -amount, now_ms);
         }
     }
@@ -175,7 +196,7 @@ impl QuotaLimiter {
         let windows = self.controller_windows;
         let mut mutations = self.mutations.lock();
         let new = || TokenBucket::new(windows, limit.bound, now_ms);
-        let tokens = mutations.get(key, now_ms, new);
+        let tokens = mutations.get(key, now_ms, || client.holder(), new);
         match tokens.debt_ms(windows, limit.bound, now_ms) {
             0 => {
                 tokens.take(windows, limit.bound, partitions, now_ms);
@@ -199,7 +220,7 @@ impl QuotaLimiter {
         let windows = self.controller_windows;
         let mut mutations = self.mutations.lock();
         let new = || TokenBucket::new(windows, limit.bound, now_ms);
-        let tokens = mutations.get(key, now_ms, new);
+        let tokens = mutations.get(key, now_ms, || client.holder(), new);
         tokens.take(windows, limit.bound, partitions, now_ms);
         tokens.debt_ms(windows, limit.bound, now_ms)
     }
@@ -214,7 +235,7 @@ impl QuotaLimiter {
             return 0;
         };
         let mut addresses = self.addresses.lock();
-        let rate = addresses.get(ip, now_ms, Rate::default);
+        let rate = addresses.get(ip, now_ms, || Holder::address(ip), Rate::default);
         // Always admit the first connections, which an administrator needs to change the quota.
         // With a single short window, even one connection would exceed the rate.
         let is_first = rate.total(self.windows, now_ms) < MIN_CONNECTIONS;
@@ -237,7 +258,11 @@ mod tests {
     use std::collections::BTreeMap;
 
     fn limiter() -> QuotaLimiter {
-        QuotaLimiter::new(QuotaWindows::new(11, 1), QuotaWindows::new(11, 1))
+        QuotaLimiter::new(
+            QuotaWindows::new(11, 1),
+            QuotaWindows::new(11, 1),
+            ShareRule::DEFAULT,
+        )
     }
 
     fn client_quota(name: QuotaName, kind: QuotaKind, bound: f64) -> Quotas {
@@ -253,6 +278,7 @@ mod tests {
         ClientIdentity {
             user: "ANONYMOUS",
             client_id,
+            is_administrator: false,
         }
     }
 
@@ -336,7 +362,7 @@ mod tests {
     #[test]
     fn no_connection_quota_locks_an_admin_client_out() {
         let windows = QuotaWindows::new(1, 1);
-        let limiter = QuotaLimiter::new(windows, windows);
+        let limiter = QuotaLimiter::new(windows, windows, ShareRule::DEFAULT);
         let entity = QuotaEntity {
             ip: Some(QuotaName::Default),
             ..Default::default()

@@ -2,11 +2,13 @@
 
 use super::rate::{QuotaWindows, Rate};
 use super::token_bucket::TokenBucket;
-use std::collections::HashMap;
+use millrace_limits::{Holder, Ledger, ShareRule};
+use std::collections::hash_map::{Entry, HashMap};
 use std::hash::Hash;
+use std::sync::Arc;
 
-/// Maximum clients tracked individually. Further clients share one meter until others expire, so a
-/// client cannot evade its quota by changing its name.
+/// Maximum clients tracked individually. A principal's clients beyond its share use one meter until
+/// others expire, so a client cannot evade its quota by changing its name.
 const MAX_METERS: usize = 10_000;
 
 /// A usage measurement that returns to its initial state after a period of inactivity.
@@ -28,10 +30,12 @@ impl Meter for TokenBucket {
 
 #[derive(Debug)]
 pub struct Meters<K, M> {
-    by_key: HashMap<K, M>,
-    /// The meter shared by clients that did not fit in the map.
-    overflow: Option<M>,
-    max: usize,
+    /// Each meter, with the name of the holder that it is charged to.
+    by_key: HashMap<K, (M, Arc<str>)>,
+    ledger: Ledger,
+    /// For each holder, the meter of all its clients beyond its share. If this map is full too,
+    /// further holders share the meter with the key `None`.
+    overflow: HashMap<Option<Arc<str>>, M>,
     windows: QuotaWindows,
     swept_ms: u64,
 }
@@ -40,44 +44,69 @@ pub struct Meters<K, M> {
 const SWEEP_INTERVAL_MS: u64 = 1_000;
 
 impl<K: Hash + Eq, M: Meter> Meters<K, M> {
-    pub fn new(windows: QuotaWindows) -> Meters<K, M> {
-        Meters::bounded(windows, MAX_METERS)
+    pub fn new(windows: QuotaWindows, rule: ShareRule) -> Meters<K, M> {
+        Meters::bounded(windows, Ledger::new(MAX_METERS, rule))
     }
 
-    fn bounded(windows: QuotaWindows, max: usize) -> Meters<K, M> {
+    fn bounded(windows: QuotaWindows, ledger: Ledger) -> Meters<K, M> {
         Meters {
             by_key: HashMap::new(),
-            overflow: None,
-            max,
+            ledger,
+            overflow: HashMap::new(),
             windows,
             swept_ms: 0,
         }
     }
 
-    pub fn get(&mut self, key: K, now_ms: u64, new: impl FnOnce() -> M) -> &mut M {
+    /// Returns the meter for `key`. `holder` and `new` are called only if there is none yet.
+    pub fn get(
+        &mut self,
+        key: K,
+        now_ms: u64,
+        holder: impl FnOnce() -> Holder,
+        new: impl FnOnce() -> M,
+    ) -> &mut M {
         if !self.by_key.contains_key(&key) {
             self.sweep(now_ms);
-            if self.by_key.len() >= self.max {
-                return self.overflow.get_or_insert_with(new);
-            }
         }
-        self.by_key.entry(key).or_insert_with(new)
+        let vacant = match self.by_key.entry(key) {
+            Entry::Occupied(occupied) => return &mut occupied.into_mut().0,
+            Entry::Vacant(vacant) => vacant,
+        };
+        let holder = holder();
+        if self.ledger.try_add(&holder, 1).is_ok() {
+            return &mut vacant.insert((new(), holder.name().clone())).0;
+        }
+        let mut name = Some(holder.name().clone());
+        if self.overflow.len() >= self.ledger.capacity() && !self.overflow.contains_key(&name) {
+            name = None;
+        }
+        self.overflow.entry(name).or_insert_with(new)
+    }
+
+    /// Returns the ledger of the meters that have not expired.
+    pub fn ledger(&mut self, now_ms: u64) -> Ledger {
+        self.sweep(now_ms);
+        self.ledger.clone()
     }
 
     fn sweep(&mut self, now_ms: u64) {
         if now_ms.saturating_sub(self.swept_ms) >= SWEEP_INTERVAL_MS {
             self.swept_ms = now_ms;
-            let is_expired = |meter: &M| meter.is_expired(self.windows, now_ms);
-            self.by_key.retain(|_, meter| !is_expired(meter));
-            if self.overflow.as_ref().is_some_and(is_expired) {
-                self.overflow = None;
-            }
+            let windows = self.windows;
+            self.remove_if(|meter| meter.is_expired(windows, now_ms));
         }
     }
 
     pub fn clear(&mut self) {
-        self.by_key.clear();
-        self.overflow = None;
+        self.remove_if(|_| true);
+    }
+
+    fn remove_if(&mut self, matches: impl Fn(&M) -> bool) {
+        for (_, (_, name)) in self.by_key.extract_if(|_, (meter, _)| matches(meter)) {
+            self.ledger.subtract(&name, 1);
+        }
+        self.overflow.retain(|_, meter| !matches(meter));
     }
 }
 
@@ -94,10 +123,32 @@ mod tests {
         }
     }
 
+    fn meters(capacity: usize) -> Meters<u32, FakeMeter> {
+        Meters::bounded(
+            QuotaWindows::new(1, 1),
+            Ledger::new(capacity, ShareRule::DEFAULT),
+        )
+    }
+
+    #[test]
+    fn tenant_with_many_client_ids_shares_no_meter_with_another() {
+        let mut meters = meters(16);
+        for (tenant, keys) in [(1, 0..100), (2, 100..200)] {
+            for key in keys {
+                let holder = || Holder::tenant(tenant.to_string());
+                assert_eq!(meters.get(key, 2, holder, || FakeMeter(tenant)).0, tenant);
+            }
+        }
+        assert_eq!(meters.ledger(2).holdings().total(), 7 + 4);
+        assert_eq!(meters.ledger(20_000).holdings().total(), 0);
+    }
+
     #[test]
     fn overflow_clients_share_a_meter_until_others_expire() {
-        let mut meters = Meters::bounded(QuotaWindows::new(1, 1), 2);
-        let mut created_at = |key: u32, now_ms| meters.get(key, now_ms, || FakeMeter(now_ms)).0;
+        let mut meters = meters(2);
+        let holder = || Holder::administrator("admin");
+        let mut created_at =
+            |key: u32, now_ms| meters.get(key, now_ms, holder, || FakeMeter(now_ms)).0;
         assert_eq!(created_at(1, 1), 1);
         assert_eq!(created_at(2, 2), 2);
         assert_eq!(created_at(3, 3), 3);

@@ -1,6 +1,7 @@
 //! The configured quotas, indexed for lookup.
 
 use super::kind::QuotaKind;
+use millrace_limits::Holder;
 use millrace_metadata::{QuotaName, Quotas};
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -10,6 +11,19 @@ use std::net::IpAddr;
 pub struct ClientIdentity<'a> {
     pub user: &'a str,
     pub client_id: &'a str,
+    pub is_administrator: bool,
+}
+
+impl ClientIdentity<'_> {
+    /// Returns the holder to which the client's meters are charged.
+    pub(crate) fn holder(&self) -> Holder {
+        let principal = format!("User:{}", self.user);
+        if self.is_administrator {
+            Holder::administrator(principal)
+        } else {
+            Holder::tenant(principal)
+        }
+    }
 }
 
 /// Which clients share a quota's allowance.
@@ -221,6 +235,7 @@ mod tests {
         let client = ClientIdentity {
             user: "u",
             client_id: "c",
+            is_administrator: false,
         };
         for (first, (_, _, scope)) in order.iter().enumerate() {
             let set = order[first..].iter().zip(first..);
@@ -246,6 +261,7 @@ mod tests {
         let client = ClientIdentity {
             user: "u",
             client_id: "c",
+            is_administrator: false,
         };
         assert_eq!(table.limit(QuotaKind::Fetch, client), None);
         assert!(table.has(QuotaKind::Fetch) && !table.has(QuotaKind::Produce));

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 const USER_PREFIX: &str = "User:";
+const ANONYMOUS: &str = "ANONYMOUS";
 
 /// A principal as ACLs name it, such as `User:alice`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -15,7 +16,11 @@ impl Principal {
 
     /// Returns the principal of clients that did not authenticate.
     pub fn anonymous() -> Principal {
-        Principal::user("ANONYMOUS")
+        Principal::user(ANONYMOUS)
+    }
+
+    pub fn is_anonymous(&self) -> bool {
+        self.name() == ANONYMOUS
     }
 
     pub fn as_str(&self) -> &str {

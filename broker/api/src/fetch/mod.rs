@@ -3,7 +3,7 @@
 //! This module implements the long poll. A response is sent once `min_bytes` are available, a
 //! partition has an error or a redirect to report, or `max_wait_ms` has elapsed.
 //!
-//! - [`session`] implements incremental fetch sessions (KIP-227).
+//! - [`session`] and [`session_cache`] implement incremental fetch sessions (KIP-227).
 //! - [`read`] reads the partitions, or defers that until the response is sent.
 //! - [`read_ahead`] prefetches the records that a client is likely to request next.
 //! - [`replica_selector`] redirects consumers to a follower in their rack (KIP-392).
@@ -12,9 +12,10 @@ mod read;
 mod read_ahead;
 mod replica_selector;
 mod session;
+mod session_cache;
 
 pub use read_ahead::ReadAhead;
-pub use session::FetchSessions;
+pub use session_cache::FetchSessions;
 
 use super::memory;
 use super::{FramePart, Reply, RequestContext, code, topics};
@@ -32,7 +33,8 @@ use millrace_wire::messages::traits::Encodable as _;
 use millrace_wire::messages::{BrokerId, FetchRequest, FetchResponse, TopicName, Uuid};
 use read::{FetchLimits, LookupEnv, PartitionLookup, PartitionResult};
 use replica_selector::RackSelector;
-use session::{FetchContext, FetchTarget};
+use session::FetchTarget;
+use session_cache::FetchContext;
 use std::time::Duration;
 use tokio::time::Instant;
 
@@ -77,11 +79,7 @@ pub struct PartitionKey {
 }
 
 pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchResponse> {
-    let fetch_context = match ctx
-        .broker
-        .sessions
-        .begin(&request, ctx.caller.access.principal())
-    {
+    let fetch_context = match ctx.broker.sessions.begin(&request, &ctx.holder()) {
         Ok(fetch_context) => fetch_context,
         Err(error) => return Reply::Response(error_response(error)),
     };
@@ -110,8 +108,12 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
     let bytes = targets
         .map(|target| PARTITION_BYTES + target.key.name.len())
         .sum();
-    let waiting = ctx.broker.memory.waiting_fetches.try_add(bytes);
-    if waiting.is_none() && bytes > memory::UNRESERVED_BYTES {
+    let waiting = ctx
+        .broker
+        .memory
+        .waiting_fetches
+        .try_reserve(&ctx.memory_holder, bytes);
+    if waiting.is_err() && bytes > memory::UNRESERVED_BYTES {
         // Other requests may need this memory, so the client has to poll instead.
         wait = wait.min(MAX_CONTENDED_WAIT);
         if let Err(error) = ctx
@@ -133,6 +135,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
     if exceeds_quota(ctx, &parts) {
         // A client over its quota gets an empty response. Sending the records would cost both the
         // broker and the client, which must still wait out the throttle time.
+        ctx.caller.read_ahead.clear();
         let mut response = FetchResponse::default();
         response.session_id = ctx.broker.sessions.end_throttled(fetch_context);
         return Reply::Response(response);

@@ -9,8 +9,8 @@ use crate::{Broker, FramePart};
 use bytes::Bytes;
 use futures_util::future::join_all;
 use millrace_cluster::reconcile::HostedTopics;
-use millrace_common::budget::MEDIUM_CLASS_BYTES;
 use millrace_common::ids::Offset;
+use millrace_limits::MEDIUM_CLASS_BYTES;
 use millrace_metadata::BrokerId;
 use millrace_partition::{FetchIsolation, Positions, WaitError};
 use millrace_replica::{ReadError, next_offset};
@@ -292,12 +292,12 @@ pub async fn read_all(
     // would deadlock.
     if readable > 0 {
         let reads = &ctx.broker.memory.fetched_records;
-        if !reads.is_available(readable.min(remaining) as usize) {
+        if !reads.is_available(&ctx.memory_holder, readable.min(remaining) as usize) {
             // The client must not wait for memory that its own prefetches hold.
             ctx.caller.read_ahead.clear();
             // Slow consumers may hold all the memory for large responses. Send a smaller response
             // instead of waiting for them.
-            if !reads.is_available(readable.min(remaining) as usize)
+            if !reads.is_available(&ctx.memory_holder, readable.min(remaining) as usize)
                 && partitions.iter().all(PartitionLookup::has_small_batches)
             {
                 remaining = remaining.min(MEDIUM_CLASS_BYTES as u64);
@@ -514,7 +514,7 @@ async fn read_records(
         }
     };
     if range.mark == FetchIsolation::LastStable {
-        data.aborted_transactions = Some(aborted_transactions(replica, from, to).await?);
+        data.aborted_transactions = Some(aborted_transactions(ctx, replica, from, to).await?);
     }
     Ok((records, is_limited && to < limit))
 }
@@ -556,9 +556,8 @@ async fn read(
         return Ok(fitting(records));
     }
     let handle = replica.handle.clone();
-    let work = tokio::task::spawn_blocking(move || -> Result<_, ReadError> {
-        handle.read(from, mark, max_bytes)
-    });
+    let work =
+        ctx.read_from_disk(move || -> Result<_, ReadError> { handle.read(from, mark, max_bytes) });
     let records = work
         .await
         .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))??;
@@ -588,7 +587,9 @@ fn prefetch(ctx: &RequestContext, replica: &LocalReplica, range: read_ahead::Rea
         && replica.handle.bytes_between(range.from, limit, threshold) >= threshold
     {
         let memory = &ctx.broker.memory.fetched_records;
-        ctx.caller.read_ahead.start(&replica.handle, range, memory);
+        ctx.caller
+            .read_ahead
+            .start(&replica.handle, range, memory, &ctx.memory_holder);
     }
 }
 
@@ -626,6 +627,7 @@ fn set_positions(data: &mut PartitionData, positions: &Positions) {
 
 /// Returns the aborted transactions in the range, ordered by marker as in Kafka.
 async fn aborted_transactions(
+    ctx: &RequestContext,
     replica: &LocalReplica,
     from: Offset,
     to: Offset,
@@ -634,7 +636,7 @@ async fn aborted_transactions(
         Some(found) => found,
         None => {
             let handle = replica.handle.clone();
-            let work = tokio::task::spawn_blocking(move || handle.aborted_in(from, to));
+            let work = ctx.read_from_disk(move || handle.aborted_in(from, to));
             work.await.map_err(|error| {
                 ApiError::new(ErrorCode::UnknownServerError, error.to_string())
             })??

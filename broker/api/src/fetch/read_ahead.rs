@@ -8,9 +8,9 @@
 //! valid. Whether the client may read them is checked when it fetches.
 
 use bytes::Bytes;
-use millrace_common::budget::{MemoryBudget, Reservation};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
+use millrace_limits::{Holder, MemoryBudget, Reservation};
 use millrace_partition::FetchIsolation;
 use millrace_replica::PartitionHandle;
 use parking_lot::Mutex;
@@ -54,7 +54,13 @@ struct Prefetch {
 
 impl ReadAhead {
     /// Starts a prefetch on a blocking thread, if spare memory is available.
-    pub fn start(&self, handle: &PartitionHandle, range: ReadRange, memory: &MemoryBudget) {
+    pub fn start(
+        &self,
+        handle: &PartitionHandle,
+        range: ReadRange,
+        memory: &MemoryBudget,
+        holder: &Holder,
+    ) {
         let mut prefetches = self.0.lock();
         let is_same_partition = |prefetch: &Prefetch| prefetch.range.group == range.group;
         if prefetches.prefetches.len() >= MAX_PREFETCHES
@@ -62,7 +68,7 @@ impl ReadAhead {
         {
             return;
         }
-        let Some(reservation) = memory.try_reserve_spare(range.max_bytes as usize) else {
+        let Some(reservation) = memory.try_reserve_spare(holder, range.max_bytes as usize) else {
             return;
         };
         let handle = handle.clone();

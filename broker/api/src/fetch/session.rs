@@ -1,33 +1,16 @@
 //! Incremental fetch sessions (KIP-227).
 //!
 //! A session caches a client's partitions and the positions last sent for each, so that requests
-//! and responses only carry changes. A client whose session was evicted gets an error and starts a
-//! new one. A session belongs to the principal that created it, and does not exist for others.
+//! and responses only carry changes.
 
 use super::PartitionKey;
 use super::read::PartitionResult;
 use crate::text;
-use millrace_security::Principal;
-use millrace_wire::ErrorCode;
-use millrace_wire::messages::fetch_request::FetchPartition;
+use millrace_wire::messages::fetch_request::{FetchPartition, ForgottenTopic};
 use millrace_wire::messages::{FetchRequest, TopicName};
-use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
-use std::time::{Duration, Instant};
-
-/// The epoch that starts a session.
-const INITIAL_EPOCH: i32 = 0;
-/// The epoch that closes a session, or fetches without one.
-const FINAL_EPOCH: i32 = -1;
-
-/// A session idle for this long can be evicted by any new session (Kafka's value).
-const IDLE_EVICTION_TIMEOUT: Duration = Duration::from_secs(120);
-
-/// The memory that a session needs for each partition.
-const CACHED_PARTITION_BYTES: usize = 384;
-
-/// No topic has a longer name. Sessions do not store such names.
-const MAX_TOPIC_NAME_BYTES: usize = 249;
+use std::sync::Arc;
+use std::time::Instant;
 
 /// A partition to fetch, with its offset and limits.
 #[derive(Clone, Debug)]
@@ -36,48 +19,14 @@ pub struct FetchTarget {
     pub partition: FetchPartition,
 }
 
-/// A fetch in progress, resolved against its session.
 #[derive(Debug)]
-pub struct FetchContext {
-    /// 0 for a sessionless fetch.
-    session_id: i32,
-    /// The response includes only partitions that changed.
-    is_incremental: bool,
-    targets: Vec<FetchTarget>,
-}
-
-impl FetchContext {
-    pub fn targets(&self) -> &[FetchTarget] {
-        &self.targets
-    }
-
-    pub fn allocated_bytes(&self) -> usize {
-        size_of_val(self.targets())
-    }
-}
-
-/// This broker's fetch session cache.
-#[derive(Debug)]
-pub struct FetchSessions {
-    slots: usize,
-    /// The maximum number of partitions in all sessions. Beyond it, fetches are sessionless.
-    max_partitions: usize,
-    inner: Mutex<SessionCache>,
-}
-
-#[derive(Debug, Default)]
-struct SessionCache {
-    sessions: HashMap<i32, Session>,
-    partitions: usize,
-}
-
-#[derive(Debug)]
-struct Session {
-    owner: Principal,
+pub struct Session {
+    /// The principal that created the session.
+    pub owner: Arc<str>,
     /// The epoch that the next request must carry.
-    epoch: i32,
-    by_id: bool,
-    last_used: Instant,
+    pub epoch: i32,
+    pub by_id: bool,
+    pub last_used: Instant,
     next_position: u64,
     /// The partitions in read order. A partition that returns records moves to the end.
     cached: BTreeMap<u64, CachedPartition>,
@@ -97,139 +46,11 @@ struct SentPositions {
     log_start: i64,
 }
 
-impl FetchSessions {
-    pub fn new(slots: usize, memory_bytes: usize) -> FetchSessions {
-        FetchSessions {
-            slots,
-            max_partitions: memory_bytes / CACHED_PARTITION_BYTES,
-            inner: Mutex::default(),
-        }
-    }
-
-    pub fn used_bytes(&self) -> usize {
-        self.inner.lock().partitions * CACHED_PARTITION_BYTES
-    }
-
-    pub fn count(&self) -> usize {
-        self.inner.lock().sessions.len()
-    }
-
-    /// Resolves the partitions to fetch: those in a full request, or those in the session after
-    /// applying an incremental request.
-    pub fn begin(
-        &self,
-        request: &FetchRequest,
-        principal: &Principal,
-    ) -> Result<FetchContext, ErrorCode> {
-        let (id, epoch) = (request.session_id, request.session_epoch);
-        let is_cacheable = request
-            .topics
-            .iter()
-            .all(|topic| topic.topic.len() <= MAX_TOPIC_NAME_BYTES);
-        let mut inner = self.inner.lock();
-        if epoch == FINAL_EPOCH || epoch == INITIAL_EPOCH {
-            if inner
-                .sessions
-                .get(&id)
-                .is_some_and(|session| session.owner == *principal)
-            {
-                inner.remove(id);
-            }
-            let targets = request_targets(request);
-            let session_id = match epoch {
-                INITIAL_EPOCH if is_cacheable => self.create(&mut inner, &targets, principal),
-                _ => 0,
-            };
-            return Ok(FetchContext {
-                session_id,
-                is_incremental: false,
-                targets,
-            });
-        }
-        let by_id = uses_topic_ids(request);
-        let before = inner.partitions;
-        let session = inner
-            .sessions
-            .get_mut(&id)
-            .filter(|session| session.owner == *principal)
-            .ok_or(ErrorCode::FetchSessionIdNotFound)?;
-        if session.epoch != epoch {
-            return Err(ErrorCode::InvalidFetchSessionEpoch);
-        }
-        if by_id.is_some_and(|by_id| by_id != session.by_id) {
-            return Err(ErrorCode::FetchSessionTopicIdError);
-        }
-        let old_len = session.cached.len();
-        session.apply_request(request);
-        session.epoch = next_epoch(epoch);
-        session.last_used = Instant::now();
-        let new_len = session.cached.len();
-        let targets = session
-            .cached
-            .values()
-            .map(|cached| cached.target.clone())
-            .collect();
-        inner.partitions = before - old_len + new_len;
-        if inner.partitions > self.max_partitions || !is_cacheable {
-            inner.remove(id);
-            return Err(ErrorCode::FetchSessionIdNotFound);
-        }
-        // An empty session is closed.
-        let session_id = match new_len {
-            0 => {
-                inner.remove(id);
-                0
-            }
-            _ => id,
-        };
-        Ok(FetchContext {
-            session_id,
-            is_incremental: true,
-            targets,
-        })
-    }
-
-    /// Returns the response's session ID and the partitions to include in it.
-    pub fn end(
-        &self,
-        context: FetchContext,
-        parts: Vec<PartitionResult>,
-    ) -> (i32, Vec<PartitionResult>) {
-        let mut inner = self.inner.lock();
-        let Some(session) = inner.sessions.get_mut(&context.session_id) else {
-            return (context.session_id, parts);
-        };
-        let included = parts
-            .into_iter()
-            .filter(|part| session.record_response(part) || !context.is_incremental)
-            .collect();
-        (context.session_id, included)
-    }
-
-    /// Returns the session ID for an empty, throttled response. A session that this fetch created
-    /// is discarded. An existing session continues, with nothing recorded as sent.
-    pub fn end_throttled(&self, context: FetchContext) -> i32 {
-        if !context.is_incremental {
-            self.inner.lock().remove(context.session_id);
-            return 0;
-        }
-        context.session_id
-    }
-
-    /// Creates a session and returns its ID, or 0 if the cache is full.
-    fn create(&self, inner: &mut SessionCache, targets: &[FetchTarget], owner: &Principal) -> i32 {
-        if targets.is_empty() || !self.evict_for(inner, targets.len()) {
-            return 0;
-        }
-        let id = loop {
-            let id = (uuid::Uuid::new_v4().as_u128() as i32) & i32::MAX;
-            if id != 0 && !inner.sessions.contains_key(&id) {
-                break id;
-            }
-        };
+impl Session {
+    pub fn new(owner: Arc<str>, epoch: i32, targets: &[FetchTarget]) -> Session {
         let mut session = Session {
-            owner: owner.clone(),
-            epoch: next_epoch(INITIAL_EPOCH),
+            owner,
+            epoch,
             by_id: targets.iter().any(|target| !target.key.id.is_nil()),
             last_used: Instant::now(),
             next_position: 0,
@@ -239,67 +60,20 @@ impl FetchSessions {
         for target in targets {
             session.put(target.clone());
         }
-        inner.partitions += session.cached.len();
-        inner.sessions.insert(id, session);
-        id
+        session
     }
 
-    /// Returns whether a session of this size fits, evicting an idle or smaller session if
-    /// necessary.
-    fn evict_for(&self, inner: &mut SessionCache, partitions: usize) -> bool {
-        if inner.partitions + partitions > self.max_partitions {
-            inner.remove_idle();
-        }
-        if inner.partitions + partitions > self.max_partitions {
-            return false;
-        }
-        if inner.sessions.len() < self.slots {
-            return true;
-        }
-        let idle = inner
-            .sessions
-            .iter()
-            .min_by_key(|(_, session)| session.last_used);
-        let idle = idle.filter(|(_, session)| session.last_used.elapsed() > IDLE_EVICTION_TIMEOUT);
-        let smaller = || {
-            let smallest = inner
-                .sessions
-                .iter()
-                .min_by_key(|(_, session)| session.cached.len());
-            smallest.filter(|(_, session)| session.cached.len() < partitions)
-        };
-        let Some(id) = idle.or_else(smaller).map(|(id, _)| *id) else {
-            return false;
-        };
-        inner.remove(id);
-        true
-    }
-}
-
-impl SessionCache {
-    fn remove_idle(&mut self) {
-        self.sessions
-            .retain(|_, session| session.last_used.elapsed() <= IDLE_EVICTION_TIMEOUT);
-        self.partitions = self
-            .sessions
-            .values()
-            .map(|session| session.cached.len())
-            .sum();
+    /// Returns the partitions in read order.
+    pub fn targets(&self) -> impl ExactSizeIterator<Item = &FetchTarget> {
+        self.cached.values().map(|cached| &cached.target)
     }
 
-    fn remove(&mut self, id: i32) {
-        if let Some(session) = self.sessions.remove(&id) {
-            self.partitions -= session.cached.len();
-        }
-    }
-}
-
-impl Session {
-    fn apply_request(&mut self, request: &FetchRequest) {
-        for target in request_targets(request) {
+    /// Applies an incremental request.
+    pub fn update(&mut self, changed: Vec<FetchTarget>, forgotten: &[ForgottenTopic]) {
+        for target in changed {
             self.put(target);
         }
-        for topic in &request.forgotten_topics_data {
+        for topic in forgotten {
             for partition in &topic.partitions {
                 let key = PartitionKey {
                     name: topic.topic.clone(),
@@ -311,6 +85,8 @@ impl Session {
                 }
             }
         }
+        // The session is charged by its partitions, so it must not keep the table of a larger past.
+        self.positions.shrink_to(2 * self.positions.len());
     }
 
     fn put(&mut self, target: FetchTarget) {
@@ -335,7 +111,7 @@ impl Session {
 
     /// Returns whether an incremental response must include this partition, and records its
     /// positions as sent.
-    fn record_response(&mut self, part: &PartitionResult) -> bool {
+    pub fn record_response(&mut self, part: &PartitionResult) -> bool {
         let Some(position) = self.positions.get_mut(&part.key) else {
             return true;
         };
@@ -364,7 +140,7 @@ impl Session {
 
 /// Returns the requested partitions. As in Kafka, a repeated partition keeps its first position and
 /// its last parameters.
-fn request_targets(request: &FetchRequest) -> Vec<FetchTarget> {
+pub fn request_targets(request: &FetchRequest) -> Vec<FetchTarget> {
     let topics = request.topics.iter().flat_map(|topic| {
         // Copy the name, or the session would keep the whole request frame alive.
         let name = TopicName(text(&**topic.topic));
@@ -394,7 +170,7 @@ fn request_targets(request: &FetchRequest) -> Vec<FetchTarget> {
 }
 
 /// Returns whether the request identifies topics by ID, or `None` if it has no topics.
-fn uses_topic_ids(request: &FetchRequest) -> Option<bool> {
+pub fn uses_topic_ids(request: &FetchRequest) -> Option<bool> {
     let topics = request.topics.iter().map(|topic| topic.topic_id);
     let forgotten = request
         .forgotten_topics_data
@@ -404,10 +180,6 @@ fn uses_topic_ids(request: &FetchRequest) -> Option<bool> {
 }
 
 /// Wraps around to 1, because 0 starts a new session.
-fn next_epoch(epoch: i32) -> i32 {
+pub fn next_epoch(epoch: i32) -> i32 {
     epoch.checked_add(1).unwrap_or(1)
 }
-
-#[cfg(test)]
-#[path = "session_tests.rs"]
-mod tests;

@@ -1,8 +1,13 @@
 use super::*;
+use crate::fetch::PartitionKey;
 use bytes::Bytes;
-use millrace_wire::messages::fetch_request::{FetchTopic, ForgottenTopic};
+use millrace_wire::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use millrace_wire::messages::fetch_response::PartitionData;
 use millrace_wire::messages::{StrBytes, TopicName, Uuid};
+
+fn administrator() -> Holder {
+    Holder::administrator("admin")
+}
 
 fn name(topic: &str) -> TopicName {
     TopicName(StrBytes::from_string(topic.to_owned()))
@@ -71,7 +76,7 @@ fn respond(
 
 fn open(sessions: &FetchSessions, partitions: &[(&str, i32, i64)]) -> i32 {
     let context = sessions
-        .begin(&request(0, 0, partitions), &Principal::anonymous())
+        .begin(&request(0, 0, partitions), &administrator())
         .expect("a new session");
     let parts = partitions
         .iter()
@@ -87,11 +92,11 @@ fn open(sessions: &FetchSessions, partitions: &[(&str, i32, i64)]) -> i32 {
 
 #[test]
 fn session_caches_partitions_and_returns_only_changes() {
-    let sessions = FetchSessions::new(10, 1 << 20);
+    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0), ("b", 0, 0)]);
     assert_ne!(id, 0);
     let context = sessions
-        .begin(&request(id, 1, &[]), &Principal::anonymous())
+        .begin(&request(id, 1, &[]), &administrator())
         .expect("the next epoch");
     assert_eq!(target_keys(&context), ["a-0", "a-1", "b-0"]);
     let parts = vec![
@@ -101,7 +106,7 @@ fn session_caches_partitions_and_returns_only_changes() {
     ];
     assert_eq!(respond(&sessions, context, parts), ["a-1", "b-0"]);
     let context = sessions
-        .begin(&request(id, 2, &[]), &Principal::anonymous())
+        .begin(&request(id, 2, &[]), &administrator())
         .expect("the next epoch");
     let parts = vec![
         part("a", 0, 0, ""),
@@ -113,10 +118,10 @@ fn session_caches_partitions_and_returns_only_changes() {
 
 #[test]
 fn partition_with_records_moves_to_end() {
-    let sessions = FetchSessions::new(10, 1 << 20);
+    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
     let context = sessions
-        .begin(&request(id, 1, &[]), &Principal::anonymous())
+        .begin(&request(id, 1, &[]), &administrator())
         .expect("the next epoch");
     respond(
         &sessions,
@@ -124,24 +129,24 @@ fn partition_with_records_moves_to_end() {
         vec![part("a", 0, 9, "x"), part("a", 1, 0, "")],
     );
     let context = sessions
-        .begin(&request(id, 2, &[]), &Principal::anonymous())
+        .begin(&request(id, 2, &[]), &administrator())
         .expect("the next epoch");
     assert_eq!(target_keys(&context), ["a-1", "a-0"]);
 }
 
 #[test]
 fn partitions_are_added_changed_and_forgotten() {
-    let sessions = FetchSessions::new(10, 1 << 20);
+    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0), ("a", 1, 0)]);
     let change = forget(request(id, 1, &[("a", 1, 7), ("c", 3, 0)]), "a", 0);
     let context = sessions
-        .begin(&change, &Principal::anonymous())
+        .begin(&change, &administrator())
         .expect("the next epoch");
     assert_eq!(target_keys(&context), ["a-1", "c-3"]);
     assert_eq!(context.targets()[0].partition.fetch_offset, 7);
     let end = forget(forget(request(id, 2, &[]), "a", 1), "c", 3);
     let context = sessions
-        .begin(&end, &Principal::anonymous())
+        .begin(&end, &administrator())
         .expect("the next epoch");
     assert_eq!(context.session_id, 0, "an empty session ends");
     assert_eq!(sessions.count(), 0);
@@ -149,10 +154,10 @@ fn partitions_are_added_changed_and_forgotten() {
 
 #[test]
 fn unknown_session_and_wrong_epoch_are_rejected() {
-    let sessions = FetchSessions::new(10, 1 << 20);
+    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
     let error_for = |request| {
         sessions
-            .begin(&request, &Principal::anonymous())
+            .begin(&request, &administrator())
             .expect_err("the request should be rejected")
     };
     assert_eq!(
@@ -171,10 +176,10 @@ fn unknown_session_and_wrong_epoch_are_rejected() {
 
 #[test]
 fn final_epoch_closes_session_and_fetches_sessionless() {
-    let sessions = FetchSessions::new(10, 1 << 20);
+    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0)]);
     let context = sessions
-        .begin(&request(id, -1, &[("b", 0, 0)]), &Principal::anonymous())
+        .begin(&request(id, -1, &[("b", 0, 0)]), &administrator())
         .expect("no session");
     assert_eq!(
         (context.session_id, target_keys(&context)),
@@ -185,7 +190,7 @@ fn final_epoch_closes_session_and_fetches_sessionless() {
 
 #[test]
 fn full_cache_admits_only_larger_sessions() {
-    let sessions = FetchSessions::new(1, 1 << 20);
+    let sessions = FetchSessions::new(1, 1 << 20, ShareRule::DEFAULT);
     let first = open(&sessions, &[("a", 0, 0)]);
     assert_eq!(open(&sessions, &[("b", 0, 0)]), 0);
     let larger = open(&sessions, &[("b", 0, 0), ("b", 1, 0)]);
@@ -193,9 +198,44 @@ fn full_cache_admits_only_larger_sessions() {
     assert_eq!(sessions.count(), 1);
 }
 
+/// Opens a session for a tenant, and returns its ID.
+fn open_as(sessions: &FetchSessions, tenant: &str, partitions: i32) -> i32 {
+    let partitions = Vec::from_iter((0..partitions).map(|partition| ("a", partition, 0)));
+    let context = sessions.begin(&request(0, 0, &partitions), &Holder::tenant(tenant));
+    context.expect("a full fetch").session_id
+}
+
+#[test]
+fn tenant_neither_fills_the_slots_nor_evicts_another_tenant() {
+    let sessions = FetchSessions::new(16, 1 << 20, ShareRule::DEFAULT);
+    let id = open_as(&sessions, "alice", 1);
+    for partitions in 2..40 {
+        open_as(&sessions, "bob", partitions);
+    }
+    assert!(
+        sessions
+            .begin(&request(id, 1, &[]), &Holder::tenant("alice"))
+            .is_ok()
+    );
+    assert_ne!(open_as(&sessions, "alice", 1), 0);
+    sessions.release("bob");
+    assert_eq!(sessions.used_bytes(), 2 * CACHED_PARTITION_BYTES);
+}
+
+#[test]
+fn session_cannot_grow_beyond_the_share_of_its_tenant() {
+    let sessions = FetchSessions::new(16, 16 * CACHED_PARTITION_BYTES, ShareRule::DEFAULT);
+    assert_eq!(open_as(&sessions, "bob", 8), 0);
+    let id = open_as(&sessions, "bob", 7);
+    assert_ne!(id, 0);
+    let grown = sessions.begin(&request(id, 1, &[("b", 0, 0)]), &Holder::tenant("bob"));
+    assert_eq!(grown.err(), Some(ErrorCode::FetchSessionIdNotFound));
+    assert_eq!(sessions.used_bytes(), 0);
+}
+
 #[test]
 fn errors_are_always_sent_and_positions_resent_afterwards() {
-    let sessions = FetchSessions::new(10, 1 << 20);
+    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
     let id = open(&sessions, &[("a", 0, 0)]);
     let failed = || {
         let mut part = part("a", 0, 0, "");
@@ -209,7 +249,7 @@ fn errors_are_always_sent_and_positions_resent_afterwards() {
         (4, part("a", 0, 0, ""), false),
     ] {
         let context = sessions
-            .begin(&request(id, epoch, &[]), &Principal::anonymous())
+            .begin(&request(id, epoch, &[]), &administrator())
             .expect("the next epoch");
         assert_eq!(
             respond(&sessions, context, vec![part]).len(),
@@ -226,15 +266,15 @@ fn epoch_wraps_to_1() {
 
 #[test]
 fn throttled_fetch_discards_new_session_and_keeps_existing_one() {
-    let sessions = FetchSessions::new(10, 1 << 20);
+    let sessions = FetchSessions::new(10, 1 << 20, ShareRule::DEFAULT);
     let partitions = &[("a", 0, 0), ("a", 1, 0)];
-    let context = sessions.begin(&request(0, 0, partitions), &Principal::anonymous());
+    let context = sessions.begin(&request(0, 0, partitions), &administrator());
     assert_eq!(sessions.end_throttled(context.expect("a new session")), 0);
     assert_eq!(sessions.count(), 0);
     let id = open(&sessions, partitions);
-    let context = sessions.begin(&request(id, 1, &[]), &Principal::anonymous());
+    let context = sessions.begin(&request(id, 1, &[]), &administrator());
     assert_eq!(sessions.end_throttled(context.expect("the next epoch")), id);
-    let context = sessions.begin(&request(id, 2, &[]), &Principal::anonymous());
+    let context = sessions.begin(&request(id, 2, &[]), &administrator());
     let context = context.expect("the epoch after");
     let parts = vec![part("a", 0, 7, ""), part("a", 1, 0, "")];
     assert_eq!(respond(&sessions, context, parts), ["a-0"]);

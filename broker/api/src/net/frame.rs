@@ -1,31 +1,26 @@
 //! Reads request frames from a socket: a four-byte length, followed by that many bytes. Memory is
 //! reserved as bytes arrive, not based on the announced length.
 
+use super::pace::{RequiredPace, SlowTransfer, Transfer};
 use bytes::{Bytes, BytesMut};
-use millrace_common::budget::{MemoryBudget, Reservation};
+use millrace_limits::{Holder, MemoryBudget, Reservation};
 use std::io;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncReadExt};
-use tokio::time::{Instant, timeout};
+use tokio::time::timeout;
 
 /// This much of a frame is read before any memory is reserved. Most requests fit in it, and a
 /// client that stalls within it holds no shared memory.
 pub const UNRESERVED_BYTES: usize = 4 * 1024;
 
 /// Once this much of a frame has arrived, memory is reserved for all of it. Until then, the
-/// reservation is twice the bytes received.
-const FULL_RESERVATION_THRESHOLD_BYTES: usize = 64 * 1024;
+/// reservation is twice the bytes received. A connection that waits for memory keeps up to this
+/// much outside the pools.
+const FULL_RESERVATION_THRESHOLD_BYTES: usize = 16 * 1024;
 
 /// The connection is closed if a partial frame makes no progress for this long, because it holds
 /// shared memory.
 pub const STALL_TIMEOUT: Duration = Duration::from_secs(30);
-
-/// The stall timeout while other requests are waiting for memory.
-pub const CONTENDED_STALL_TIMEOUT: Duration = Duration::from_secs(1);
-
-/// The minimum transfer rate while other requests are waiting for memory, after a grace period of
-/// [`STALL_TIMEOUT`].
-const MIN_CONTENDED_BYTES_PER_SECOND: usize = 256 * 1024;
 
 /// The reason that no further frame can be read.
 #[derive(Debug, thiserror::Error)]
@@ -39,11 +34,6 @@ pub enum ReadFrameError {
     Truncated,
     #[error("a partial request stalled for {STALL_TIMEOUT:?}")]
     Stalled,
-    #[error(
-        "a partial request stalled for {CONTENDED_STALL_TIMEOUT:?} while other requests waited for \
-         its memory"
-    )]
-    StalledContended,
     #[error("a request arrived too slowly while other requests waited for its memory")]
     TooSlow,
     #[error("invalid request length of {length} bytes: {}", explain_length(*.length, *.limit))]
@@ -106,11 +96,6 @@ pub async fn read_api_key(
     Ok(key)
 }
 
-/// Returns how long transferring `bytes` may take while other requests are waiting for memory.
-pub fn contended_time_limit(bytes: usize) -> Duration {
-    STALL_TIMEOUT + Duration::from_secs((bytes / MIN_CONTENDED_BYTES_PER_SECOND) as u64)
-}
-
 /// Reads a frame body of `bytes` bytes. Memory is reserved in one step if enough of them have
 /// already `arrived`.
 pub async fn read_body(
@@ -118,9 +103,10 @@ pub async fn read_body(
     bytes: usize,
     arrived: usize,
     budget: &MemoryBudget,
+    holder: &Holder,
 ) -> Result<(Bytes, Reservation), ReadFrameError> {
     if arrived >= bytes.min(FULL_RESERVATION_THRESHOLD_BYTES) {
-        let reservation = budget.reserve(bytes).await;
+        let reservation = budget.reserve(holder, bytes).await;
         let mut frame = BytesMut::with_capacity(bytes);
         fill(socket, &mut frame, bytes, Some(&reservation)).await?;
         return Ok((frame.freeze(), reservation));
@@ -128,7 +114,7 @@ pub async fn read_body(
     let mut reserved = bytes.min(UNRESERVED_BYTES);
     let mut frame = BytesMut::with_capacity(reserved);
     fill(socket, &mut frame, reserved, None).await?;
-    let mut reservation = budget.reserve(reserved).await;
+    let mut reservation = budget.reserve(holder, reserved).await;
     while reserved < bytes {
         reserved = if reserved < FULL_RESERVATION_THRESHOLD_BYTES {
             bytes.min(2 * reserved)
@@ -137,7 +123,7 @@ pub async fn read_body(
         };
         // To avoid deadlock, release the reservation before waiting for a larger one.
         drop(reservation);
-        reservation = budget.reserve(reserved).await;
+        reservation = budget.reserve(holder, reserved).await;
         frame.reserve(reserved - frame.len());
         fill(socket, &mut frame, reserved, Some(&reservation)).await?;
     }
@@ -152,31 +138,14 @@ async fn fill(
     bytes: usize,
     holding: Option<&Reservation>,
 ) -> Result<(), ReadFrameError> {
-    let mut stalled_for = Duration::ZERO;
-    let started = Instant::now();
-    let time_limit = contended_time_limit(bytes);
+    let mut transfer = Transfer::new(bytes, RequiredPace::DEFAULT, STALL_TIMEOUT);
+    let is_contended = || holding.is_some_and(Reservation::has_waiters);
     while frame.len() < bytes {
-        if started.elapsed() > time_limit && holding.is_some_and(Reservation::has_waiters) {
-            return Err(ReadFrameError::TooSlow);
-        }
         let mut remaining = (&mut *socket).take((bytes - frame.len()) as u64);
-        match (
-            timeout(CONTENDED_STALL_TIMEOUT, remaining.read_buf(frame)).await,
-            holding,
-        ) {
-            (Ok(read), _) => {
-                require_progress(Ok(read))?;
-                stalled_for = Duration::ZERO;
-            }
-            (Err(_), Some(reservation)) if reservation.has_waiters() => {
-                return Err(ReadFrameError::StalledContended);
-            }
-            (Err(_), _) => {
-                stalled_for += CONTENDED_STALL_TIMEOUT;
-                if stalled_for >= STALL_TIMEOUT {
-                    return Err(ReadFrameError::Stalled);
-                }
-            }
+        match transfer.wait(remaining.read_buf(frame), is_contended).await {
+            Ok(read) => transfer.record(require_progress(Ok(read))?),
+            Err(SlowTransfer::Stalled) => return Err(ReadFrameError::Stalled),
+            Err(SlowTransfer::Lagging) => return Err(ReadFrameError::TooSlow),
         }
     }
     Ok(())
@@ -196,15 +165,20 @@ fn require_progress(
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use millrace_limits::ShareRule;
+    use std::sync::LazyLock;
     use tokio::io::AsyncWriteExt as _;
+    use tokio::time::Instant;
 
     const IDLE: Duration = Duration::from_secs(600);
     const LIMIT: i32 = 1 << 20;
 
+    static HOLDER: LazyLock<Holder> = LazyLock::new(|| Holder::administrator("admin"));
+
     async fn read(mut bytes: &[u8]) -> Result<Bytes, ReadFrameError> {
-        let budget = MemoryBudget::new(1 << 20);
+        let budget = MemoryBudget::new(1 << 20, ShareRule::DEFAULT);
         let length = read_length(&mut bytes, IDLE, LIMIT).await?;
-        Ok(read_body(&mut bytes, length, 0, &budget).await?.0)
+        Ok(read_body(&mut bytes, length, 0, &budget, &HOLDER).await?.0)
     }
 
     fn frame(body: &[u8]) -> Vec<u8> {
@@ -226,8 +200,8 @@ mod tests {
             let body: Vec<u8> = (0..length).map(|n| n as u8).collect();
             assert_eq!(read(&frame(&body)).await.unwrap(), body);
             let sent = [&body[..], b"next"].concat();
-            let (mut socket, budget) = (&sent[..], MemoryBudget::new(8 << 20));
-            let whole = read_body(&mut socket, length, sent.len(), &budget).await;
+            let (mut socket, budget) = (&sent[..], MemoryBudget::new(8 << 20, ShareRule::DEFAULT));
+            let whole = read_body(&mut socket, length, sent.len(), &budget, &HOLDER).await;
             assert!(budget.reserved_bytes() >= length);
             assert_eq!(whole.unwrap().0, body);
             assert_eq!(socket, b"next");
@@ -267,14 +241,16 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn stalled_frame_times_out_and_releases_memory() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        let budget = MemoryBudget::new(1 << 20);
+        let budget = MemoryBudget::new(1 << 20, ShareRule::DEFAULT);
         let sent = frame(&vec![7; 2 * FULL_RESERVATION_THRESHOLD_BYTES]);
         client
             .write_all(&sent[..FULL_RESERVATION_THRESHOLD_BYTES + 9])
             .await
             .unwrap();
         let length = read_length(&mut server, IDLE, LIMIT).await.unwrap();
-        let result = read_body(&mut server, length, 0, &budget).await.map(|_| ());
+        let result = read_body(&mut server, length, 0, &budget, &HOLDER)
+            .await
+            .map(|_| ());
         assert!(matches!(result, Err(ReadFrameError::Stalled)));
         assert_eq!(budget.reserved_bytes(), 0);
         let result = read_length(&mut server, IDLE, LIMIT).await;
@@ -285,36 +261,33 @@ mod tests {
     async fn stalled_frame_times_out_sooner_under_memory_pressure() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
         // The budget is too small for this frame and all the other requests.
-        let budget = MemoryBudget::new(8 * FULL_RESERVATION_THRESHOLD_BYTES);
+        let budget = MemoryBudget::new(512 << 10, ShareRule::DEFAULT);
         let sent = frame(&vec![7; 40_000]);
         client.write_all(&sent[..39_000]).await.unwrap();
         let length = read_length(&mut server, IDLE, LIMIT).await.unwrap();
-        let half = read_body(&mut server, length, 0, &budget);
+        let half = read_body(&mut server, length, 0, &budget, &HOLDER);
         let others = async {
             tokio::time::sleep(Duration::from_millis(10)).await;
             let mut others = Vec::new();
             for _ in 0..3 {
-                others.push(budget.reserve(40_000).await);
+                others.push(budget.reserve(&HOLDER, 40_000).await);
             }
         };
         let started = tokio::time::Instant::now();
         let (result, ()) = tokio::join!(half, others);
-        assert!(matches!(
-            result.map(|_| ()),
-            Err(ReadFrameError::StalledContended)
-        ));
-        assert!(started.elapsed() <= 2 * CONTENDED_STALL_TIMEOUT);
+        assert!(matches!(result.map(|_| ()), Err(ReadFrameError::TooSlow)));
+        assert!(started.elapsed() <= 2 * RequiredPace::DEFAULT.max_lag);
     }
 
     #[tokio::test(start_paused = true)]
     async fn slow_sender_is_disconnected_under_memory_pressure() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        let budget = MemoryBudget::new(8 * FULL_RESERVATION_THRESHOLD_BYTES);
+        let budget = MemoryBudget::new(512 << 10, ShareRule::DEFAULT);
         let sent = frame(&vec![7; 40_000]);
         let drip = async {
             client.write_all(&sent[..39_000]).await.unwrap();
             for byte in &sent[39_000..] {
-                tokio::time::sleep(CONTENDED_STALL_TIMEOUT / 2).await;
+                tokio::time::sleep(RequiredPace::DEFAULT.max_lag / 2).await;
                 if client.write_all(&[*byte]).await.is_err() {
                     return;
                 }
@@ -322,31 +295,33 @@ mod tests {
         };
         let read = async {
             let length = read_length(&mut server, IDLE, LIMIT).await.unwrap();
-            let read = read_body(&mut server, length, 0, &budget).await.map(|_| ());
+            let read = read_body(&mut server, length, 0, &budget, &HOLDER)
+                .await
+                .map(|_| ());
             drop(server);
             read
         };
         let others = async {
             tokio::time::sleep(Duration::from_millis(10)).await;
             for _ in 0..3 {
-                std::mem::forget(budget.reserve(40_000).await);
+                std::mem::forget(budget.reserve(&HOLDER, 40_000).await);
             }
         };
         let started = Instant::now();
         let (result, (), ()) = tokio::join!(read, others, drip);
         assert!(matches!(result, Err(ReadFrameError::TooSlow)));
-        assert!(started.elapsed() <= STALL_TIMEOUT + 2 * CONTENDED_STALL_TIMEOUT);
+        assert!(started.elapsed() <= 2 * RequiredPace::DEFAULT.max_lag);
     }
 
     #[tokio::test(start_paused = true)]
     async fn partial_frame_reserves_at_most_twice_the_received_bytes() {
         let (mut client, mut server) = tokio::io::duplex(1 << 20);
-        let budget = MemoryBudget::new(64 << 20);
+        let budget = MemoryBudget::new(64 << 20, ShareRule::DEFAULT);
         let mut sent = (100_i32 << 20).to_be_bytes().to_vec();
         sent.resize(4 + 10_000, 0);
         client.write_all(&sent).await.unwrap();
         let length = read_length(&mut server, IDLE, i32::MAX).await.unwrap();
-        let read = read_body(&mut server, length, 10_000, &budget);
+        let read = read_body(&mut server, length, 10_000, &budget, &HOLDER);
         tokio::pin!(read);
         assert!(timeout(STALL_TIMEOUT / 2, &mut read).await.is_err());
         assert!(

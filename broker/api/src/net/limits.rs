@@ -3,9 +3,13 @@
 //! A connection is *authenticating* until its TLS and SASL handshakes are complete. Such connections
 //! have their own limit and do not count against `max.connections`, so strangers cannot use up the
 //! slots of real clients. At that limit, the address with the most of them loses its oldest.
+//!
+//! An established connection counts against its principal's share of the broker's limit and of its
+//! listener's limit.
 
 use super::throttle::ConnectionThrottle;
 use millrace_config::BrokerConfig;
+use millrace_limits::{Holder, Holdings, Ledger, ShareRule};
 use millrace_security::ListenerSecurity;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap};
@@ -31,6 +35,8 @@ pub struct ConnectionLimits {
     pub backlog: u32,
     /// The most connections that the open file limit allows. See [`max_connections_for`].
     pub max_open: usize,
+    /// The number of connections that tenants share if `max.connections` is not set.
+    pub max_by_memory: usize,
     pub open: OpenConnections,
     pub throttle: ConnectionThrottle,
 }
@@ -49,14 +55,34 @@ pub struct OpenConnections(Mutex<Counts>);
 struct Counts {
     /// All connections, including the authenticating ones.
     by_address: HashMap<IpAddr, usize>,
-    /// The established connections.
-    by_listener: HashMap<Arc<str>, usize>,
-    /// The tokens that close the authenticating connections, oldest first.
-    authenticating: HashMap<IpAddr, BTreeMap<u64, CancellationToken>>,
+    established: HashMap<u64, EstablishedConnection>,
+    /// The established connections of each principal, in total and on each listener.
+    by_principal: Holdings,
+    by_listener: HashMap<Arc<str>, Holdings>,
+    /// The tokens that close the authenticating connections, by [`Holder::address`], oldest first.
+    authenticating: HashMap<Arc<str>, BTreeMap<u64, CancellationToken>>,
     next_id: u64,
 }
 
+#[derive(Debug)]
+struct EstablishedConnection {
+    principal: Arc<str>,
+    listener: Arc<str>,
+    aborted: CancellationToken,
+}
+
 impl OpenConnections {
+    /// Aborts the established connections of a principal, and returns their number.
+    pub(crate) fn abort(&self, principal: &str) -> usize {
+        let counts = self.0.lock();
+        for connection in counts.established.values() {
+            if *connection.principal == *principal {
+                connection.aborted.cancel();
+            }
+        }
+        counts.by_principal.held_by(principal)
+    }
+
     pub fn count(&self) -> usize {
         self.0.lock().by_address.values().sum()
     }
@@ -71,11 +97,11 @@ impl Counts {
         self.authenticating.values().map(BTreeMap::len).sum()
     }
 
-    fn end_authentication(&mut self, address: IpAddr, id: u64) -> Option<CancellationToken> {
-        let connections = self.authenticating.get_mut(&address)?;
+    fn end_authentication(&mut self, address: &str, id: u64) -> Option<CancellationToken> {
+        let connections = self.authenticating.get_mut(address)?;
         let closing = connections.remove(&id);
         if connections.is_empty() {
-            self.authenticating.remove(&address);
+            self.authenticating.remove(address);
         }
         closing
     }
@@ -85,7 +111,7 @@ impl Counts {
             .authenticating
             .iter()
             .max_by_key(|(_, it)| (it.len(), std::cmp::Reverse(it.keys().next())))?;
-        self.end_authentication(*address, *connections.keys().next()?)?
+        self.end_authentication(&address.clone(), *connections.keys().next()?)?
             .cancel();
         Some(())
     }
@@ -96,11 +122,37 @@ pub(super) struct ConnectionSlot {
     pub limits: Arc<ConnectionLimits>,
     address: IpAddr,
     id: u64,
-    /// Set once the connection is established.
-    listener: Option<Arc<str>>,
+    /// Once this is canceled, the connection closes without sending its pending responses.
+    pub aborted: CancellationToken,
 }
 
 impl ConnectionLimits {
+    /// Returns the number of established connections from which tenants get their shares.
+    fn shared_capacity(&self, config: &BrokerConfig) -> usize {
+        self.max_open.min(match config.max_connections {
+            i32::MAX => self.max_by_memory,
+            configured => usize::try_from(configured).unwrap_or(0),
+        })
+    }
+
+    /// Authenticating connections do not count against `max_open`. This cap keeps them within the
+    /// file descriptors that `max_open` leaves unused.
+    fn max_authenticating(&self) -> usize {
+        MAX_AUTHENTICATING.min(self.max_open / 8)
+    }
+
+    pub(crate) fn pools(&self, config: &BrokerConfig) -> [(&'static str, Ledger); 2] {
+        let rule = ShareRule::new(config.principal_share_percent);
+        let counts = self.open.0.lock();
+        let established = counts.by_principal.clone();
+        let established = Ledger::with_holdings(self.shared_capacity(config), rule, established);
+        let mut logins = Ledger::new(self.max_authenticating(), rule);
+        for (address, connections) in &counts.authenticating {
+            logins.add(address, connections.len());
+        }
+        [("connections", established), ("logins", logins)]
+    }
+
     /// Admits a connection within the limit for its address.
     pub(super) fn admit(
         self: &Arc<Self>,
@@ -120,7 +172,7 @@ impl ConnectionLimits {
             limits: self.clone(),
             address,
             id: counts.next_id,
-            listener: None,
+            aborted: CancellationToken::new(),
         })
     }
 }
@@ -129,27 +181,26 @@ impl ConnectionSlot {
     /// Counts the connection as authenticating. `closing` is canceled if it has to make room.
     pub fn begin_authentication(&self, closing: CancellationToken) {
         let mut counts = self.limits.open.0.lock();
-        // Authenticating connections do not count against `max_open`. This cap keeps them within
-        // the file descriptors that `max_open` leaves unused.
-        if counts.authenticating() >= MAX_AUTHENTICATING.min(self.limits.max_open / 8) {
+        if counts.authenticating() >= self.limits.max_authenticating() {
             counts.evict();
         }
         counts
             .authenticating
-            .entry(self.address)
+            .entry(Holder::address(self.address).name().clone())
             .or_default()
             .insert(self.id, closing);
     }
 
-    /// Counts the connection as established, unless the broker or the listener is full.
+    /// Counts the connection as established, unless that exceeds a limit or the holder's share.
     pub fn establish(
-        &mut self,
+        &self,
         config: &BrokerConfig,
         listener: &ListenerSecurity,
+        holder: &Holder,
     ) -> Result<(), String> {
         let mut counts = self.limits.open.0.lock();
-        counts.end_authentication(self.address, self.id);
-        let total: usize = counts.by_listener.values().sum();
+        counts.end_authentication(Holder::address(self.address).name(), self.id);
+        let total = counts.established.len();
         if total >= usize::try_from(config.max_connections).unwrap_or(0) {
             return Err(format!(
                 "the broker already has {total} connections (max.connections)"
@@ -160,19 +211,37 @@ impl ConnectionSlot {
                 "the broker already has {total} connections (open file limit, ulimit -n)"
             ));
         }
-        let open = counts.by_listener.entry(listener.name.clone()).or_default();
-        if listener
-            .settings
-            .max_connections
-            .is_some_and(|max| *open >= max)
+        let rule = ShareRule::new(config.principal_share_percent);
+        let capacity = self.limits.shared_capacity(config);
+        if !holder.is_administrator()
+            && let Err(exceeded) = counts.by_principal.check(rule, capacity, holder, 1)
         {
             return Err(format!(
-                "listener {} already has {open} connections (max.connections)",
-                listener.name
+                "{holder} already has {} connections, which is its share of {capacity} \
+                 (max.connections, millrace.principal.share.percent)",
+                exceeded.held
             ));
         }
-        *open += 1;
-        self.listener = Some(listener.name.clone());
+        let open = counts.by_listener.entry(listener.name.clone()).or_default();
+        if let Some(capacity) = listener.settings.max_connections
+            && let Err(exceeded) = open.check(rule, capacity, holder, 1)
+        {
+            return Err(format!(
+                "listener {} already has {} connections, and {holder} may have {} \
+                 (max.connections, millrace.principal.share.percent)",
+                listener.name,
+                open.total(),
+                exceeded.limit
+            ));
+        }
+        open.add(holder.name(), 1);
+        counts.by_principal.add(holder.name(), 1);
+        let connection = EstablishedConnection {
+            principal: holder.name().clone(),
+            listener: listener.name.clone(),
+            aborted: self.aborted.clone(),
+        };
+        counts.established.insert(self.id, connection);
         Ok(())
     }
 }
@@ -180,13 +249,11 @@ impl ConnectionSlot {
 impl Drop for ConnectionSlot {
     fn drop(&mut self) {
         let mut counts = self.limits.open.0.lock();
-        counts.end_authentication(self.address, self.id);
-        if let Some(open) = self
-            .listener
-            .as_ref()
-            .and_then(|name| counts.by_listener.get_mut(name))
-        {
-            *open -= 1;
+        counts.end_authentication(Holder::address(self.address).name(), self.id);
+        if let Some(connection) = counts.established.remove(&self.id) {
+            counts.by_principal.subtract(&connection.principal, 1);
+            let open = counts.by_listener.entry(connection.listener).or_default();
+            open.subtract(&connection.principal, 1);
         }
         if let Some(open) = counts.by_address.get_mut(&self.address) {
             *open -= 1;
@@ -198,87 +265,5 @@ impl Drop for ConnectionSlot {
 }
 
 #[cfg(test)]
-mod tests {
-    #![allow(clippy::unwrap_used)]
-    use super::*;
-    use millrace_common::metrics::Metrics;
-    use millrace_config::ConfigSources;
-
-    fn config() -> BrokerConfig {
-        let sources = ConfigSources {
-            overrides: [
-                "node.id=1",
-                "listeners=PLAINTEXT://localhost:0",
-                "log.dirs=/nowhere",
-                "max.connections=3",
-                "max.connections.per.ip=2",
-                "max.connections.per.ip.overrides=10.0.0.9:0",
-            ]
-            .map(str::to_owned)
-            .into(),
-            ..ConfigSources::default()
-        };
-        BrokerConfig::load(&sources).unwrap().config
-    }
-
-    fn limits() -> Arc<ConnectionLimits> {
-        Arc::new(ConnectionLimits {
-            max_open: 3 * 8,
-            idle: Duration::from_secs(1),
-            max_request_bytes: 1,
-            backlog: 1,
-            open: OpenConnections::default(),
-            throttle: ConnectionThrottle::default(),
-        })
-    }
-
-    fn address(last: u8) -> IpAddr {
-        IpAddr::from([10, 0, 0, last])
-    }
-
-    #[test]
-    fn connections_are_limited_in_total_and_per_address() {
-        let (limits, config) = (limits(), config());
-        let listener = ListenerSecurity::load(&config, "PLAINTEXT", &Metrics::new(0)).unwrap();
-        let authenticating = limits.admit(&config, address(4)).unwrap();
-        authenticating.begin_authentication(CancellationToken::new());
-        let admit = |last: u8| {
-            let mut slot = limits.admit(&config, address(last))?;
-            slot.establish(&config, &listener).map(|()| slot)
-        };
-        let first = admit(1).unwrap();
-        let _second = admit(1).unwrap();
-        assert!(admit(1).err().unwrap().contains("per.ip"));
-        let _third = admit(2).unwrap();
-        assert!(admit(3).err().unwrap().contains("(max.connections)"));
-        drop(first);
-        assert!(admit(9).is_err(), "this address has an override of 0");
-        let _again = admit(1).unwrap();
-        assert_eq!(limits.open.count(), 4);
-    }
-
-    #[test]
-    fn address_with_the_most_handshakes_loses_its_oldest() {
-        let limits = limits();
-        let connections = (0..).zip([1, 2, 2, 3]).map(|(id, host)| {
-            let address = address(host);
-            let slot = ConnectionSlot {
-                limits: limits.clone(),
-                address,
-                id,
-                listener: None,
-            };
-            let closing = CancellationToken::new();
-            slot.begin_authentication(closing.clone());
-            (slot, closing)
-        });
-        let connections: Vec<_> = connections.collect();
-        let closed: Vec<bool> = connections
-            .iter()
-            .map(|(_, closing)| closing.is_cancelled())
-            .collect();
-        assert_eq!(closed, [false, true, false, false]);
-        drop(connections);
-        assert_eq!(limits.open.authenticating(), 0);
-    }
-}
+#[path = "limits_tests.rs"]
+mod tests;

@@ -1,12 +1,13 @@
 //! Accepts client connections, and starts a task for each.
 
 use super::connection;
-use super::limits::{ConnectionLimits, ConnectionSlot};
+use super::limits::ConnectionSlot;
 use super::login::{self, Handshake};
 use super::throttle::{ConnectionThrottle, DelayedClosePermit};
 use crate::Broker;
 use millrace_common::log_limiter::LogLimiter;
-use millrace_security::ListenerSecurity;
+use millrace_limits::Holder;
+use millrace_security::{Access, ListenerSecurity, Principal};
 use std::io;
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -66,10 +67,10 @@ impl BoundListener {
         self,
         broker: Arc<Broker>,
         security: Arc<ListenerSecurity>,
-        limits: Arc<ConnectionLimits>,
         stop: CancellationToken,
         tasks: TaskTracker,
     ) {
+        let limits = &broker.connections;
         let listener = Arc::new(Listener {
             broker: broker.clone(),
             security,
@@ -129,11 +130,12 @@ impl BoundListener {
             let closing = stop.child_token();
             let admitted = limits
                 .admit(&broker.config(), address.ip())
-                .and_then(|mut slot| {
+                .and_then(|slot| {
                     if listener.security.has_handshake() {
                         slot.begin_authentication(closing.clone())
                     } else {
-                        slot.establish(&broker.config(), &listener.security)?
+                        let holder = listener.anonymous_holder(address);
+                        slot.establish(&broker.config(), &listener.security, &holder)?
                     }
                     Ok(slot)
                 });
@@ -160,7 +162,7 @@ impl Listener {
         self: Arc<Self>,
         socket: TcpStream,
         address: SocketAddr,
-        mut slot: ConnectionSlot,
+        slot: ConnectionSlot,
         closing: CancellationToken,
     ) {
         // Latency matters more than small packets. Any socket error will surface on the next read.
@@ -171,7 +173,11 @@ impl Listener {
             return;
         };
         if self.security.has_handshake()
-            && let Err(reason) = slot.establish(&self.broker.config(), &self.security)
+            && let Err(reason) = slot.establish(
+                &self.broker.config(),
+                &self.security,
+                &caller.holder(&self.broker),
+            )
         {
             return self.reject(address, &reason);
         }
@@ -181,7 +187,9 @@ impl Listener {
             Arc::new(caller),
             slot.limits.clone(),
         );
-        if let Some(reason) = served.await {
+        // Pinning the future here keeps the task from holding a second copy of it.
+        let served = std::pin::pin!(served);
+        if let Some(Some(reason)) = slot.aborted.run_until_cancelled(served).await {
             self.security
                 .counters
                 .aborted
@@ -191,6 +199,12 @@ impl Listener {
                 |more| tracing::warn!(%address, reason, more, "connection closed"),
             );
         }
+    }
+
+    fn anonymous_holder(&self, address: SocketAddr) -> Holder {
+        let (config, settings) = (&self.broker.static_config, &self.security.settings);
+        Access::new(config, settings, Principal::anonymous(), address.ip())
+            .holder(&self.broker.metadata.acls())
     }
 
     fn reject(&self, address: SocketAddr, reason: &str) {

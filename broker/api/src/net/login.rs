@@ -7,6 +7,7 @@ use super::frame::{self, ReadFrameError};
 use crate::sasl_handshake::FIRST_VERSION_WITH_SASL_AUTHENTICATE;
 use crate::{Broker, Caller, api_versions};
 use bytes::Bytes;
+use millrace_limits::Holder;
 use millrace_security::{Access, AuditLog, ListenerSecurity, Principal, SaslSession};
 use millrace_wire::frame::{RequestHeader, decode_request_header};
 use millrace_wire::messages::traits::Encodable;
@@ -84,7 +85,9 @@ pub async fn run(
             return None;
         }
     };
+    let address_name = || Holder::address(handshake.address.ip()).name().clone();
     let caller = Caller {
+        anonymous_name: principal.is_anonymous().then(address_name),
         listener: handshake.listener.name.clone(),
         address: handshake.address,
         access: Access::new(

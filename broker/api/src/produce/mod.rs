@@ -234,7 +234,9 @@ async fn start_append(
     let policy = BatchPolicy::for_topic(&leader_replica.topic.config, params.now_ms);
     let producer = batch.as_ref().ok().and_then(transactional::producer_of);
     let validated = match batch {
-        Ok(batch) => records::validate_batch(&ctx.broker.validation, batch, policy).await,
+        Ok(batch) => {
+            records::validate_batch(&ctx.broker.validation, &ctx.memory_holder, batch, policy).await
+        }
         Err(rejected) => Err(rejected),
     };
     match validated {

@@ -9,8 +9,8 @@
 
 use super::rejection::ProduceRejection;
 use bytes::{Bytes, BytesMut};
-use millrace_common::budget::MemoryBudget;
 use millrace_config::{CompressionType, TimestampType, TopicConfig};
+use millrace_limits::{Holder, MemoryBudget};
 use millrace_wire::batch::{
     self, BatchMut, ProducedRecordsError, RecordRules, RecordsError, RecordsSummary,
     TimestampType as Stamped,
@@ -102,6 +102,7 @@ fn codec(policy: CompressionType) -> Option<Codec> {
 /// Validates a batch and returns the bytes to append.
 pub async fn validate_batch(
     pool: &ValidationPool,
+    holder: &Holder,
     batch: Batch,
     policy: BatchPolicy,
 ) -> Result<Bytes, ProduceRejection> {
@@ -116,7 +117,7 @@ pub async fn validate_batch(
     }
     match validate_inline(&batch, &policy) {
         Some(validated) => fix_header(batch, validated, &policy),
-        None => pool.validate(batch, policy).await,
+        None => pool.validate(holder, batch, policy).await,
     }
 }
 
@@ -152,12 +153,20 @@ fn validate_inline(
 }
 
 impl ValidationPool {
-    async fn validate(&self, batch: Batch, policy: BatchPolicy) -> Result<Bytes, ProduceRejection> {
-        // Acquire the permit before the memory, so that no task waits while holding memory. Both
+    async fn validate(
+        &self,
+        holder: &Holder,
+        batch: Batch,
+        policy: BatchPolicy,
+    ) -> Result<Bytes, ProduceRejection> {
+        // Reserve the memory first, so that a holder at its limit does not occupy a thread. Both
         // are held until the thread finishes, even if the client disconnects.
+        let reservation = self
+            .memory
+            .reserve(holder, memory_bytes(&batch, &policy))
+            .await;
         let permit = self.permits.clone().acquire_owned().await;
         let permit = permit.expect("the semaphore is never closed");
-        let reservation = self.memory.reserve(memory_bytes(&batch, &policy)).await;
         let work = tokio::task::spawn_blocking(move || {
             let _guards = (permit, reservation);
             let validated = batch.validate_produced_records(&policy.rules);

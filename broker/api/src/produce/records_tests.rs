@@ -1,6 +1,7 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
 use millrace_config::{BrokerConfig, ConfigSources, TopicSettings};
+use millrace_limits::ShareRule;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use std::io::Write as _;
 
@@ -49,7 +50,8 @@ fn with_payload(batch: &Batch, payload: &[u8], valid_crc: bool) -> Batch {
 
 async fn run(batch: Batch, policy: BatchPolicy) -> Result<Bytes, ProduceRejection> {
     validate_batch(
-        &ValidationPool::new(MemoryBudget::new(32 << 20)),
+        &ValidationPool::new(MemoryBudget::new(32 << 20, ShareRule::DEFAULT)),
+        &Holder::tenant("a"),
         batch,
         policy,
     )
@@ -214,13 +216,14 @@ async fn batch_in_target_codec_is_not_recompressed() {
 async fn large_batches_queue_for_resources_and_all_pass() {
     let pool = ValidationPool {
         permits: Arc::new(Semaphore::new(2)),
-        memory: MemoryBudget::new(1 << 20),
+        memory: MemoryBudget::new(1 << 20, ShareRule::DEFAULT),
     };
+    let holder = Holder::tenant("a");
     let large = vec![7; 400_000];
     let batches = (0..20).map(|n| {
         let codec = CODECS[1 + n % 4];
         let batch = batch_of(compressed(codec), &[&large]);
-        validate_batch(&pool, batch, policy(&[]))
+        validate_batch(&pool, &holder, batch, policy(&[]))
     });
     let results = futures_util::future::join_all(batches).await;
     assert!(results.iter().all(Result::is_ok), "{results:?}");

@@ -4,6 +4,7 @@
 use super::ServerError;
 use millrace_api::Broker;
 use millrace_api::net::{self, ConnectionLimits, ReservedPort};
+use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::{BrokerConfig, Listener};
 use millrace_metadata::Endpoint;
 use millrace_process::net::bind_with;
@@ -32,13 +33,12 @@ pub(super) async fn reserve_all(
 pub(super) fn serve_clients(
     reserved: Vec<(Listener, ReservedPort)>,
     broker: &Arc<Broker>,
-    limits: &Arc<ConnectionLimits>,
     stop: &CancellationToken,
     tasks: &TaskTracker,
 ) -> Result<Vec<(String, SocketAddr)>, ServerError> {
     let mut addresses = Vec::new();
     for ((listener, port), security) in reserved.into_iter().zip(&broker.listeners) {
-        let bound = port.listen(limits.backlog);
+        let bound = port.listen(broker.connections.backlog);
         let bound = bound.map_err(listen_error(&listener))?;
         tracing::info!(
             listener = listener.name,
@@ -50,7 +50,6 @@ pub(super) fn serve_clients(
         tasks.spawn(bound.serve(
             broker.clone(),
             security.clone(),
-            limits.clone(),
             stop.clone(),
             tasks.clone(),
         ));
@@ -65,7 +64,7 @@ fn listen_error(listener: &Listener) -> impl FnOnce(std::io::Error) -> ServerErr
     }
 }
 
-pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
+pub(super) fn connection_limits(config: &BrokerConfig, plan: MemoryPlan) -> ConnectionLimits {
     ConnectionLimits {
         idle: Duration::from_millis(
             u64::try_from(config.connections_max_idle_ms).unwrap_or(u64::MAX / 4),
@@ -73,6 +72,7 @@ pub(super) fn connection_limits(config: &BrokerConfig) -> ConnectionLimits {
         max_request_bytes: config.socket_request_max_bytes,
         backlog: u32::try_from(config.socket_listen_backlog_size).unwrap_or(1024),
         max_open: net::max_connections_for(getrlimit(Resource::Nofile).current),
+        max_by_memory: plan.max_connections(),
         open: Default::default(),
         throttle: Default::default(),
     }

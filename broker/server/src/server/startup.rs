@@ -131,7 +131,7 @@ impl Server {
             .await;
         replicas.cluster().spawn_balancer(config.clone());
         let plan = memory::plan(&config);
-        let memory = MemoryPools::new(plan, usize::try_from(config.queued_max_request_bytes).ok());
+        let memory = MemoryPools::new(plan, &config);
         let groups = GroupCoordinators::start(
             replicas.clone(),
             metadata.clone(),
@@ -149,7 +149,7 @@ impl Server {
             stop.clone(),
             &tasks,
         );
-        let limits = Arc::new(connection_limits(&config));
+        let limits = Arc::new(connection_limits(&config, plan));
         let broker = Arc::new(Broker::new(BrokerParts {
             config,
             log_filter: filter,
@@ -161,12 +161,13 @@ impl Server {
             listeners,
             metrics,
             memory,
+            connections: limits.clone(),
             stopping: stop.clone(),
         }));
         tasks.spawn(api::follow_quotas(broker.clone(), stop.clone()));
         tasks.spawn(follow_maintenance_settings(broker.clone(), stop.clone()));
         // Registering has brought the local metadata up to date, so the ACLs are loaded by now.
-        let addresses = serve_clients(reserved, &broker, &limits, &stop, &tasks)?;
+        let addresses = serve_clients(reserved, &broker, &stop, &tasks)?;
         broker.replicas.cluster().impact().set_serving(true);
         admin_state.set_serving(&broker, &limits);
         tracing::info!(

@@ -53,6 +53,11 @@ impl MemoryBudget {
         class.is_available(holder, bytes)
     }
 
+    /// See [`Pool::is_blocked_by`].
+    pub fn is_blocked_by(&self, holder: &Holder) -> bool {
+        self.classes.iter().any(|class| class.is_blocked_by(holder))
+    }
+
     pub fn reserved_bytes(&self) -> usize {
         self.classes.iter().map(Pool::used).sum()
     }

@@ -167,6 +167,21 @@ impl Pool {
         self.0.lock().charge_for_newcomer(holder, amount).is_some()
     }
 
+    /// Returns whether the holder's reservations keep a task waiting, so that its slow clients
+    /// should lose theirs.
+    ///
+    /// Another holder that has only used up its own share does not count, unless this holder has
+    /// more than a tenant's share. Otherwise a tenant could have other tenants disconnected.
+    pub fn is_blocked_by(&self, holder: &Holder) -> bool {
+        let state = self.0.lock();
+        let (ledger, own_name) = (&state.ledger, holder.name());
+        let held_by = |name| ledger.holdings().held_by(name);
+        let is_dominant = held_by(own_name) > ledger.rule().tenant_limit(ledger.capacity(), 0);
+        let mut queues = state.queues.iter();
+        held_by(own_name) > 0
+            && queues.any(|(name, _)| is_dominant || name == own_name || held_by(name) == 0)
+    }
+
     /// Returns the total amount that is reserved.
     pub fn used(&self) -> usize {
         self.0.lock().ledger.holdings().total()
@@ -240,27 +255,28 @@ impl Reservation {
         Ok(())
     }
 
-    /// Returns whether this reservation keeps a task waiting, so that a slow client should lose it.
-    ///
-    /// Another holder that has only used up its own share does not count, unless this holder has
-    /// more than a tenant's share. Otherwise a tenant could have other tenants disconnected.
+    /// Releases all but `amount`. This has no effect if the reservation is charged no more than that.
+    pub fn shrink_to(&mut self, amount: usize) {
+        if amount >= self.charge.amount {
+            return;
+        }
+        let (mut state, name) = (self.pool.0.lock(), self.holder.name());
+        state.ledger.subtract(name, self.charge.amount - amount);
+        if self.charge.is_overdraft {
+            state.overdrawn.retain(|holder| holder.name() != name);
+        }
+        self.charge = Charge::exact(amount);
+        self.pool.serve_waiters(state);
+    }
+
+    /// See [`Pool::is_blocked_by`].
     pub fn has_waiters(&self) -> bool {
-        let state = self.pool.0.lock();
-        let (ledger, own_name) = (&state.ledger, self.holder.name());
-        let held_by = |name| ledger.holdings().held_by(name);
-        let is_dominant = held_by(own_name) > ledger.rule().tenant_limit(ledger.capacity(), 0);
-        let mut queues = state.queues.iter();
-        queues.any(|(name, _)| is_dominant || name == own_name || held_by(name) == 0)
+        self.pool.is_blocked_by(&self.holder)
     }
 }
 
 impl Drop for Reservation {
     fn drop(&mut self) {
-        let (mut state, name) = (self.pool.0.lock(), self.holder.name());
-        state.ledger.subtract(name, self.charge.amount);
-        if self.charge.is_overdraft {
-            state.overdrawn.retain(|holder| holder.name() != name);
-        }
-        self.pool.serve_waiters(state);
+        self.shrink_to(0);
     }
 }

@@ -68,7 +68,7 @@ fn oversized_reservation_does_not_block_those_of_other_holders() {
     let mut third = waiting(&pool, "c", 5000);
     let _administrator = granted(&pool, "admin", 5000);
     let _second_administrator = waiting(&pool, "admin-2", 5000);
-    let _backlog = waiting(&pool, "a", 5000);
+    let _backlog = waiting(&pool, "a", 6000);
     drop(slow);
     assert!(poll(&mut again).is_some());
     assert!(poll(&mut third).is_some(), "holders take turns");
@@ -91,6 +91,18 @@ fn smallest_and_oldest_waiter_take_turns() {
     for index in [3, 0, 2, 1] {
         assert!(poll(&mut waiters[index]).is_some(), "waiter {index}");
     }
+}
+
+#[test]
+fn shrunk_overdraft_makes_room_once_its_charge_covers_it() {
+    let pool = pool();
+    let mut large = granted(&pool, "admin", 5000);
+    let mut other = waiting(&pool, "admin-2", 5000);
+    large.shrink_to(900);
+    assert!(poll(&mut other).is_none());
+    large.shrink_to(100);
+    assert!(poll(&mut other).is_some());
+    assert_eq!(pool.used(), 100);
 }
 
 #[test]

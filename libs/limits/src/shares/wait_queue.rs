@@ -2,6 +2,7 @@
 
 use super::Reservation;
 use crate::Holder;
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use tokio::sync::oneshot;
 
@@ -18,13 +19,14 @@ pub(super) struct Waiter {
 pub(super) struct WaitQueue {
     /// Tickets increase, so the first waiter is the oldest.
     by_ticket: BTreeMap<u64, Waiter>,
-    by_amount: BTreeSet<(usize, u64)>,
+    /// The newest of equal amounts comes first, so that it also passes a backlog of its own size.
+    by_amount: BTreeSet<(usize, Reverse<u64>)>,
     is_turn_of_oldest: bool,
 }
 
 impl WaitQueue {
     pub fn push(&mut self, ticket: u64, waiter: Waiter) {
-        self.by_amount.insert((waiter.amount, ticket));
+        self.by_amount.insert((waiter.amount, Reverse(ticket)));
         self.by_ticket.insert(ticket, waiter);
     }
 
@@ -40,7 +42,7 @@ impl WaitQueue {
 
     pub fn remove(&mut self, ticket: u64) -> Option<Waiter> {
         let waiter = self.by_ticket.remove(&ticket)?;
-        self.by_amount.remove(&(waiter.amount, ticket));
+        self.by_amount.remove(&(waiter.amount, Reverse(ticket)));
         Some(waiter)
     }
 
@@ -52,7 +54,7 @@ impl WaitQueue {
         if self.is_turn_of_oldest {
             self.by_ticket.keys().next().copied()
         } else {
-            self.by_amount.first().map(|(_, ticket)| *ticket)
+            self.by_amount.first().map(|(_, ticket)| ticket.0)
         }
     }
 }

@@ -2,6 +2,7 @@
 
 mod acls;
 mod sasl;
+mod shares;
 mod tls;
 
 use crate::harness::{Broker, Client, error, text};

@@ -1,0 +1,44 @@
+//! The pools that a principal holds only while it is connected, and their release. The memory pools
+//! are in [`crate::memory`]. docs/design/memory.md lists all pools.
+
+use super::{Broker, RequestContext};
+use millrace_limits::Ledger;
+use tokio::task::JoinError;
+
+/// Half of the runtime's blocking threads, so that the broker's own work always finds one.
+pub(crate) const MAX_DISK_READS: usize = 256;
+
+impl Broker {
+    /// Returns the label and the ledger of each pool that requests and connections draw on.
+    pub fn pools(&self) -> Vec<(&'static str, Ledger)> {
+        let mut pools = self.memory.pools();
+        pools.extend(self.connections.pools(&self.config()));
+        pools.extend(self.sessions.pools());
+        pools.extend(self.quotas.limiter.pools(self.quotas.now_ms()));
+        pools.push(("disk_reads", self.disk_reads.ledger()));
+        pools
+    }
+
+    /// Closes a principal's connections to this broker without waiting for their requests, and
+    /// removes its fetch sessions. Returns the number of connections.
+    pub fn disconnect(&self, principal: &str) -> usize {
+        let connections = self.connections.open.abort(principal);
+        self.sessions.release(principal);
+        connections
+    }
+}
+
+impl RequestContext {
+    /// Runs `read` on a blocking thread, within the caller's share of these threads.
+    pub(crate) async fn read_from_disk<T: Send + 'static>(
+        &self,
+        read: impl FnOnce() -> T + Send + 'static,
+    ) -> Result<T, JoinError> {
+        let thread = self.broker.disk_reads.reserve(&self.memory_holder, 1).await;
+        let task = tokio::task::spawn_blocking(move || {
+            let _thread = thread;
+            read()
+        });
+        task.await
+    }
+}

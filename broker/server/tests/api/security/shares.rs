@@ -1,0 +1,107 @@
+//! One principal cannot use up the memory or the connections that all clients share.
+
+use super::{connect_as, start};
+use crate::harness::{Broker, Client, batch, error};
+use millrace_metadata::acls::Operation::{Alter, Write};
+use millrace_metadata::acls::ResourceType::{Cluster, Topic};
+use millrace_wire::ErrorCode;
+use std::time::{Duration, Instant};
+use tokio::net::TcpSocket;
+
+fn held(broker: &Broker, pool: &str, holder: &str) -> usize {
+    let pools = broker.server.broker.pools();
+    let (_, ledger) = pools.iter().find(|(name, _)| *name == pool).unwrap();
+    ledger.holdings().held_by(holder)
+}
+
+async fn wait_until_held(broker: &Broker, pool: &str, holder: &str, amount: usize) {
+    let deadline = Instant::now() + Duration::from_secs(20);
+    while held(broker, pool, holder) != amount {
+        assert!(
+            Instant::now() < deadline,
+            "{holder} never held {amount} of {pool}"
+        );
+        tokio::time::sleep(Duration::from_millis(10)).await;
+    }
+}
+
+/// Sends enough of a Produce frame that the broker reserves memory for all of it.
+async fn announce(mut client: Client, bytes: u32) -> Client {
+    client
+        .send_frame(&[&bytes.to_be_bytes()[..], &[0; 65 << 10]].concat())
+        .await;
+    client
+}
+
+async fn write(client: &mut Client, bytes: usize) {
+    let response = client.produce("t", 0, batch(&[&"x".repeat(bytes)])).await;
+    assert_eq!(error(response.error_code), ErrorCode::None);
+}
+
+#[tokio::test]
+async fn unfinished_large_frame_blocks_no_other_principal_and_can_be_released() {
+    // The class of large frames has 3 MiB, so each frame below exceeds it.
+    let broker = start(&["queued.max.request.bytes=8388608"]).await;
+    let share = (3 << 20) * 7 / 16;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin
+        .create_topic("t", 1, &[("max.message.bytes", "8000000")])
+        .await;
+    admin.allow("alice", Write, Topic, "t").await;
+    let mut alice = connect_as(&broker, "alice").await;
+    let mut bob = announce(connect_as(&broker, "bob").await, 100 << 20).await;
+    wait_until_held(&broker, "data_frames", "User:bob", share).await;
+
+    write(&mut alice, 4 << 20).await;
+    write(&mut admin, 4 << 20).await;
+    assert_eq!(held(&broker, "data_frames", "User:bob"), share);
+
+    assert_eq!(broker.server.broker.disconnect("User:bob"), 1);
+    wait_until_held(&broker, "data_frames", "User:bob", 0).await;
+    assert!(bob.read_frame().await.is_none());
+    assert!(alice.is_served().await);
+}
+
+#[tokio::test]
+async fn anonymous_clients_are_told_apart_by_address() {
+    let broker = Broker::start(&["queued.max.request.bytes=67108864"]).await;
+    let mut client = broker.connect().await;
+    client.create_topic("t", 1, &[]).await;
+    let mut stalled = Vec::new();
+    for _ in 0..8 {
+        let socket = TcpSocket::new_v4().unwrap();
+        socket.bind(([127, 0, 0, 2], 0).into()).unwrap();
+        let stream = socket.connect(broker.server.addresses[0].1).await.unwrap();
+        stalled.push(announce(Client::over(stream), 2 << 20).await);
+    }
+    wait_until_held(&broker, "data_frames", "Address:127.0.0.2", 16 << 20).await;
+    write(&mut client, 200_000).await;
+    assert_eq!(held(&broker, "data_frames", "Address:127.0.0.2"), 16 << 20);
+}
+
+#[tokio::test]
+async fn tenant_is_limited_to_its_share_of_connections_until_it_becomes_an_administrator() {
+    for limit in [
+        "max.connections=16",
+        "listener.name.sasl_plaintext.max.connections=16",
+    ] {
+        let broker = start(&[limit]).await;
+        let mut open = Vec::new();
+        for _ in 0..7 {
+            let mut bob = connect_as(&broker, "bob").await;
+            assert!(bob.is_served().await);
+            open.push(bob);
+        }
+        assert!(
+            connect_as(&broker, "bob")
+                .await
+                .read_frame()
+                .await
+                .is_none()
+        );
+        assert!(connect_as(&broker, "alice").await.is_served().await);
+        let mut admin = connect_as(&broker, "admin").await;
+        admin.allow("bob", Alter, Cluster, "kafka-cluster").await;
+        assert!(connect_as(&broker, "bob").await.is_served().await);
+    }
+}
