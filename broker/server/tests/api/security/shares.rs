@@ -1,10 +1,13 @@
 //! One principal cannot use up the memory or the connections that all clients share.
 
 use super::{connect_as, start};
-use crate::harness::{Broker, Client, batch, error};
-use millrace_metadata::acls::Operation::{Alter, Write};
+use crate::harness::{Broker, Client, batch, error, fetch_request, name};
+use crate::quotas;
+use millrace_metadata::acls::Operation::{Alter, Read, Write};
 use millrace_metadata::acls::ResourceType::{Cluster, Topic};
 use millrace_wire::ErrorCode;
+use millrace_wire::messages::metadata_request::MetadataRequestTopic;
+use millrace_wire::messages::{FetchRequest, MetadataRequest};
 use std::time::{Duration, Instant};
 use tokio::net::TcpSocket;
 
@@ -14,15 +17,17 @@ fn held(broker: &Broker, pool: &str, holder: &str) -> usize {
     ledger.holdings().held_by(holder)
 }
 
-async fn wait_until_held(broker: &Broker, pool: &str, holder: &str, amount: usize) {
+async fn wait_until(expected: &str, condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
-    while held(broker, pool, holder) != amount {
-        assert!(
-            Instant::now() < deadline,
-            "{holder} never held {amount} of {pool}"
-        );
+    while !condition() {
+        assert!(Instant::now() < deadline, "timed out before {expected}");
         tokio::time::sleep(Duration::from_millis(10)).await;
     }
+}
+
+async fn wait_until_held(broker: &Broker, pool: &str, holder: &str, amount: usize) {
+    let expected = format!("{holder} holds {amount} of {pool}");
+    wait_until(&expected, || held(broker, pool, holder) == amount).await;
 }
 
 /// Sends enough of a Produce frame that the broker reserves memory for all of it.
@@ -104,4 +109,48 @@ async fn tenant_is_limited_to_its_share_of_connections_until_it_becomes_an_admin
         admin.allow("bob", Alter, Cluster, "kafka-cluster").await;
         assert!(connect_as(&broker, "bob").await.is_served().await);
     }
+}
+
+#[tokio::test]
+async fn throttled_connection_holds_no_shared_memory() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin.create_topic("t", 1, &[]).await;
+    admin.allow("bob", Read, Topic, "t").await;
+    quotas::set(
+        &mut admin,
+        &[("user", Some("bob"))],
+        "consumer_byte_rate",
+        Some(100.0),
+    )
+    .await;
+    // The frame arrives while the fetch waits, before the connection is throttled.
+    let mut bob = connect_as(&broker, "bob").await;
+    let fetch = fetch_request("t", 0, 0)
+        .with_min_bytes(1)
+        .with_max_wait_ms(60_000);
+    bob.send(12, &fetch).await;
+    let mut bob = announce(bob, 65 << 10).await;
+    write(&mut admin, 100_000).await;
+    assert!(bob.receive::<FetchRequest>(12).await.throttle_time_ms > 0);
+    let throttles = &broker.server.broker.metrics.throttles;
+    wait_until("the connection is muted", || throttles.muted() == 1).await;
+    assert_eq!(held(&broker, "data_frames", "User:bob"), 0);
+}
+
+#[tokio::test]
+async fn unread_response_blocks_no_other_principal() {
+    let broker = start(&["millrace.memory.bytes=268435456"]).await;
+    // The response repeats the names, and its 12 MB exceed the socket buffers and the size class.
+    let topics = (0..400).map(|number| {
+        MetadataRequestTopic::default().with_name(Some(name(&format!("{number:030000}"))))
+    });
+    let request = MetadataRequest::default().with_topics(Some(topics.collect()));
+    let mut bob = connect_as(&broker, "bob").await;
+    bob.send(12, &request).await;
+    let holds_memory = || held(&broker, "control_requests", "User:bob") > 0;
+    wait_until("bob holds memory", holds_memory).await;
+    let mut alice = connect_as(&broker, "alice").await;
+    assert_eq!(alice.call(12, &request).await.topics.len(), 400);
+    assert!(holds_memory());
 }
