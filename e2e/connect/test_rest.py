@@ -35,10 +35,65 @@ def test_listener_without_a_host_accepts_ipv4_and_ipv6(start_cluster, tmp_path, 
         settings.write(f"\nlisteners={worker.url.replace(worker.host, '')}\n")
     with worker:
         worker.url = worker.url.replace(worker.host, "[::1]")
-        source = {"connector.class": SOURCE_CLASS, "topic": TOPIC, "file": __file__}
+        (tmp_path / "lines").touch()
+        source = {"connector.class": SOURCE_CLASS, "topic": TOPIC, "file": f"{tmp_path}/lines"}
         worker.call("PUT", "/connectors/lines/config", source)
         # Other workers forward requests to this address.
         assert worker.wait_for_tasks("lines")[0]["worker_id"].startswith("[::")
+
+
+def test_api_rejects_other_sites_and_files(start_cluster, connect_worker, tmp_path, runtime):
+    cluster = start_cluster()
+    create_topic(cluster, TOPIC)
+    allowed, outside = tmp_path / "allowed", tmp_path / "outside"
+    allowed.mkdir()
+    (allowed / "link").symlink_to(outside)
+    sink = {"connector.class": SINK_CLASS, "topics": TOPIC, "file": f"{allowed}/copy"}
+    own = sink | {"name": "own", "file": tmp_path / "own"}
+    settings = {"rest.allowed.paths": allowed, "rest.allowed.hosts": "connect.example"}
+    worker = connect_worker(cluster, [own], settings, runtime=runtime)
+    path = "/connectors/sink/config"
+    for headers, status in [
+        ({"Host": "attacker.example"}, 403),
+        ({"Origin": "http://attacker.example"}, 403),
+        ({"Sec-Fetch-Site": "cross-site"}, 403),
+        ({"Host": "connect.example", "Origin": "http://connect.example"}, 201),
+    ]:
+        assert worker.request("PUT", path, sink, headers=headers)[0] == status
+        assert worker.request("GET", "/health", headers=headers)[0] == 200
+
+    for file in (str(outside), f"{allowed}/../outside", f"{allowed}/link", f"{allowed}/link/"):
+        for request in [
+            ("POST", "/connectors", {"name": "new", "config": sink | {"file": file}}),
+            ("PUT", path, sink | {"file": file}),
+            ("PATCH", "/connectors/own/config", {"file": file}),
+        ]:
+            status, error = worker.request(*request)
+            assert status == 400 and "rest.allowed.paths" in error["message"]
+    to_source = {"connector.class": SOURCE_CLASS, "topic": TOPIC, "topics": None}
+    assert worker.request("PATCH", "/connectors/own/config", to_source)[0] == 400
+    worker.call("POST", "/connectors/own/restart")
+    assert not outside.exists()
+
+
+@pytest.mark.quick
+@pytest.mark.expect_warnings(task_failed("rest.allowed.paths"))
+def test_file_is_checked_again_when_it_is_opened(start_cluster, connect_worker, tmp_path):
+    (tmp_path / "name").write_text("confidential")
+    settings = {
+        "config.providers": "dir",
+        "config.providers.dir.class": "org.apache.kafka.DirectoryConfigProvider",
+    }
+    cluster = start_cluster()
+    create_topic(cluster, TOPIC)
+    worker = connect_worker(cluster, settings=settings)
+    file = f"{tmp_path}/${{dir:{tmp_path}:name}}"
+    config = {"connector.class": SOURCE_CLASS, "topic": TOPIC, "file": file}
+    worker.call("POST", "/connectors", {"name": "a", "config": config, "initial_state": "PAUSED"})
+    (tmp_path / "confidential").symlink_to(__file__)
+    assert worker.request("POST", "/connectors/a/restart")[0] == 400
+    worker.call("PUT", "/connectors/a/resume")
+    assert f"cannot read {tmp_path}/********" in worker.wait_for_failure("a")
 
 
 @pytest.mark.expect_warnings(task_failed("bad record"))

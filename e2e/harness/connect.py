@@ -51,6 +51,7 @@ class ConnectWorker(Server):
         worker = {
             "bootstrap.servers": client.pop("bootstrap.servers"),
             "listeners": self.url,
+            "rest.allowed.paths": directory.parent,
             "key.converter": STRING_CONVERTER,
             "value.converter": JSON_CONVERTER,
             "value.converter.schemas.enable": "false",
@@ -78,9 +79,10 @@ class ConnectWorker(Server):
         self.process.terminate()
         return self.process.wait(STOP_TIMEOUT_S)
 
-    def request(self, method, path, body=None, auth=None):
+    def request(self, method, path, body=None, auth=None, headers=None):
         """Returns the status and the JSON body of the response, which is None if it is empty."""
-        headers = {"Content-Type": "application/json"} | _authorization(auth or self.auth)
+        headers = {"Content-Type": "application/json"} | (headers or {})
+        headers |= _authorization(auth or self.auth)
         data = None if body is None else json.dumps(body).encode()
         request = urllib.request.Request(self.url + path, data, headers, method=method)
         try:

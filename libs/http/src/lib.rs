@@ -4,10 +4,13 @@
 //! - It never stops accepting. At its connection limit, it closes another connection instead (see
 //!   `connections.rs`).
 //!
+//! [`guard`] protects this server and the gateway's from requests of other web sites.
+//!
 //! **Invariant:** handlers do not block the server's thread. They move expensive work to a blocking
 //! thread or to another runtime.
 
 mod connections;
+pub mod guard;
 
 use axum::Router;
 use connections::OpenConnections;

@@ -7,6 +7,7 @@
 
 use crate::connectors::{self, Plugin, PluginKind};
 use crate::converter::Converter;
+use crate::file_access::FileAccess;
 use crate::settings::{self, Config, Kind, RawConfig, Setting, SettingError};
 use crate::transforms::{self, TransformChain, whole_match};
 use crate::worker_config::WorkerConfig;
@@ -87,6 +88,8 @@ const NESTED_PREFIXES: [&str; 8] = [
     "topic.creation.",
 ];
 const MAX_NAME_BYTES: usize = 200;
+/// Shorter values are not hidden, because they occur in ordinary words.
+const MIN_SECRET_BYTES: usize = 4;
 
 /// The validated, immutable configuration of a connector, which all its tasks share.
 pub struct ConnectorDefinition {
@@ -106,6 +109,8 @@ pub struct ConnectorDefinition {
     pub producer: Properties,
     pub admin: Properties,
     pub offsets_topic: String,
+    /// The values that came from config providers, longest first.
+    secrets: Vec<String>,
 }
 
 impl ConnectorDefinition {
@@ -113,11 +118,13 @@ impl ConnectorDefinition {
     pub fn new(
         written: &RawConfig,
         worker: &WorkerConfig,
+        files: FileAccess,
     ) -> Result<ConnectorDefinition, Vec<SettingError>> {
         let raw = worker
             .providers
-            .resolve(written)
+            .resolve(written, &files)
             .map_err(|error| vec![error])?;
+        files.check_credentials(&raw).map_err(|error| vec![error])?;
         let plugin = connectors::find(raw.get("connector.class").map_or("", |class| class))
             .map_err(|error| vec![error])?;
         let table = plugin.all_settings();
@@ -148,6 +155,7 @@ impl ConnectorDefinition {
             return Err(errors);
         };
         let mut definition = ConnectorDefinition {
+            secrets: worker.providers.referenced_values(written, &files),
             name: config.text("name").to_owned(),
             plugin,
             key_converter,
@@ -162,6 +170,7 @@ impl ConnectorDefinition {
             config,
             raw,
         };
+        definition.config.files = files;
         definition.check().map_err(|error| vec![error])?;
         Ok(definition)
     }
@@ -219,6 +228,18 @@ impl ConnectorDefinition {
         }
     }
 
+    /// Masks the values from config providers in an error message. The API shows only references to
+    /// these values, so its clients could not recognize them.
+    pub fn hide_secrets(&self, message: String) -> String {
+        let secrets = self
+            .secrets
+            .iter()
+            .filter(|secret| secret.len() >= MIN_SECRET_BYTES);
+        secrets.fold(message, |message, secret| {
+            message.replace(secret, "********")
+        })
+    }
+
     pub fn tasks(&self) -> usize {
         self.config
             .number("tasks.max")
@@ -270,8 +291,12 @@ mod tests {
     }
 
     fn errors(settings: &str) -> Vec<String> {
-        let worker = WorkerConfig::new(&raw("bootstrap.servers=localhost:9092")).expect("valid");
-        let errors = ConnectorDefinition::new(&raw(&format!("name=a {settings}")), &worker).err();
+        let worker = "bootstrap.servers=localhost:9092 config.providers=dir,env \
+            config.providers.dir.class=DirectoryConfigProvider \
+            config.providers.env.class=EnvVarConfigProvider";
+        let worker = WorkerConfig::new(&raw(worker)).expect("valid");
+        let settings = raw(&format!("name=a {settings}"));
+        let errors = ConnectorDefinition::new(&settings, &worker, worker.rest_file_access()).err();
         errors.iter().flatten().map(ToString::to_string).collect()
     }
 
@@ -293,6 +318,35 @@ mod tests {
             errors("connector.class=FileStreamSink topics=a max.retries=3"),
             [""; 0]
         );
+    }
+
+    #[test]
+    fn connector_from_the_api_cannot_name_a_file() {
+        for settings in [
+            "file=/etc/passwd",
+            "connector.class=FileStreamSource topic=a file=/etc/passwd",
+            "connector.class=FileStreamSource topic=a",
+            "connector.class=PostgresSink connection.url=postgres://db/a?sslroot%63ert=/ca",
+            "tasks.max=${dir:/etc:passwd}",
+            "value.converter.schema.registry.ssl.truststore.certificates=/ca",
+            "consumer.override.ssl.keystore.location=/-----BEGIN",
+            "admin.override.sasl.oauthbearer.token.endpoint.url=FILE:/token",
+            "admin.override.sasl.jaas.config=Module\trequired\tssl.keystore.location=\"/key\";",
+        ] {
+            let topics = if settings.contains("topic=") {
+                ""
+            } else {
+                "topics=a"
+            };
+            let errors = errors(&format!(
+                "connector.class=FileStreamSink {topics} {settings}"
+            ));
+            assert!(
+                errors.concat().contains("REST API"),
+                "{settings}: {errors:?}"
+            );
+        }
+        assert!(errors("tasks.max=${env:PATH}")[0].contains("allowlist.pattern"));
     }
 
     #[test]

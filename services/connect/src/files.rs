@@ -5,6 +5,7 @@
 //! settings. [`ConfigProviders`] replaces it with a property from a file, the contents of a file,
 //! or an environment variable.
 
+use crate::file_access::FileAccess;
 use crate::settings::{RawConfig, SettingError, simple_name};
 use anyhow::Context as _;
 use millrace_client::properties::Properties;
@@ -133,7 +134,8 @@ impl ConfigProviders {
     }
 
     /// Replaces the references to these providers. Other text, such as `${topic}`, stays.
-    pub fn resolve(&self, raw: &RawConfig) -> Result<RawConfig, SettingError> {
+    /// `files` applies to the providers that have no limits of their own.
+    pub fn resolve(&self, raw: &RawConfig, files: &FileAccess) -> Result<RawConfig, SettingError> {
         let resolved = raw.iter().map(|(name, text)| {
             let mut problem = None;
             let text = REFERENCE.replace_all(text, |found: &regex::Captures<'_>| {
@@ -142,7 +144,7 @@ impl ConfigProviders {
                 };
                 let path = found.get(2).map_or("", |path| path.as_str());
                 provider
-                    .read(Path::new(path), &found[3])
+                    .read(Path::new(path), &found[3], files)
                     .unwrap_or_else(|error| {
                         problem = Some(format!("cannot resolve {}: {error}", &found[0]));
                         String::new()
@@ -155,35 +157,46 @@ impl ConfigProviders {
         });
         resolved.collect()
     }
+
+    /// Returns the values for which the references in `raw` stand, longest first.
+    pub fn referenced_values(&self, raw: &RawConfig, files: &FileAccess) -> Vec<String> {
+        let references = raw.values().flat_map(|text| REFERENCE.captures_iter(text));
+        let mut values = Vec::from_iter(references.filter_map(|found| {
+            let path = Path::new(found.get(2).map_or("", |path| path.as_str()));
+            let value = self.0.get(&found[1])?.read(path, &found[3], files).ok()?;
+            Some(value.trim().to_owned())
+        }));
+        values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+        values
+    }
 }
 
 impl Provider {
-    fn read(&self, path: &Path, key: &str) -> anyhow::Result<String> {
+    fn read(&self, path: &Path, key: &str, files: &FileAccess) -> anyhow::Result<String> {
         match self.kind {
-            ProviderKind::File => read_properties(&self.check(path)?)?
+            ProviderKind::File => read_properties(&self.check(path, files)?)?
                 .remove(key)
                 .context("the file has no such key"),
-            ProviderKind::Directory => Ok(std::fs::read_to_string(self.check(&path.join(key))?)?),
+            ProviderKind::Directory => Ok(std::fs::read_to_string(
+                self.check(&path.join(key), files)?,
+            )?),
             ProviderKind::Environment => {
                 let is_allowed = self
                     .allowed_variables
                     .as_ref()
-                    .is_none_or(|pattern| pattern.is_match(key));
+                    .map_or(!files.is_restricted(), |pattern| pattern.is_match(key));
                 anyhow::ensure!(is_allowed, "the variable is not in allowlist.pattern");
                 Ok(std::env::var(key)?)
             }
         }
     }
 
-    fn check(&self, path: &Path) -> anyhow::Result<PathBuf> {
-        let path = path.canonicalize()?;
-        let mut roots = self
-            .allowed_paths
-            .iter()
-            .filter_map(|root| root.canonicalize().ok());
-        let is_allowed = self.allowed_paths.is_empty() || roots.any(|root| path.starts_with(root));
-        anyhow::ensure!(is_allowed, "the path is not in allowed.paths");
-        Ok(path)
+    fn check(&self, path: &Path, files: &FileAccess) -> anyhow::Result<PathBuf> {
+        if self.allowed_paths.is_empty() {
+            return Ok(files.resolve(path)?);
+        }
+        let resolved = FileAccess::Within(self.allowed_paths.clone()).resolve(path);
+        resolved.ok().context("the path is not in allowed.paths")
     }
 }
 
@@ -208,7 +221,7 @@ mod tests {
         let providers = ConfigProviders::new(&worker.into()).expect("providers");
         let resolve = |text: String| {
             providers
-                .resolve(&[("a".to_owned(), text)].into())
+                .resolve(&[("a".to_owned(), text)].into(), &FileAccess::Unrestricted)
                 .map(|resolved| resolved["a"].clone())
         };
         assert_eq!(

@@ -27,6 +27,7 @@ pub mod converter;
 pub mod data;
 pub mod definition;
 pub mod error;
+pub mod file_access;
 pub mod files;
 pub mod metrics;
 pub mod offsets;

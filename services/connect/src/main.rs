@@ -4,6 +4,7 @@
 use anyhow::{Context as _, anyhow, ensure};
 use clap::Parser;
 use millrace_connect::definition::find_jvm_class;
+use millrace_connect::file_access::FileAccess;
 use millrace_connect::settings::RawConfig;
 use millrace_connect::worker::{TargetState, Worker};
 use millrace_connect::worker_config::WorkerConfig;
@@ -78,8 +79,8 @@ async fn serve(
     let listener = net::listen(&address)
         .await
         .with_context(|| format!("cannot listen on {address}"))?;
-    let address = listener.local_addr()?.to_string();
-    let router = rest::router(worker.clone(), address.clone())?;
+    let address = listener.local_addr()?;
+    let router = rest::router(worker.clone(), address)?;
     for (path, settings, state) in connectors {
         let is_duplicate = settings
             .get("name")
@@ -89,14 +90,18 @@ async fn serve(
             "{}: name: an earlier connector has the same name",
             path.display()
         );
-        let created = worker.edit().await.put(settings, state, |_, _| true).await;
+        let created = worker
+            .edit()
+            .await
+            .put(settings, FileAccess::Unrestricted, state, |_, _| true)
+            .await;
         created.map_err(|errors| {
             let errors = Vec::from_iter(errors.iter().map(ToString::to_string));
             anyhow!("{} is invalid:\n{}", path.display(), errors.join("\n"))
         })?;
     }
     let server = HttpServer::spawn("rest", listener, router)?;
-    tracing::info!(address, "the REST API is listening");
+    tracing::info!(%address, "the REST API is listening");
     stop.cancelled().await;
     server.stop().await;
     worker.edit().await.stop_all().await;

@@ -4,6 +4,7 @@
 //! [`Config::parse`] checks a [`RawConfig`] against a table and fills in the defaults. The REST API
 //! and `docs/reference/connectors.md` describe the plugins from the same tables.
 
+use crate::file_access::FileAccess;
 use std::collections::BTreeMap;
 
 /// Settings by name, as text that has not been validated.
@@ -132,7 +133,11 @@ impl Setting {
 /// The validated values of a table of settings, including defaults. Reading an undeclared name is a
 /// bug, and panics.
 #[derive(Clone, Default)]
-pub struct Config(BTreeMap<&'static str, String>);
+pub struct Config {
+    values: BTreeMap<&'static str, String>,
+    /// The files that the values may name.
+    pub files: FileAccess,
+}
 
 impl Config {
     /// Reads the settings whose names start with `prefix`, and reports all invalid ones.
@@ -144,7 +149,7 @@ impl Config {
         let (mut config, mut errors) = (Config::default(), Vec::new());
         for setting in settings {
             match setting.read(raw, prefix) {
-                Ok(value) => drop(config.0.insert(setting.name, value)),
+                Ok(value) => drop(config.values.insert(setting.name, value)),
                 Err(error) => errors.push(error),
             }
         }
@@ -156,7 +161,7 @@ impl Config {
     }
 
     pub fn text(&self, name: &str) -> &str {
-        &self.0[name]
+        &self.values[name]
     }
 
     pub fn optional(&self, name: &str) -> Option<&str> {

@@ -104,7 +104,8 @@ impl TaskContext {
     }
 
     pub fn problem(&self) -> Option<String> {
-        self.problem.lock().clone()
+        let problem = self.problem.lock().clone()?;
+        Some(self.definition.hide_secrets(problem))
     }
 
     /// Records that the task works, which clears the status of an outage and resets the backoff.

@@ -5,6 +5,7 @@
 //! Readers do not wait for it, so a task that is slow to stop does not delay status requests.
 
 use crate::definition::ConnectorDefinition;
+use crate::file_access::FileAccess;
 use crate::metrics::TaskMetrics;
 use crate::settings::{RawConfig, SettingError};
 use crate::task::{ActiveTopics, TaskHandle};
@@ -96,10 +97,15 @@ impl ConnectorEditor<'_> {
     pub async fn put(
         &self,
         settings: RawConfig,
+        files: FileAccess,
         state: TargetState,
         restarts: impl Fn(usize, &Task) -> bool,
     ) -> Result<Connector, Vec<SettingError>> {
-        let definition = Arc::new(ConnectorDefinition::new(&settings, &self.worker.config)?);
+        let definition = Arc::new(ConnectorDefinition::new(
+            &settings,
+            &self.worker.config,
+            files,
+        )?);
         if !definition.ignored.is_empty() {
             tracing::warn!(connector = definition.name, settings = ?definition.ignored, "these settings have no effect");
         }
@@ -115,6 +121,25 @@ impl ConnectorEditor<'_> {
             tasks,
         };
         Ok(self.apply(connector, restarts).await)
+    }
+
+    /// Applies a connector's settings again, with the same access to files.
+    pub async fn restart(
+        &self,
+        connector: Connector,
+        restarts: impl Fn(usize, &Task) -> bool,
+    ) -> Result<Connector, Vec<SettingError>> {
+        let (files, definition) = (
+            connector.definition.config.files.clone(),
+            connector.definition,
+        );
+        let restarted = self
+            .put(connector.settings, files, connector.state, restarts)
+            .await;
+        let hide = |error: SettingError| {
+            SettingError::new(&error.name, definition.hide_secrets(error.message))
+        };
+        restarted.map_err(|errors| errors.into_iter().map(hide).collect())
     }
 
     pub async fn set_state(&self, connector: Connector, state: TargetState) {

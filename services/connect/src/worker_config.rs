@@ -4,15 +4,17 @@
 //! takes precedence: the worker's connection settings, the worker's settings for the client's role
 //! (such as `consumer.*`), and the connector's overrides (such as `consumer.override.*`).
 
+use crate::file_access::FileAccess;
 use crate::files::ConfigProviders;
 use crate::settings::{RawConfig, with_prefix};
 use anyhow::{Context as _, ensure};
 use millrace_client::properties::Properties;
 use millrace_client::{Client, ClientConfig};
+use millrace_http::guard::AllowedHosts;
 use std::time::Duration;
 
-/// Kafka Connect listens on all interfaces by default. The API can read and write any file that
-/// the process can, so this worker listens on loopback.
+/// Kafka Connect listens on all interfaces by default. A client of the API acts with the worker's
+/// credentials, so this worker listens on loopback.
 const DEFAULT_LISTENER: &str = "http://localhost:8083";
 /// A topic that appears or grows is noticed within this time.
 const METADATA_MAX_AGE: Duration = Duration::from_secs(30);
@@ -28,7 +30,7 @@ impl WorkerConfig {
     pub fn new(raw: &RawConfig) -> anyhow::Result<WorkerConfig> {
         let providers = ConfigProviders::new(raw)?;
         let config = WorkerConfig {
-            raw: providers.resolve(raw)?,
+            raw: providers.resolve(raw, &FileAccess::Unrestricted)?,
             providers,
         };
         ensure!(
@@ -53,6 +55,36 @@ impl WorkerConfig {
             format!("listeners: \"{url}\" is invalid; expected one URL such as {DEFAULT_LISTENER}")
         })?;
         Ok(address.to_owned())
+    }
+
+    fn list<'a>(&'a self, name: &'static str) -> impl Iterator<Item = &'a str> {
+        let items = self.get(name, "").split(',').map(str::trim);
+        items.filter(|item| !item.is_empty())
+    }
+
+    /// Returns the files that the connectors from the REST API may use.
+    pub fn rest_file_access(&self) -> FileAccess {
+        FileAccess::Within(self.list("rest.allowed.paths").map(Into::into).collect())
+    }
+
+    /// Returns the names under which the REST API may be called.
+    pub fn allowed_hosts(&self, is_loopback: bool) -> anyhow::Result<AllowedHosts> {
+        let setting = "rest.allowed.hosts";
+        let mut names = Vec::from_iter(self.list(setting).map(str::to_owned));
+        // A browser does not send the API's password to the attacker's host name.
+        if names.is_empty() && !is_loopback && self.raw.contains_key("rest.basic.auth.file") {
+            names.push("*".to_owned());
+        }
+        names.extend(
+            self.listener()?
+                .rsplit_once(':')
+                .map(|(host, _)| host.to_owned()),
+        );
+        Ok(AllowedHosts {
+            names,
+            allows_private_names: !is_loopback,
+            setting,
+        })
     }
 
     pub fn offsets_topic(&self) -> &str {

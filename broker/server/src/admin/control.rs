@@ -1,10 +1,12 @@
 //! The control port, which changes a running broker's state. It has no authentication.
 
-use super::{Admin, strays};
+use super::{Admin, HttpPort, strays};
 use axum::Router;
 use axum::extract::{DefaultBodyLimit, State};
 use axum::http::StatusCode;
+use axum::response::IntoResponse as _;
 use axum::routing::{get, post};
+use millrace_http::guard::AllowedHosts;
 use millrace_process::log_filter::{LogFilter, LogFilterError};
 use std::sync::Arc;
 
@@ -13,8 +15,13 @@ const MAX_BODY_BYTES: usize = 4096;
 
 type TextResponse = (StatusCode, String);
 
-pub fn router(admin: Arc<Admin>, filter: Option<LogFilter>) -> Router {
-    Router::new()
+pub fn router(admin: Arc<Admin>, filter: Option<LogFilter>, port: &HttpPort) -> Router {
+    let hosts = AllowedHosts {
+        names: vec![port.host.clone()],
+        allows_private_names: !port.address.ip().is_loopback(),
+        setting: "millrace.control.listener",
+    };
+    let router = Router::new()
         .route("/log-level", get(log_level).put(set_log_level))
         .route("/strays", post(strays::handle).with_state(admin))
         .fallback(async || {
@@ -24,7 +31,10 @@ pub fn router(admin: Arc<Admin>, filter: Option<LogFilter>) -> Router {
             )
         })
         .layer(DefaultBodyLimit::max(MAX_BODY_BYTES))
-        .with_state(filter)
+        .with_state(filter);
+    hosts.protect(router, |message| {
+        (StatusCode::FORBIDDEN, format!("{message}\n")).into_response()
+    })
 }
 
 /// Returns the current log filter.

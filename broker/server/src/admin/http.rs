@@ -9,6 +9,8 @@ use tokio::net::TcpListener;
 pub struct HttpPort {
     pub listener: TcpListener,
     pub address: SocketAddr,
+    /// The host as it was configured, which may be a name.
+    pub host: String,
 }
 
 impl HttpPort {
@@ -16,6 +18,7 @@ impl HttpPort {
         let listener = bind_with(&address.host, address.port, TcpListener::bind).await?;
         Ok(HttpPort {
             address: listener.local_addr()?,
+            host: address.host.clone(),
             listener,
         })
     }

@@ -189,20 +189,21 @@ impl AdminPorts {
     pub fn serve(self, admin: &Arc<Admin>, filter: Option<LogFilter>) -> io::Result<AdminServers> {
         let mut servers = Vec::new();
         let mut serve = |port: Option<HttpPort>, name: &str, router: axum::Router| {
-            let Some(HttpPort { listener, address }) = port else {
+            let Some(HttpPort {
+                listener, address, ..
+            }) = port
+            else {
                 return io::Result::Ok(None);
             };
             tracing::info!(listener = name, %address, "listening");
             servers.push(HttpServer::spawn(name, listener, router)?);
             Ok(Some(address))
         };
+        let control = self.control.as_ref();
+        let control = control.map(|port| control::router(admin.clone(), filter, port));
         Ok(AdminServers {
             metrics_address: serve(self.metrics, "metrics", probes::router(admin.clone()))?,
-            control_address: serve(
-                self.control,
-                "control",
-                control::router(admin.clone(), filter),
-            )?,
+            control_address: serve(self.control, "control", control.unwrap_or_default())?,
             servers,
         })
     }

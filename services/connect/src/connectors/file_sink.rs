@@ -5,12 +5,14 @@
 
 use super::PluginDescription;
 use crate::error::{Error, Result};
+use crate::file_access::FileAccess;
 use crate::settings::{Config, Kind, Setting, SettingError};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink};
 use async_trait::async_trait;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
+use std::path::Path;
 
 const SETTINGS: &[Setting] = &[Setting::optional(
     "file",
@@ -22,6 +24,7 @@ const SETTINGS: &[Setting] = &[Setting::optional(
 /// One task of `FileStreamSinkConnector`. Without a path, it writes to standard output.
 pub struct FileSink {
     path: Option<String>,
+    files: FileAccess,
     file: Option<File>,
 }
 
@@ -35,7 +38,11 @@ impl Sink for FileSink {
     }
 
     fn new(config: &Config) -> Result<FileSink, SettingError> {
+        if let Some(path) = config.optional("file") {
+            config.files.check("file", path)?;
+        }
         Ok(FileSink {
+            files: config.files.clone(),
             path: config.optional("file").map(str::to_owned),
             file: None,
         })
@@ -48,7 +55,9 @@ impl Sink for FileSink {
     async fn open(&mut self, _: &Partitions) -> Result<Offsets> {
         if let (Some(path), None) = (&self.path, &self.file) {
             self.file = Some(
-                open_at_line_start(path)
+                self.files
+                    .resolve(path)
+                    .and_then(|path| open_at_line_start(&path))
                     .map_err(|error| Error::fatal(format!("cannot open {path}: {error}")))?,
             );
         }
@@ -72,7 +81,7 @@ impl Sink for FileSink {
 
 /// Opens a file for appending. If a crash has cut the last line short, adds a newline, so that the
 /// redelivered record gets a line of its own.
-fn open_at_line_start(path: &str) -> io::Result<File> {
+fn open_at_line_start(path: &Path) -> io::Result<File> {
     let mut file = File::options()
         .read(true)
         .append(true)

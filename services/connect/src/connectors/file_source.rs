@@ -7,6 +7,7 @@
 use super::PluginDescription;
 use crate::data::{Data, Record, Schema, Type, Value};
 use crate::error::{Error, Result};
+use crate::file_access::FileAccess;
 use crate::offsets::SourceOffset;
 use crate::settings::{Config, Kind, Setting, SettingError};
 use crate::source::{Source, SourceRecord};
@@ -41,6 +42,7 @@ const IDLE_INTERVAL: Duration = Duration::from_millis(200);
 /// The only task of `FileStreamSourceConnector`. Without a path, it reads standard input.
 pub struct FileSource {
     path: Option<String>,
+    files: FileAccess,
     topic: Arc<str>,
     batch_size: usize,
     input: Option<Box<dyn AsyncRead + Unpin>>,
@@ -63,7 +65,14 @@ impl Source for FileSource {
     }
 
     fn new(config: &Config) -> Result<FileSource, SettingError> {
+        if let Some(path) = config.optional("file") {
+            config.files.check("file", path)?;
+        } else if config.files.is_restricted() {
+            let message = "a connector from the REST API cannot read standard input";
+            return Err(SettingError::new("file", message));
+        }
         Ok(FileSource {
+            files: config.files.clone(),
             path: config.optional("file").map(str::to_owned),
             topic: config.text("topic").into(),
             batch_size: config.number("batch.size"),
@@ -152,7 +161,7 @@ impl Source for FileSource {
 
 impl FileSource {
     async fn open_file(&mut self, path: &str) -> std::io::Result<File> {
-        let mut file = File::open(path).await?;
+        let mut file = File::open(self.files.resolve(path)?).await?;
         if file.metadata().await?.len() < self.position {
             tracing::warn!(
                 path,

@@ -142,8 +142,11 @@ async fn store(
     } else {
         StatusCode::CREATED
     };
-    let is_changed = before.is_none_or(|before| before.settings != settings);
-    let connector = editor.put(settings, state, |_, _| is_changed).await?;
+    let files = api.worker.config.rest_file_access();
+    let connector = match before.filter(|before| before.settings == settings) {
+        Some(unchanged) => editor.restart(unchanged, |_, _| false).await?,
+        None => editor.put(settings, files, state, |_, _| true).await?,
+    };
     Ok((status, Json(info_of(&connector))).into_response())
 }
 
@@ -201,9 +204,7 @@ pub async fn restart(
     let connector = api.find(&name)?;
     let restarts =
         |_, task: &Task| includes_tasks && (!is_only_failed || task.metrics.failed.get() == 1);
-    let connector = editor
-        .put(connector.settings, connector.state, restarts)
-        .await?;
+    let connector = editor.restart(connector, restarts).await?;
     Ok(if includes_tasks || is_only_failed {
         (StatusCode::ACCEPTED, Json(status_of(&api, &connector))).into_response()
     } else {
@@ -236,9 +237,7 @@ pub async fn restart_task(
     let editor = api.worker.edit().await;
     let connector = api.find(&name)?;
     find_task(&connector, id)?;
-    editor
-        .put(connector.settings, connector.state, |other, _| other == id)
-        .await?;
+    editor.restart(connector, |other, _| other == id).await?;
     Ok(StatusCode::NO_CONTENT)
 }
 

@@ -2,7 +2,7 @@
 //!
 //! The handlers are in `connectors`, `offsets` and `plugins`. If the worker has
 //! `rest.basic.auth.file`, every path except `/health` and `/metrics` requires basic
-//! authentication.
+//! authentication. The same paths reject requests from other web sites.
 
 mod connectors;
 mod offsets;
@@ -21,6 +21,7 @@ use axum::{Json, Router};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};
+use std::net::SocketAddr;
 use std::sync::Arc;
 use subtle::ConstantTimeEq as _;
 use tokio_util::task::LocalPoolHandle;
@@ -44,8 +45,9 @@ type Body<T> = Result<Json<T>, JsonRejection>;
 
 struct ApiError(StatusCode, String);
 
-/// Builds the API's routes. `worker_id` is the API's address, which status responses report.
-pub fn router(worker: Arc<Worker>, worker_id: String) -> anyhow::Result<Router> {
+/// Builds the API's routes. Status responses report `address` as the worker's ID.
+pub fn router(worker: Arc<Worker>, address: SocketAddr) -> anyhow::Result<Router> {
+    let hosts = worker.config.allowed_hosts(address.ip().is_loopback())?;
     let users = worker
         .config
         .raw
@@ -59,7 +61,7 @@ pub fn router(worker: Arc<Worker>, worker_id: String) -> anyhow::Result<Router> 
     });
     let api = Arc::new(ApiState {
         worker,
-        worker_id,
+        worker_id: address.to_string(),
         credentials,
         thread: LocalPoolHandle::new(1),
     });
@@ -99,14 +101,17 @@ pub fn router(worker: Arc<Worker>, worker_id: String) -> anyhow::Result<Router> 
             )
             .route(&format!("/connector-plugins{slash}"), get(plugins::list));
     }
-    Ok(router
+    let router = router
         .route("/connector-plugins/{class}/config", get(plugins::settings))
         .route(
             "/connector-plugins/{class}/config/validate",
             put(plugins::validate),
         )
         .fallback(async || ApiError(StatusCode::NOT_FOUND, "no such path".to_owned()))
-        .layer(middleware::from_fn_with_state(api.clone(), authenticate))
+        .layer(middleware::from_fn_with_state(api.clone(), authenticate));
+    let reject = |message| ApiError(StatusCode::FORBIDDEN, message).into_response();
+    Ok(hosts
+        .protect(router, reject)
         .route(
             "/health",
             get(async || Json(json!({ "status": "healthy", "message": "The worker is running." }))),

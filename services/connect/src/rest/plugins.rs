@@ -49,9 +49,13 @@ pub async fn validate(
             "connector.class: {named} is not the class in the path"
         )));
     }
-    let errors = ConnectorDefinition::new(&raw, &api.worker.config)
-        .err()
-        .unwrap_or_default();
+    let errors = ConnectorDefinition::new(
+        &raw,
+        &api.worker.config,
+        api.worker.config.rest_file_access(),
+    )
+    .err()
+    .unwrap_or_default();
     let value_of = |name: &str, shown: Option<&str>| {
         let own = errors
             .iter()

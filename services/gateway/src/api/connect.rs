@@ -1,9 +1,10 @@
 //! Lets the console list and control connectors, by calling the REST API of each Connect cluster in
-//! the `connect.*` settings. Connector settings that look like secrets are masked.
+//! the `connect.*` settings. Secrets in settings, traces and errors are masked.
 //!
 //! Connect does not know Kafka's users, so the gateway calls it with configured credentials. The
 //! caller needs DescribeConfigs on the Kafka cluster to read, and AlterConfigs to change anything.
 
+use super::secrets::{MASK, Secrets, is_secret};
 use crate::auth::Caller;
 use crate::config::Settings;
 use crate::error::{ApiError, Result};
@@ -22,18 +23,6 @@ use std::time::Duration;
 const MAX_RESPONSE_BYTES: usize = 16 << 20;
 const CONCURRENT_CLUSTERS: usize = 32;
 const LIST_TIMEOUT: Duration = Duration::from_secs(3);
-
-/// A setting is hidden if its name or value contains one of these.
-const SECRET_WORDS: [&str; 8] = [
-    "password",
-    "secret",
-    "token",
-    "credential",
-    "jaas",
-    "user.info",
-    "key=",
-    "passphrase",
-];
 
 pub fn add_routes(routes: &mut Routes) {
     const CONNECTOR: &str = "/connect/{cluster}/connectors/{name}";
@@ -153,18 +142,27 @@ impl ConnectCluster {
         let connectors = listed.iter().filter_map(Value::as_object).flatten();
         let connectors = connectors.map(|(name, connector)| {
             let text = |pointer| connector.pointer(pointer)?.as_str().map(str::to_owned);
+            let secrets = Secrets::of(&connector["info"]["config"]);
+            let hide = |trace: String| secrets.hide(&trace);
+            let tasks = Vec::<TaskStatus>::deserialize(&connector["status"]["tasks"]);
+            let tasks = tasks.into_iter().flatten().map(|task| TaskStatus {
+                trace: task.trace.map(hide),
+                ..task
+            });
             ConnectorStatus {
                 name: name.clone(),
                 class: text("/info/config/connector.class"),
                 kind: text("/status/type"),
                 state: text("/status/connector/state").unwrap_or_default(),
-                trace: text("/status/connector/trace"),
-                tasks: Vec::deserialize(&connector["status"]["tasks"]).unwrap_or_default(),
+                trace: text("/status/connector/trace").map(hide),
+                tasks: tasks.collect(),
             }
         });
         ClusterStatus {
             connectors: connectors.collect(),
-            error: listed.err().map(|error| error.to_string()),
+            error: listed
+                .err()
+                .map(|error| Secrets::of(&Value::Null).hide(&error.to_string())),
             name: self.name,
             read_only: self.is_read_only,
         }
@@ -199,8 +197,18 @@ async fn call_connector(
     if cluster.is_read_only && method != Method::GET {
         return Err(ApiError::Forbidden(format!("{cluster_name} is read-only")));
     }
-    let path = format!("/connectors/{}{suffix}", escape(name));
-    cluster.call(caller, method, &path).await
+    let path = |suffix| format!("/connectors/{}{suffix}", escape(name));
+    let error = match cluster.call(caller, method, &path(suffix)).await {
+        Ok(response) => return Ok(response),
+        Err(error) => error,
+    };
+    let config_path = path("/config");
+    let config = tokio::time::timeout(
+        LIST_TIMEOUT,
+        cluster.call(caller, Method::GET, &config_path),
+    );
+    let secrets = Secrets::of(&config.await.ok().and_then(Result::ok).unwrap_or_default());
+    Err(error.map_message(|message| secrets.hide(message)))
 }
 
 async fn get_config(caller: Caller, path: PathParams) -> Result<Json<BTreeMap<String, String>>> {
@@ -211,20 +219,10 @@ async fn get_config(caller: Caller, path: PathParams) -> Result<Json<BTreeMap<St
         .flatten()
         .map(|(name, value)| {
             let value = value.as_str().unwrap_or_default();
-            let shown = if is_secret(name, value) {
-                "********"
-            } else {
-                value
-            };
+            let shown = if is_secret(name, value) { MASK } else { value };
             (name.clone(), shown.to_owned())
         });
     Ok(Json(settings.collect()))
-}
-
-fn is_secret(name: &str, value: &str) -> bool {
-    let setting = format!("{name}={value}").to_ascii_lowercase();
-    let has_user_info = value.contains("://") && value.contains('@');
-    has_user_info || SECRET_WORDS.iter().any(|word| setting.contains(word))
 }
 
 async fn control(caller: Caller, path: PathParams) -> Result<NoContent> {
@@ -246,24 +244,4 @@ async fn control(caller: Caller, path: PathParams) -> Result<NoContent> {
 async fn delete(caller: Caller, path: PathParams) -> Result<NoContent> {
     call_connector(&caller, &path, Method::DELETE, "").await?;
     Ok(NoContent)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::is_secret;
-
-    #[test]
-    fn secrets_are_recognized_by_name_or_value() {
-        assert!(is_secret("connection.Password", "x"));
-        assert!(is_secret("ssl.keystore.key", "x"));
-        assert!(is_secret(
-            "connection.url",
-            "jdbc:postgresql://db/a?password=x"
-        ));
-        assert!(is_secret("url", "amqp://user:x@broker"));
-        assert!(!is_secret(
-            "key.converter",
-            "org.apache.kafka.connect.json.JsonConverter"
-        ));
-    }
 }

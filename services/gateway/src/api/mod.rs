@@ -8,6 +8,7 @@ mod cluster;
 mod connect;
 mod groups;
 mod records;
+mod secrets;
 mod security;
 mod session;
 mod topics;

@@ -1,21 +1,17 @@
 //! The middleware around every request: protection against other web sites, response headers and
 //! metrics.
-//!
-//! A page on another site can make a browser send requests here, with the user's cookie or from
-//! inside the user's network. Browsers label such requests with `Sec-Fetch-Site` or `Origin`. With
-//! DNS rebinding they appear to be same-origin, but their `Host` is the attacker's name.
 
 use crate::Gateway;
 use crate::config::Config;
 use crate::error::{ApiError, Result};
 use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
-use axum::http::header::{self, AsHeaderName};
+use axum::http::header;
 use axum::http::{Extensions, HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
+use millrace_http::guard::{self, AllowedHosts, first_item, public_host};
 use parking_lot::Mutex;
-use std::net::IpAddr;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
 use tokio::sync::OwnedSemaphorePermit;
@@ -64,17 +60,21 @@ pub fn protect(
     gateway: &Arc<Gateway>,
     listener: ListenerInfo,
 ) -> Router {
+    let hosts = Arc::new(allowed_hosts(&gateway.config, listener));
     router
         .fallback(async || ApiError::NotFound("no such resource; see /openapi.json".into()))
         .method_not_allowed_fallback(async || {
             ApiError::MethodNotAllowed("the method is not allowed here".into())
         })
-        .layer(from_fn_with_state((gateway.clone(), listener), handle))
+        .layer(from_fn_with_state(
+            (gateway.clone(), listener, hosts),
+            handle,
+        ))
         .with_state(gateway.clone())
 }
 
 async fn handle(
-    State((gateway, listener)): State<(Arc<Gateway>, ListenerInfo)>,
+    State((gateway, listener, hosts)): State<(Arc<Gateway>, ListenerInfo, Arc<AllowedHosts>)>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -87,11 +87,12 @@ async fn handle(
         cookies: Mutex::default(),
     });
     request.extensions_mut().insert(context.clone());
-    let checked = check_host(request.headers(), &gateway.config, listener)
+    let checked = hosts
+        .check(request.headers())
         .and_then(|()| check_origin(&method, request.uri(), request.headers()));
     let mut response = match checked {
         Ok(()) => next.run(request).await,
-        Err(error) => error.into_response(),
+        Err(message) => ApiError::Forbidden(message).into_response(),
     };
     let status = response.status();
     let headers = response.headers_mut();
@@ -124,65 +125,37 @@ async fn handle(
     response
 }
 
-/// Returns the first item of a header.
-fn text(headers: &HeaderMap, name: impl AsHeaderName) -> Option<&str> {
-    headers.get(name)?.to_str().ok()?.split(',').next()
-}
-
-fn public_host(headers: &HeaderMap) -> &str {
-    let host = text(headers, "x-forwarded-host").or(text(headers, header::HOST));
-    host.unwrap_or("localhost")
-}
-
 fn base_url(headers: &HeaderMap, listener: ListenerInfo) -> String {
-    let is_https = listener.is_https || text(headers, "x-forwarded-proto") == Some("https");
+    let is_https = listener.is_https || first_item(headers, "x-forwarded-proto") == Some("https");
     let scheme = if is_https { "https" } else { "http" };
     format!("{scheme}://{}", public_host(headers))
 }
 
-/// Prevents DNS rebinding, by rejecting a `Host` that is not a known name of the gateway.
-fn check_host(headers: &HeaderMap, config: &Config, listener: ListenerInfo) -> Result<()> {
-    let host = headers.get(header::HOST);
-    let host = host.map_or("localhost", |value| value.to_str().unwrap_or_default());
-    let name = match host.rsplit_once(':') {
-        Some((name, port)) if !port.ends_with(']') => name,
-        _ => host,
-    };
-    let is_named = |other: &str| other == "*" || other.eq_ignore_ascii_case(name);
-    // Rebinding needs a name that the attacker controls, so addresses are always safe.
-    let is_allowed = (config.allowed_hosts.is_empty() && !listener.is_loopback)
-        || is_named("localhost")
-        || name.trim_matches(['[', ']']).parse::<IpAddr>().is_ok()
-        || config.allowed_hosts.iter().any(|other| is_named(other))
-        || config
-            .peers
-            .iter()
-            .filter_map(|url| url.host_str())
-            .any(is_named);
-    let denial = || ApiError::Forbidden(format!("Host: {name} is not in allowed.hosts"));
-    is_allowed.then_some(()).ok_or_else(denial)
+fn allowed_hosts(config: &Config, listener: ListenerInfo) -> AllowedHosts {
+    let mut names = config.allowed_hosts.clone();
+    if names.is_empty() && !listener.is_loopback {
+        names.push("*".to_owned());
+    }
+    let peers = config.peers.iter().filter_map(|url| url.host_str());
+    names.extend(peers.map(str::to_owned));
+    AllowedHosts {
+        names,
+        allows_private_names: false,
+        setting: "allowed.hosts",
+    }
 }
 
-/// Prevents cross-site request forgery. Another site may only link to the console's pages or
-/// redirect to the OIDC callback. A request without any of the browsers' headers is accepted.
-fn check_origin(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<()> {
-    let origin = headers.get(header::ORIGIN).or(headers.get(header::REFERER));
-    let is_same_origin = match (text(headers, "sec-fetch-site"), origin) {
-        (Some(site), _) => matches!(site, "same-origin" | "none"),
-        // Browsers send `Sec-Fetch-Site` only over HTTPS and to localhost.
-        (None, Some(origin)) => {
-            let origin = origin.to_str().ok().and_then(|url| url.split_once("://"));
-            let host = origin.and_then(|(_, rest)| rest.split('/').next());
-            host.is_some_and(|host| host.eq_ignore_ascii_case(public_host(headers)))
-        }
-        (None, None) => true,
-    };
+/// Another site may only link to the console's pages or redirect to the OIDC callback.
+fn check_origin(method: &Method, uri: &Uri, headers: &HeaderMap) -> Result<(), String> {
     let path = uri.path();
     let is_link = method == Method::GET
-        && text(headers, "sec-fetch-mode").is_none_or(|mode| mode == "navigate")
+        && first_item(headers, "sec-fetch-mode").is_none_or(|mode| mode == "navigate")
         && (path.starts_with("/ui/") || matches!(path, "/" | "/ui" | "/api/oidc/callback"));
-    let denial = || ApiError::Forbidden("cross-site requests are not allowed".into());
-    (is_same_origin || is_link).then_some(()).ok_or_else(denial)
+    if is_link {
+        Ok(())
+    } else {
+        guard::check_origin(headers)
+    }
 }
 
 #[cfg(test)]

@@ -78,20 +78,26 @@ pub async fn wait_until(description: &str, mut done: impl AsyncFnMut() -> bool) 
 // ---- HTTP ----
 
 pub async fn get(address: Option<SocketAddr>, path: &str) -> (u16, String) {
-    http(address, "GET", path, "").await
+    http(address, "GET", path, "host: localhost", "").await
 }
 
 pub async fn put(address: Option<SocketAddr>, path: &str, body: &str) -> (u16, String) {
-    http(address, "PUT", path, body).await
+    http(address, "PUT", path, "host: localhost", body).await
 }
 
-async fn http(address: Option<SocketAddr>, method: &str, path: &str, body: &str) -> (u16, String) {
+pub async fn http(
+    address: Option<SocketAddr>,
+    method: &str,
+    path: &str,
+    headers: &str,
+    body: &str,
+) -> (u16, String) {
     let mut socket = TcpStream::connect(address.expect("the port is enabled"))
         .await
         .expect("connect");
     let length = body.len();
     let request = format!(
-        "{method} {path} HTTP/1.1\r\nhost: test\r\nconnection: close\r\ncontent-length: \
+        "{method} {path} HTTP/1.1\r\n{headers}\r\nconnection: close\r\ncontent-length: \
          {length}\r\n\r\n{body}"
     );
     socket

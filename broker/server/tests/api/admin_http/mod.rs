@@ -375,6 +375,23 @@ async fn single_broker_reports_restart_impact() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn control_port_rejects_other_web_sites() {
+    let (server, _directory) = start(&[]).await;
+    for headers in [
+        "host: attacker.example",
+        "host: localhost\r\norigin: http://attacker.example",
+    ] {
+        for (method, path) in [("PUT", "/log-level"), ("POST", "/strays")] {
+            let response = harness::http(server.admin.control_address, method, path, headers, "");
+            assert_eq!(response.await.0, 403);
+        }
+        let probe = harness::http(server.admin.metrics_address, "GET", "/version", headers, "");
+        assert_eq!(probe.await.0, 200);
+    }
+    server.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn log_level_can_be_read_and_changed() {
     let (server, _directory) = start(&[]).await;
     let control = server.admin.control_address;

@@ -65,6 +65,9 @@ impl ConnectionSettings {
         }
         let root_certificates =
             setting("ssl.truststore.location").or(options.remove("sslrootcert"));
+        if let Some(roots) = &root_certificates {
+            settings.files.check_truststore("connection.url", roots)?;
+        }
         let verifies =
             root_certificates.is_some() || options.get("ssl").is_some_and(|ssl| ssl != "false");
         let ssl_mode = options

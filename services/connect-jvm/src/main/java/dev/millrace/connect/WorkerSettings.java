@@ -26,7 +26,7 @@ final class WorkerSettings {
       }
     }
     if (isStandalone) {
-      // The API can read and write any file that the process can.
+      // A client of the API acts with the worker's credentials.
       settings.putIfAbsent("listeners", "http://localhost:8083");
     }
     if (podIp != null && !podIp.isBlank()) {
@@ -35,13 +35,18 @@ final class WorkerSettings {
       settings.putIfAbsent("rest.advertised.host.name", host);
     }
     if (settings.containsKey(BasicAuthExtension.FILE_SETTING)) {
-      settings.merge(
-          "rest.extension.classes",
-          BasicAuthExtension.class.getName(),
-          (others, own) -> others.isBlank() ? own : others + "," + own);
+      addExtension(settings, BasicAuthExtension.class);
     }
+    addExtension(settings, RestGuardExtension.class);
     configurePlugins(settings);
     return settings;
+  }
+
+  private static void addExtension(Map<String, String> settings, Class<?> extension) {
+    settings.merge(
+        "rest.extension.classes",
+        extension.getName(),
+        (others, own) -> others.isBlank() ? own : others + "," + own);
   }
 
   private static void configurePlugins(Map<String, String> settings) {

@@ -23,6 +23,7 @@ final class LocalFlink {
   static MiniCluster run(JobGraph graph, Configuration jobSettings) throws Exception {
     Configuration settings = Configuration.fromMap(SETTINGS);
     settings.addAll(jobSettings);
+    settings.setString(RestBlocker.SETTING, "true");
     MiniCluster flink =
         new MiniCluster(
             new MiniClusterConfiguration.Builder()
