@@ -1,7 +1,7 @@
 """Bodies, instances and scans are bounded, and small inputs cannot claim much memory."""
 
 import json
-from contextlib import ExitStack, closing
+from contextlib import ExitStack
 
 import pytest
 from harness import wait_until
@@ -22,8 +22,6 @@ MIB = 2**20
 # These limits are constants of the gateway.
 MAX_BATCH_RECORDS = 100_000
 MAX_RESPONSE_BYTES = 16 * MIB
-BODY_MEMORY_BYTES = 128 * MIB
-UNRESERVED_BODY_BYTES = 32 * 1024
 
 
 def avro_record(field):
@@ -145,17 +143,3 @@ def test_error_in_a_stream_does_not_hold_a_copy_of_its_record(v3, topic):
     valid, invalid = map(json.loads, response.content.splitlines())
     assert (valid["error_code"], invalid["error_code"]) == (200, 422)
     assert len(invalid["message"]) < 1000
-
-
-def test_stream_shares_the_memory_limit_of_all_bodies(start_gateway, cluster, topic):
-    rest = start_gateway(cluster, {"request.max.bytes": BODY_MEMORY_BYTES}).rest
-    path = f"/v3/clusters/{cluster.id}/topics/{topic}/records"
-    headers = {"Content-Type": media_type("json"), "Content-Length": BODY_MEMORY_BYTES}
-    with closing(rest.connect()) as upload:
-        # The gateway asks for this body once it has reserved all of its memory for it.
-        upload.request("POST", f"/topics/{topic}", headers=headers | {"Expect": "100-continue"})
-        assert upload.sock.recv(100).startswith(b"HTTP/1.1 100")
-
-        incomplete_record = b"{".ljust(UNRESERVED_BODY_BYTES + 1024)
-        rest.request("POST", path, incomplete_record).assert_error(429)
-        assert rest.call("POST", path, text_record("small"))["error_code"] == 200

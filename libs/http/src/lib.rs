@@ -12,11 +12,13 @@
 mod connections;
 pub mod guard;
 
+pub use connections::{ConnectionLease, OpenConnections};
+
 use axum::Router;
-use connections::OpenConnections;
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use millrace_limits::Holder;
 use std::io;
 use std::pin::pin;
 use std::time::Duration;
@@ -24,6 +26,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::oneshot;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::TaskTracker;
+
+const MAX_CONNECTIONS: usize = 64;
 
 /// Timeout for a connection to send its next request's headers, and for reading the last response
 /// during a graceful close.
@@ -84,12 +88,16 @@ impl HttpServer {
 }
 
 async fn serve(listener: TcpListener, router: Router, stop: CancellationToken) {
-    let (mut open, tasks) = (OpenConnections::default(), TaskTracker::new());
+    let (open, tasks) = (
+        OpenConnections::new(MAX_CONNECTIONS, None),
+        TaskTracker::new(),
+    );
     while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
         match accepted {
             Ok((socket, peer)) => {
-                let task = tasks.spawn(serve_connection(socket, router.clone(), stop.clone()));
-                open.insert(peer.ip(), task.abort_handle());
+                let lease = open.insert(&Holder::address(peer.ip()), false);
+                let serving = serve_connection(socket, router.clone(), stop.clone());
+                tasks.spawn(async move { lease.closed.run_until_cancelled(serving).await });
                 // Serve the new connection before a flood of later ones can evict it.
                 tokio::task::yield_now().await;
             }

@@ -6,12 +6,13 @@
 
 use crate::Gateway;
 use crate::error::{ApiError, Result};
-use axum::Router;
+use crate::http::ResponseMemory;
 use axum::extract::State;
 use axum::http::Uri;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
 use axum::response::{IntoResponse as _, Redirect, Response};
 use axum::routing::get;
+use axum::{Extension, Router};
 use std::borrow::Cow;
 use std::sync::Arc;
 
@@ -58,7 +59,7 @@ async fn serve(State(gateway): State<Arc<Gateway>>, uri: Uri) -> Result<Response
         "no-cache"
     };
     let headers = [(CONTENT_TYPE, content_type), (CACHE_CONTROL, caching)];
-    Ok((headers, content).into_response())
+    Ok((headers, Extension(ResponseMemory::default()), content).into_response())
 }
 
 async fn read(gateway: &Gateway, path: &str) -> Option<Cow<'static, [u8]>> {

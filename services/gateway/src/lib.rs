@@ -33,6 +33,7 @@ mod history;
 mod http;
 pub mod metrics;
 mod peers;
+mod pools;
 mod records;
 mod registry;
 mod service;
@@ -43,7 +44,6 @@ pub use service::run;
 
 use parking_lot::Mutex;
 use std::sync::Arc;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 
 /// The state that all requests share.
@@ -58,9 +58,6 @@ struct Gateway {
     metrics: metrics::Metrics,
     /// Parses, decompresses and renders untrusted input.
     work: millrace_limits::WorkPool,
-    /// One permit for each read, search or tail in progress.
-    scans: Arc<Semaphore>,
-    /// One permit for each KiB of the large request bodies in memory.
-    body_memory: Arc<Semaphore>,
+    pools: pools::Pools,
     stop: CancellationToken,
 }

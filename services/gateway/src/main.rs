@@ -5,6 +5,7 @@ use clap::{ArgMatches, CommandFactory as _, FromArgMatches as _, Parser};
 use millrace_client::properties::Properties;
 use millrace_gateway::config::Config;
 use millrace_process::{LogFormat, Logging, PanicPolicy, Shutdown};
+use rustix::process::{Resource, getrlimit, setrlimit};
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -56,6 +57,10 @@ fn run(properties: Properties) -> anyhow::Result<()> {
         Some(other) => bail!("log.format={other}: expected text or json"),
     };
     logging.install()?;
+    // The usual soft limit of 1,024 files would be reached before the limit on connections.
+    let mut files = getrlimit(Resource::Nofile);
+    files.current = files.maximum;
+    let _ = setrlimit(Resource::Nofile, files);
     // The Protobuf compiler panics on some malformed schemas, which must fail only their request.
     PanicPolicy::Unwind.install();
     millrace_process::block_on(&mut Builder::new_multi_thread(), async {

@@ -9,6 +9,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 use prometheus_client::registry::Registry;
+use std::sync::Arc;
 use std::time::Duration;
 
 type Labels<const N: usize> = [(&'static str, String); N];
@@ -20,6 +21,8 @@ pub struct Metrics {
     pub(crate) produced_records: Counter,
     pub(crate) scanned_bytes: Counter,
     pub(crate) forwarded_requests: Counter,
+    pool_held: Family<Labels<2>, Gauge>,
+    pool_capacity: Family<Labels<1>, Gauge>,
     sessions: Gauge,
     instances: Gauge,
     scans: Gauge,
@@ -39,6 +42,8 @@ impl Default for Metrics {
             produced_records: Counter::default(),
             scanned_bytes: Counter::default(),
             forwarded_requests: Counter::default(),
+            pool_held: Family::default(),
+            pool_capacity: Family::default(),
             sessions: Gauge::default(),
             instances: Gauge::default(),
             scans: Gauge::default(),
@@ -61,6 +66,19 @@ impl Metrics {
         self.requests.get_or_create(&labels).inc();
     }
 
+    /// Publishes the size of a pool and its largest holders.
+    pub fn record_pool(&self, pool: &str, capacity: usize, holders: &[(Arc<str>, usize)]) {
+        let pool = || ("pool", pool.to_owned());
+        self.pool_capacity
+            .get_or_create(&[pool()])
+            .set(capacity as i64);
+        for (name, held) in holders {
+            self.pool_held
+                .get_or_create(&[pool(), ("principal", name.to_string())])
+                .set(*held as i64);
+        }
+    }
+
     /// Returns the metrics in the OpenMetrics text format.
     pub fn encode(&self) -> String {
         let mut registry = Registry::with_prefix("millrace_gateway");
@@ -75,6 +93,8 @@ impl Metrics {
             produced_records "produced_records" "Records that the brokers have acknowledged",
             scanned_bytes "scanned_bytes" "Bytes of records that reads, searches and tails scanned",
             forwarded_requests "forwarded_requests" "Requests forwarded to another replica",
+            pool_held "pool_held" "Amount of each shared pool that its largest holders hold",
+            pool_capacity "pool_capacity" "Size of each shared pool",
             sessions "sessions" "Credentials with open broker connections",
             instances "consumer_instances" "Consumer instances on this replica",
             scans "scans" "Reads, searches and tails in progress",
@@ -96,11 +116,14 @@ pub(crate) fn scrape(gateway: &Gateway) -> String {
     let registry = gateway.registry.as_ref();
     let state = registry.and_then(|registry| registry.local_state().ok());
     let is_writer = registry.is_some_and(|registry| registry.is_writer());
-    let scans = gateway.config.max_scans - gateway.scans.available_permits();
+    metrics.pool_held.clear();
+    for (pool, ledger) in gateway.pools.ledgers() {
+        metrics.record_pool(pool, ledger.capacity(), &ledger.holdings().largest());
+    }
     for (gauge, value) in [
         (&metrics.sessions, gateway.sessions.count()),
         (&metrics.instances, gateway.consumers.count()),
-        (&metrics.scans, scans),
+        (&metrics.scans, gateway.pools.scans.used()),
         (&metrics.scrape_errors, gateway.history.lock().errors.len()),
         (&metrics.registry_ready, state.is_some().into()),
         (&metrics.registry_writer, is_writer.into()),

@@ -7,6 +7,7 @@
 use crate::config::Config;
 
 use crate::http::{self, Listener, Outbound, Routes};
+use crate::pools::Pools;
 use crate::{Gateway, api, auth, console, history, metrics, peers, registry, v2, v3};
 use anyhow::Context as _;
 use axum::Router;
@@ -16,12 +17,8 @@ use axum::routing::get;
 use millrace_http::HttpServer;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-/// The memory for all request bodies, unless `request.max.bytes` is larger.
-const BODY_MEMORY_BYTES: usize = 128 << 20;
 
 /// How long shutdown waits for requests in progress, and then for consumers to leave their groups.
 const SHUTDOWN_GRACE_PERIOD: Duration = Duration::from_secs(10);
@@ -30,7 +27,6 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Serves until `stop` is cancelled. The brokers need not be reachable yet.
 pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<()> {
-    let body_memory = BODY_MEMORY_BYTES.max(config.max_request_bytes);
     let gateway = Arc::new(Gateway {
         sessions: auth::Sessions::default(),
         cookies: auth::CookieCipher::new(config.session_secret.as_ref())?,
@@ -40,8 +36,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         history: Default::default(),
         metrics: Default::default(),
         work: millrace_limits::WorkPool::new(config.work_threads),
-        scans: Arc::new(Semaphore::new(config.max_scans)),
-        body_memory: Arc::new(Semaphore::new(body_memory.div_ceil(1024))),
+        pools: Pools::new(&config),
         stop: stop.clone(),
         config,
     });

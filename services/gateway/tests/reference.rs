@@ -30,6 +30,7 @@ fn reference_is_current() {
     page += "| Metric | Type | Description |\n|---|---|---|\n";
     let metrics = Metrics::default();
     metrics.record_request("GET", "/", 200, Duration::ZERO);
+    metrics.record_pool("scans", 1, &[("User:a".into(), 1)]);
     let text = metrics.encode();
     let comments = |prefix| {
         let lines = text.lines();

@@ -20,11 +20,12 @@ pub use group::{GroupConfig, GroupConsumer, GroupMetadata};
 pub use records::ConsumerRecord;
 
 use crate::client::TopicSelection;
-use crate::{Client, Error, TopicPartition};
+use crate::{Client, Error, Metadata, TopicPartition};
 use fetch::{FetchTarget, FetchTask, FetchedPartition};
 use millrace_wire::ErrorCode;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
+use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::mpsc;
@@ -44,6 +45,36 @@ pub enum TopicSubscription {
     Manual,
     Named(Vec<String>),
     Matching(Box<dyn Fn(&str) -> bool + Send + Sync>),
+    /// Like `Matching`, for a selection that is too expensive for the polling task. The function
+    /// gets the names of all topics, and returns those to consume.
+    Selected(Box<dyn Fn(Vec<String>) -> PendingSelection + Send + Sync>),
+}
+
+type PendingSelection = Pin<Box<dyn Future<Output = Result<Vec<String>, Error>> + Send>>;
+
+impl TopicSubscription {
+    /// Returns the names of the subscribed topics.
+    async fn select(
+        &self,
+        metadata: &Metadata,
+        exclude_internal: bool,
+    ) -> Result<Vec<String>, Error> {
+        let visible = || {
+            let topics = metadata
+                .topics
+                .values()
+                .filter(|topic| !topic.is_internal || !exclude_internal);
+            Vec::from_iter(topics.map(|topic| topic.name.clone()))
+        };
+        Ok(match self {
+            TopicSubscription::Manual => Vec::new(),
+            TopicSubscription::Named(names) => names.clone(),
+            TopicSubscription::Matching(matches) => {
+                visible().into_iter().filter(|name| matches(name)).collect()
+            }
+            TopicSubscription::Selected(select) => select(visible()).await?,
+        })
+    }
 }
 
 impl fmt::Debug for TopicSubscription {
@@ -52,6 +83,7 @@ impl fmt::Debug for TopicSubscription {
             TopicSubscription::Manual => f.write_str("Manual"),
             TopicSubscription::Named(topics) => f.debug_tuple("Named").field(topics).finish(),
             TopicSubscription::Matching(_) => f.write_str("Matching(..)"),
+            TopicSubscription::Selected(_) => f.write_str("Selected(..)"),
         }
     }
 }
@@ -260,7 +292,7 @@ impl Consumer {
     async fn refresh(&mut self) -> Result<(), Error> {
         let named: Vec<String> = match &self.subscription {
             TopicSubscription::Named(topics) => topics.clone(),
-            TopicSubscription::Matching(_) => Vec::new(),
+            TopicSubscription::Matching(_) | TopicSubscription::Selected(_) => Vec::new(),
             TopicSubscription::Manual => {
                 let topics: BTreeSet<&Arc<str>> =
                     self.positions.keys().map(|tp| &tp.topic).collect();
@@ -269,7 +301,7 @@ impl Consumer {
         };
         let names: Vec<&str> = named.iter().map(String::as_str).collect();
         let topics = match &self.subscription {
-            TopicSubscription::Matching(_) => TopicSelection::All,
+            TopicSubscription::Matching(_) | TopicSubscription::Selected(_) => TopicSelection::All,
             TopicSubscription::Manual | TopicSubscription::Named(_) => {
                 TopicSelection::Named(&names)
             }
@@ -300,21 +332,12 @@ impl Consumer {
         } else {
             StartPosition::Earliest
         };
-        let subscribed: Vec<&str> = match &self.subscription {
-            TopicSubscription::Manual => Vec::new(),
-            TopicSubscription::Named(_) => names,
-            TopicSubscription::Matching(matches) => {
-                let topics = metadata.topics.values();
-                let visible =
-                    topics.filter(|topic| !topic.is_internal || !self.config.exclude_internal);
-                visible
-                    .map(|topic| topic.name.as_str())
-                    .filter(|name| matches(name))
-                    .collect()
-            }
-        };
+        let subscribed = self
+            .subscription
+            .select(&metadata, self.config.exclude_internal)
+            .await?;
         for name in subscribed {
-            let Some(topic) = metadata.topics.get(name) else {
+            let Some(topic) = metadata.topics.get(&name) else {
                 continue;
             };
             let name: Arc<str> = Arc::from(name);

@@ -7,6 +7,7 @@
 mod cluster;
 mod connect;
 mod groups;
+mod holders;
 mod records;
 mod secrets;
 mod security;
@@ -28,6 +29,7 @@ pub fn add_routes(routes: &mut Routes) {
     transactions::add_routes(routes);
     security::add_routes(routes);
     connect::add_routes(routes);
+    holders::add_routes(routes.section("Gateway", "/api"));
 }
 
 #[derive(Serialize, JsonSchema)]

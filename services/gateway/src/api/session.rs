@@ -112,7 +112,7 @@ async fn log_in(
     };
     gateway
         .sessions
-        .open(&gateway.config, credentials.clone())
+        .open(&gateway, context.holder(), credentials.clone())
         .await?;
     Login::new(credentials, None).write(&gateway.cookies, &context)?;
     Ok(NoContent)

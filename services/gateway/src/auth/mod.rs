@@ -61,7 +61,7 @@ impl Caller {
         let (gateway, credentials) = (&self.gateway, self.session.credentials.clone());
         gateway
             .sessions
-            .open(&gateway.config, credentials)
+            .open(gateway, self.holder(), credentials)
             .await
             .map(drop)
     }
@@ -130,9 +130,14 @@ impl FromRequestParts<Arc<Gateway>> for ReadOnlyCaller {
             let message = "authentication is required; use HTTP Basic or a bearer token";
             return Err(ApiError::Unauthenticated(message.into()));
         };
+        let session = gateway
+            .sessions
+            .open(gateway, context.holder(), credentials)
+            .await?;
+        context.set_principal(&session.holder, config);
         Ok(ReadOnlyCaller(Caller {
             gateway: gateway.clone(),
-            session: gateway.sessions.open(config, credentials).await?,
+            session,
             context,
             is_read_only: config.is_read_only || (config.is_console_read_only && is_console),
         }))

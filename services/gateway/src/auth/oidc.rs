@@ -157,7 +157,9 @@ async fn callback(
         ];
         let tokens = request_tokens(&gateway, oidc, &grant).await?;
         let credentials = Credentials::Token(tokens.access_token);
-        let session = gateway.sessions.open(&gateway.config, credentials.clone());
+        let session = gateway
+            .sessions
+            .open(&gateway, context.holder(), credentials.clone());
         session
             .await
             .context("the brokers did not accept the access token")?;

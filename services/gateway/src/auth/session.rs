@@ -5,20 +5,20 @@
 //! is therefore replaced by a new login at regular intervals.
 
 use super::Credentials;
-use crate::config::Config;
+use crate::Gateway;
 use crate::error::{ApiError, Result};
 use axum::http::StatusCode;
 use millrace_client::admin::{AclOperation, AuthorizedOperations};
 use millrace_client::producer::{Producer, ProducerConfig};
 use millrace_client::wire::ErrorCode;
 use millrace_client::{Client, TopicSelection};
+use millrace_http::ConnectionLease;
 use millrace_limits::Holder;
 use millrace_process::clock::now_ms;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-use tokio::sync::Semaphore;
 
 /// The longest time for which a deleted user or an old password still works.
 const LOGIN_INTERVAL: Duration = Duration::from_secs(30);
@@ -29,22 +29,27 @@ const OUTAGE_GRACE_PERIOD: Duration = Duration::from_secs(300);
 const OUTAGE_RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 const LOGIN_TIMEOUT: Duration = Duration::from_secs(10);
-const MAX_CONCURRENT_LOGINS: usize = 64;
 const IDLE_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Beyond this number, the least recently used session is closed.
-const MAX_SESSIONS: usize = 1000;
 const MAX_IDLE_FETCH_CLIENTS: usize = 4;
 
 /// How long a granted permission is remembered. Denials are not remembered.
 const PERMISSION_LIFETIME: Duration = Duration::from_secs(5);
 const MAX_CACHED_PERMISSIONS: usize = 1000;
 
-/// A bounded cache of this replica's sessions, with one for each set of credentials.
+/// A cache of this replica's sessions, with one for each set of credentials. A principal with many
+/// tokens evicts only its own sessions, and a failed login evicts none.
+#[derive(Default)]
 pub struct Sessions {
-    /// The time of the last use and the slot, by the fingerprint of the credentials.
-    slots: Mutex<HashMap<String, (Instant, Arc<SessionSlot>)>>,
-    logins: Semaphore,
+    /// The entries by the fingerprint of their credentials.
+    slots: Mutex<HashMap<String, CacheEntry>>,
+}
+
+struct CacheEntry {
+    used_at: Instant,
+    slot: Arc<SessionSlot>,
+    /// The place in the pool of sessions, from the first successful login on.
+    lease: Option<ConnectionLease>,
 }
 
 /// A session and the time when its next login is due. The slot is locked during a login, so that
@@ -71,20 +76,18 @@ pub struct Session {
     permissions: Mutex<HashMap<Option<String>, (Instant, Option<AuthorizedOperations>)>>,
 }
 
-impl Default for Sessions {
-    fn default() -> Sessions {
-        Sessions {
-            slots: Mutex::default(),
-            logins: Semaphore::new(MAX_CONCURRENT_LOGINS),
-        }
-    }
-}
-
 impl Sessions {
     /// Returns the session for the credentials, and logs in first if there is none or if its next
     /// login is due. During an outage, the previous session stays in use for a grace period.
-    pub async fn open(&self, config: &Config, credentials: Credentials) -> Result<Arc<Session>> {
-        let slot = self.slot(credentials.fingerprint());
+    /// A first login is charged to `sender`.
+    pub async fn open(
+        &self,
+        gateway: &Gateway,
+        sender: &Holder,
+        credentials: Credentials,
+    ) -> Result<Arc<Session>> {
+        let (config, fingerprint) = (&gateway.config, credentials.fingerprint());
+        let slot = self.slot(fingerprint.clone());
         let opened = tokio::time::timeout(LOGIN_TIMEOUT * 2, async {
             let mut slot = slot.lock().await;
             slot.take_if(|(session, _)| session.expires_at_ms.is_some_and(|at| at <= now_ms()));
@@ -92,7 +95,7 @@ impl Sessions {
                 return Ok(session.clone());
             }
             let previous = slot.as_ref().map(|(session, _)| session.clone());
-            let login = self.log_in(config, credentials, previous.as_deref());
+            let login = Sessions::log_in(gateway, sender, credentials, previous.as_deref());
             let login = tokio::time::timeout(LOGIN_TIMEOUT, login).await;
             let (session, lifetime) = match (login.unwrap_or_else(|_| Err(timed_out())), previous) {
                 (Ok(session), _) => (Arc::new(session), LOGIN_INTERVAL),
@@ -111,37 +114,38 @@ impl Sessions {
             *slot = Some((session.clone(), Instant::now() + lifetime));
             Ok(session)
         });
-        opened.await.unwrap_or_else(|_| Err(timed_out()))
+        let session = opened.await.unwrap_or_else(|_| Err(timed_out()))?;
+        if let Some(entry) = self.slots.lock().get_mut(&fingerprint) {
+            match &entry.lease {
+                Some(lease) => lease.assign(&session.holder, true),
+                None => entry.lease = Some(gateway.pools.sessions.insert(&session.holder, true)),
+            }
+        }
+        Ok(session)
     }
 
     fn slot(&self, fingerprint: String) -> Arc<SessionSlot> {
-        let mut slots = self.slots.lock();
-        if slots.len() >= MAX_SESSIONS && !slots.contains_key(&fingerprint) {
-            // Slots without a session go first, so that failed logins do not close valid sessions.
-            let has_session = |slot: &SessionSlot| slot.try_lock().is_ok_and(|slot| slot.is_some());
-            let evicted = slots
-                .iter()
-                .min_by_key(|(_, (at, slot))| (has_session(slot), *at));
-            if let Some(key) = evicted.map(|(key, _)| key.clone()) {
-                slots.remove(&key);
-            }
-        }
-        let now = Instant::now();
-        let (used_at, slot) = slots
-            .entry(fingerprint)
-            .or_insert_with(|| (now, Arc::default()));
-        *used_at = now;
-        slot.clone()
+        let (mut slots, used_at) = (self.slots.lock(), Instant::now());
+        let entry = slots.entry(fingerprint).or_insert_with(|| CacheEntry {
+            used_at,
+            slot: Arc::default(),
+            lease: None,
+        });
+        entry.used_at = used_at;
+        entry.slot.clone()
     }
 
     async fn log_in(
-        &self,
-        config: &Config,
+        gateway: &Gateway,
+        sender: &Holder,
         credentials: Credentials,
         previous: Option<&Session>,
     ) -> Result<Session> {
+        let config = &gateway.config;
         let admin = Client::new(credentials.client_config(config)?.0);
-        let _permit = self.logins.acquire().await;
+        // A renewal does not wait behind the failing logins that come through the same proxy.
+        let holder = previous.map_or(sender, |session| &session.holder);
+        let _login = gateway.pools.logins.reserve(holder, 1).await;
         let metadata = admin.refresh(TopicSelection::None, false).await?;
         let principal = credentials.principal(&config.principal_claim);
         // Without authentication there is only one principal, which may use the full capacity.
@@ -167,12 +171,25 @@ impl Sessions {
         })
     }
 
-    /// Closes idle sessions, and forgets failed logins.
+    /// Closes idle and evicted sessions, and forgets failed logins.
     pub fn sweep(&self) {
-        self.slots.lock().retain(|_, (used_at, slot)| {
-            let has_session = slot.try_lock().is_ok_and(|slot| slot.is_some());
-            Arc::strong_count(slot) > 1 || (has_session && used_at.elapsed() < IDLE_TIMEOUT)
-        });
+        self.slots.lock().retain(
+            |_,
+             CacheEntry {
+                 used_at,
+                 slot,
+                 lease,
+             }| {
+                if lease
+                    .as_ref()
+                    .is_some_and(|lease| lease.closed.is_cancelled())
+                {
+                    return false;
+                }
+                let has_session = slot.try_lock().is_ok_and(|slot| slot.is_some());
+                Arc::strong_count(slot) > 1 || (has_session && used_at.elapsed() < IDLE_TIMEOUT)
+            },
+        );
     }
 
     pub fn count(&self) -> usize {

@@ -14,6 +14,7 @@ use anyhow::{Context as _, anyhow, bail, ensure};
 use millrace_client::ClientConfig;
 use millrace_client::properties::Properties;
 use millrace_client::security::{ScramMechanism, parse_tls_settings};
+use millrace_limits::ShareRule;
 use millrace_tls::{ClientTlsSettings, Password};
 use reqwest::Url;
 use std::path::PathBuf;
@@ -50,6 +51,7 @@ pub struct Config {
     pub(crate) connect: Properties,
     /// `None` if the schema registry is disabled. The registry takes the value when it starts.
     pub(crate) store: Option<StoreConfig>,
+    pub(crate) share_rule: ShareRule,
     pub(crate) max_request_bytes: usize,
     pub(crate) max_instances: usize,
     pub(crate) instance_timeout: Duration,
@@ -88,7 +90,13 @@ impl Config {
             session_secret.is_none_or(|secret| secret.len() >= MIN_SECRET_CHARS),
             "session.secret: expected at least {MIN_SECRET_CHARS} characters"
         );
+        let percent = settings.positive("principal.share.percent")?;
+        ensure!(
+            percent <= 100,
+            "principal.share.percent={percent}: expected at most 100"
+        );
         let config = Config {
+            share_rule: ShareRule::new(percent),
             kafka,
             requires_login,
             password_mechanism: password_mechanism(settings.text("client.sasl.mechanism"))?,

@@ -66,6 +66,9 @@ pub const SETTINGS: &[(&str, &str, &str)] = &[
       Stopped and cordoned brokers count. The registry waits until there are enough brokers for \
       their `default.replication.factor`."),
     ("schema.compatibility.level", "BACKWARD", "The level until one is set through the API."),
+    ("principal.share.percent", "50",
+     "How much of a shared pool one principal may hold, as a percentage of what the others leave. \
+      It does not apply to callers that may alter the cluster."),
     ("request.max.bytes", "8388608", "The largest request body, or record in a v3 stream."),
     ("consumer.instances.max", "1000", "The most v2 consumer instances on one replica."),
     ("consumer.instance.timeout.ms", "300000", "An instance is closed after this much idle time."),

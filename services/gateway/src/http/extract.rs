@@ -1,34 +1,23 @@
 //! Extractors that parse a request's path, query and body into a handler's arguments.
 //!
 //! Unlike axum's own extractors, they fail with an [`ApiError`] that names the invalid field, and
-//! describe themselves in the OpenAPI document. Before a large body is read, its size is reserved
-//! from a budget that all requests share, so that concurrent uploads cannot exhaust the memory.
+//! describe themselves in the OpenAPI document.
 
-use super::{Input, Operation, Output, RequestContext};
+use super::{Input, Operation, Output, RequestContext, parse_body, read_body};
 use crate::Gateway;
 use crate::error::{ApiError, Result};
-use axum::body::HttpBody as _;
 use axum::extract::{FromRequest, FromRequestParts, RawPathParams, Request};
 use axum::http::header::CONTENT_TYPE;
 use axum::http::request::Parts;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
-use bytes::Bytes;
-use http_body_util::{BodyExt as _, LengthLimitError, Limited};
 use schemars::JsonSchema;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
-use std::time::Duration;
-use tokio::time::timeout;
 
 /// The longest accepted name of a topic, group, principal or other resource.
 const MAX_NAME_BYTES: usize = 4096;
-
-/// Bodies up to this size need no reservation, so large uploads cannot block small requests.
-const UNRESERVED_BYTES: usize = 32 * 1024;
-
-const BODY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A string of at most [`MAX_NAME_BYTES`], which fits into any string field of Kafka's protocol.
 #[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
@@ -115,16 +104,17 @@ impl<T: JsonSchema + DeserializeOwned> Input for Body<T> {
     }
 }
 
-impl<T: DeserializeOwned> FromRequest<Arc<Gateway>> for Body<T> {
+impl<T: DeserializeOwned + Send + 'static> FromRequest<Arc<Gateway>> for Body<T> {
     type Rejection = ApiError;
 
     async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<Body<T>> {
+        let context = RequestContext::of(request.extensions())?;
         let is_json = require_json(request.headers());
         let bytes = read_body(request, gateway, gateway.config.max_request_bytes).await?;
         if !bytes.is_empty() {
             is_json?;
         }
-        parse_json(&bytes).map(Body)
+        parse_body(gateway, &context, bytes).await.map(Body)
     }
 }
 
@@ -143,55 +133,6 @@ pub fn require_json(headers: &HeaderMap) -> Result<()> {
         && media_type.ends_with("+json"));
     let error = || ApiError::UnsupportedMediaType("Content-Type: expected application/json".into());
     is_json.then_some(()).ok_or_else(error)
-}
-
-/// Reads a body of at most `limit` bytes. Its memory stays reserved until the response starts.
-pub async fn read_body(request: Request, gateway: &Gateway, limit: usize) -> Result<Bytes> {
-    let is_setting = limit == gateway.config.max_request_bytes;
-    let name = if is_setting {
-        "request.max.bytes"
-    } else {
-        "the limit"
-    };
-    let too_large = || ApiError::TooLarge(format!("the body exceeds {name} of {limit} bytes"));
-    let size = request.body().size_hint().upper();
-    let size = size.map_or(limit, |size| size as usize);
-    if size > limit {
-        // A client that is still sending would see a reset connection instead of the response.
-        let discarded = Limited::new(request.into_body(), limit.saturating_mul(4));
-        let mut discarded = discarded.into_data_stream();
-        let discard = async {
-            while let Some(Ok(_)) = futures_util::StreamExt::next(&mut discarded).await {}
-        };
-        let _ = timeout(BODY_TIMEOUT, discard).await;
-        return Err(too_large());
-    }
-    if size > UNRESERVED_BYTES {
-        let context = RequestContext::of(request.extensions())?;
-        let memory = gateway.body_memory.clone();
-        let permit = memory.acquire_many_owned(size.div_ceil(1024) as u32);
-        let Ok(Ok(permit)) = timeout(BODY_TIMEOUT, permit).await else {
-            return Err(ApiError::TooManyRequests(
-                "too many large requests; retry later".into(),
-            ));
-        };
-        let _ = context.body_memory.set(permit);
-    }
-    match timeout(
-        BODY_TIMEOUT,
-        Limited::new(request.into_body(), limit).collect(),
-    )
-    .await
-    {
-        Ok(Ok(body)) => Ok(body.to_bytes()),
-        Ok(Err(error)) if error.is::<LengthLimitError>() => Err(too_large()),
-        Ok(Err(error)) => Err(ApiError::BadRequest(format!(
-            "cannot read the body: {error}"
-        ))),
-        Err(_) => Err(ApiError::RequestTimeout(
-            "the body did not arrive in time".into(),
-        )),
-    }
 }
 
 /// Parses a body, and treats an empty one as `{}`. An error names the path of the invalid field.

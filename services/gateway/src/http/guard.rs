@@ -1,20 +1,22 @@
 //! The middleware around every request: protection against other web sites, response headers and
 //! metrics.
 
+use super::response;
+use super::server::ClientConnection;
 use crate::Gateway;
 use crate::config::Config;
 use crate::error::{ApiError, Result};
-use axum::Router;
 use axum::extract::{MatchedPath, Request, State};
 use axum::http::header;
 use axum::http::{Extensions, HeaderMap, HeaderValue, Method, StatusCode, Uri};
 use axum::middleware::{Next, from_fn_with_state};
 use axum::response::{IntoResponse as _, Response};
+use axum::{Extension, Router};
 use millrace_http::guard::{self, AllowedHosts, first_item, public_host};
+use millrace_limits::{Holder, Reservation};
 use parking_lot::Mutex;
 use std::sync::{Arc, OnceLock};
 use std::time::Instant;
-use tokio::sync::OwnedSemaphorePermit;
 
 /// Marks the console's requests.
 pub const CONSOLE_HEADER: &str = "x-millrace-console";
@@ -29,12 +31,14 @@ pub struct ListenerInfo {
     pub is_loopback: bool,
 }
 
-/// State of one HTTP request: its base URL, the memory reserved for its body, and the cookies to
-/// set on the response.
+/// State of one HTTP request: its base URL, its sender, the memory reserved for its body, and the
+/// cookies to set on the response.
 pub struct RequestContext {
     /// The scheme, host and port that the client used.
     pub base_url: String,
-    pub(super) body_memory: OnceLock<OwnedSemaphorePermit>,
+    pub connection: Arc<ClientConnection>,
+    principal: OnceLock<Holder>,
+    pub(super) body_memory: Mutex<Vec<Reservation>>,
     cookies: Mutex<Vec<String>>,
 }
 
@@ -42,6 +46,26 @@ impl RequestContext {
     pub fn of(extensions: &Extensions) -> Result<Arc<RequestContext>> {
         let context = extensions.get().cloned();
         context.ok_or_else(|| ApiError::Internal("the route lacks its middleware".into()))
+    }
+
+    /// Returns the principal, or the client's address before the login.
+    pub fn holder(&self) -> &Holder {
+        self.principal.get().unwrap_or(&self.connection.address)
+    }
+
+    /// Charges the request and its connection to `principal`. Without authentication, the connection
+    /// stays with its address, which still tells some callers apart.
+    pub fn set_principal(&self, principal: &Holder, config: &Config) {
+        let _ = self.principal.set(principal.clone());
+        let ClientConnection { address, lease } = &*self.connection;
+        lease.assign(
+            if config.requires_login {
+                principal
+            } else {
+                address
+            },
+            true,
+        );
     }
 
     /// Adds a cookie to the response. Scripts cannot read it.
@@ -75,6 +99,7 @@ pub fn protect(
 
 async fn handle(
     State((gateway, listener, hosts)): State<(Arc<Gateway>, ListenerInfo, Arc<AllowedHosts>)>,
+    Extension(connection): Extension<Arc<ClientConnection>>,
     mut request: Request,
     next: Next,
 ) -> Response {
@@ -83,17 +108,21 @@ async fn handle(
     let is_console = request.headers().contains_key(CONSOLE_HEADER);
     let context = Arc::new(RequestContext {
         base_url: base_url(request.headers(), listener),
-        body_memory: OnceLock::new(),
+        connection,
+        principal: OnceLock::new(),
+        body_memory: Mutex::default(),
         cookies: Mutex::default(),
     });
     request.extensions_mut().insert(context.clone());
     let checked = hosts
         .check(request.headers())
         .and_then(|()| check_origin(&method, request.uri(), request.headers()));
-    let mut response = match checked {
+    let response = match checked {
         Ok(()) => next.run(request).await,
         Err(message) => ApiError::Forbidden(message).into_response(),
     };
+    context.body_memory.lock().clear();
+    let mut response = response::charge(&gateway, &context, &method, response).await;
     let status = response.status();
     let headers = response.headers_mut();
     for (name, value) in [

@@ -3,19 +3,24 @@
 //! - `server`, which accepts connections and terminates TLS;
 //! - `routes`, which selects the handler, and also builds the OpenAPI document;
 //! - `guard`, which rejects requests from other web sites;
-//! - `extract`, which parses the path, query and body into the handler's arguments.
+//! - `extract`, which parses the path, query and body into the handler's arguments;
+//! - `body` and `response`, which charge their memory to the caller.
 //!
 //! `outbound` is the client for the gateway's own HTTP requests.
 
+mod body;
 mod extract;
 mod guard;
 mod outbound;
+mod response;
 mod routes;
 mod server;
 
-pub use extract::{Body, Name, NoContent, PathParams, Query, parse_json, read_body, require_json};
+pub use body::{parse_body, read_body, reserve_body};
+pub use extract::{Body, Name, NoContent, PathParams, Query, parse_json, require_json};
 pub use guard::{CONSOLE_HEADER, RequestContext};
 pub use outbound::{Endpoint, Outbound, read_response};
+pub use response::ResponseMemory;
 pub use routes::{Input, Operation, Output, Routes};
 pub use server::{Listener, load_certificates};
 

@@ -4,13 +4,14 @@
 //! Every argument type implements [`Input`], and every result type implements [`Output`]. When a
 //! handler is added to [`Routes`], each of its types adds its part to the route's [`Operation`].
 
+use super::ResponseMemory;
 use crate::Gateway;
 use crate::error::{ErrorBody, Result};
 use axum::extract::State;
 use axum::handler::Handler;
 use axum::http::header::CONTENT_TYPE;
 use axum::routing::{MethodFilter, get, on};
-use axum::{Json, Router};
+use axum::{Extension, Json, Router};
 use bytes::Bytes;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, Schema, SchemaGenerator};
@@ -241,7 +242,13 @@ impl Routes {
     /// Returns the router, which also serves `/openapi.json`.
     pub fn with_document(self) -> Router<Arc<Gateway>> {
         let document = Bytes::from(self.openapi());
-        let serve = || async { ([(CONTENT_TYPE, "application/json")], document) };
+        let serve = || async {
+            (
+                [(CONTENT_TYPE, "application/json")],
+                Extension(ResponseMemory::default()),
+                document,
+            )
+        };
         self.router.route("/openapi.json", get(serve))
     }
 }

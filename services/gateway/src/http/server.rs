@@ -1,7 +1,9 @@
 //! The HTTP/1.1 server for the APIs and the console, with or without TLS.
 //!
-//! Each socket has a task that accepts a bounded number of connections, and each connection has a
-//! task of its own. Timeouts close the connections of idle and stalled clients. At shutdown, the
+//! Each socket has a task that never stops accepting, and each connection has a task of its own. At
+//! the limit, [`OpenConnections`] closes another connection.
+//!
+//! Timeouts close the connections of idle and stalled clients. At shutdown, the
 //! sockets close at once, and each connection closes after its current response.
 
 use super::guard::{self, ListenerInfo};
@@ -9,8 +11,11 @@ use crate::Gateway;
 use anyhow::{Context as _, bail};
 use axum::Router;
 use hyper::server::conn::http1;
+use hyper::service::{Service as _, service_fn};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
+use millrace_http::{ConnectionLease, OpenConnections};
+use millrace_limits::Holder;
 use millrace_tls::{Certificates, ClientAuth, TlsSettings};
 use reqwest::Url;
 use std::pin::pin;
@@ -18,14 +23,10 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
-
-/// The most open connections for each socket. Further ones wait in the kernel's backlog.
-const MAX_CONNECTIONS: usize = 4096;
 
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
@@ -37,7 +38,7 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Limits a request's headers, and the data that is buffered in each direction.
-const BUFFER_BYTES: usize = 128 * 1024;
+const BUFFER_BYTES: usize = 64 * 1024;
 
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
@@ -57,6 +58,13 @@ pub fn load_certificates(gateway: &Gateway) -> anyhow::Result<Option<Arc<Certifi
     })?);
     tokio::spawn(certificates.clone().reload_loop(gateway.stop.clone()));
     Ok(Some(certificates))
+}
+
+/// The connection on which a request has arrived.
+pub struct ClientConnection {
+    /// The client's address, which is the holder until a request has logged in.
+    pub address: Holder,
+    pub lease: ConnectionLease,
 }
 
 /// The bound sockets for one URL of `listeners` or `schema.registry.listeners`.
@@ -108,6 +116,7 @@ impl Listener {
         for socket in self.sockets {
             let server = Server {
                 router: router.clone(),
+                connections: gateway.pools.connections.clone(),
                 certificates: self.certificates.clone(),
                 stop: gateway.stop.clone(),
             };
@@ -120,21 +129,25 @@ impl Listener {
 #[derive(Clone)]
 struct Server {
     router: Router,
+    connections: OpenConnections,
     certificates: Option<Arc<Certificates>>,
     stop: CancellationToken,
 }
 
 impl Server {
     async fn accept(self, listener: TcpListener, tasks: TaskTracker) {
-        let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
-        while let Ok(permit) = permits.clone().acquire_owned().await {
+        loop {
             match listener.accept().await {
-                Ok((socket, _)) => {
-                    let server = self.clone();
-                    tasks.spawn(async move {
-                        server.handshake(socket).await;
-                        drop(permit);
-                    });
+                Ok((socket, peer)) => {
+                    let address = Holder::address(peer.ip());
+                    let lease = self.connections.insert(&address, false);
+                    let closed = lease.closed.clone();
+                    let client = Arc::new(ClientConnection { address, lease });
+                    tasks.spawn(closed.run_until_cancelled_owned(Box::pin(
+                        self.clone().handshake(socket, client),
+                    )));
+                    // Serve the new connection before a flood of later ones can evict it.
+                    tokio::task::yield_now().await;
                 }
                 Err(error) => {
                     tracing::warn!(%error, "cannot accept a connection");
@@ -144,27 +157,40 @@ impl Server {
         }
     }
 
-    async fn handshake(self, socket: TcpStream) {
+    async fn handshake(self, socket: TcpStream, client: Arc<ClientConnection>) {
         let _ = socket.set_nodelay(true);
         #[cfg(target_os = "linux")]
         let _ = rustix::net::sockopt::set_tcp_user_timeout(&socket, STALL_TIMEOUT.as_millis() as _);
         let Some(certificates) = &self.certificates else {
-            return self.serve(socket).await;
+            return self.serve(socket, client).await;
         };
         let handshake = TlsAcceptor::from(certificates.server()).accept(socket);
         match timeout(HANDSHAKE_TIMEOUT, handshake).await {
-            Ok(Ok(stream)) => self.serve(stream).await,
+            Ok(Ok(stream)) => self.serve(stream, client).await,
             Ok(Err(error)) => tracing::debug!(%error, "a TLS handshake failed"),
             Err(_) => tracing::debug!("a TLS handshake timed out"),
         }
     }
 
-    async fn serve(self, stream: impl AsyncRead + AsyncWrite + Unpin) {
+    async fn serve(
+        self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        client: Arc<ClientConnection>,
+    ) {
+        let router = TowerToHyperService::new(self.router);
+        let service = service_fn(move |mut request: hyper::Request<hyper::body::Incoming>| {
+            // A proxy sends the requests of different users on one connection.
+            client.lease.assign(&client.address, false);
+            request.extensions_mut().insert(client.clone());
+            router.call(request)
+        });
         let connection = http1::Builder::new()
             .timer(TokioTimer::new())
             .header_read_timeout(IDLE_TIMEOUT)
+            // A copy of a response in the write buffer would outlive its reservation.
+            .writev(true)
             .max_buf_size(BUFFER_BYTES)
-            .serve_connection(TokioIo::new(stream), TowerToHyperService::new(self.router));
+            .serve_connection(TokioIo::new(stream), service);
         let mut connection = pin!(connection);
         if self
             .stop

@@ -16,11 +16,11 @@ use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use millrace_client::consumer::{Consumer, ConsumerRecord, OffsetReset, StartPosition};
 use millrace_client::{Client, TopicPartition};
+use millrace_limits::Reservation;
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
-use tokio::sync::OwnedSemaphorePermit;
 
 /// How long one step waits for records. A search can report its progress only between steps.
 const STEP_WAIT: Duration = Duration::from_millis(250);
@@ -86,7 +86,15 @@ pub struct Scan {
     held_bytes: usize,
     progress: Progress,
     started_at: Instant,
-    _permit: OwnedSemaphorePermit,
+    _permit: Reservation,
+}
+
+/// Waits briefly for room, because a scan that its client has cancelled may not have ended yet.
+async fn admit(caller: &Caller) -> Result<Reservation> {
+    let pool = &caller.gateway.pools.scans;
+    let permit = tokio::time::timeout(PERMIT_WAIT, pool.reserve(caller.holder(), 1)).await;
+    let message = "the caller's share of the scans in progress (scans.max) is used up";
+    permit.map_err(|_| ApiError::TooManyRequests(message.into()))
 }
 
 impl Scan {
@@ -114,12 +122,7 @@ impl Scan {
         let ranges = query
             .ranges(caller.kafka(), &topic, origin, has_filter)
             .await?;
-        let permit = caller.gateway.scans.clone().acquire_owned();
-        let Ok(Ok(permit)) = tokio::time::timeout(PERMIT_WAIT, permit).await else {
-            return Err(ApiError::TooManyRequests(
-                "too many scans are in progress (scans.max)".into(),
-            ));
-        };
+        let permit = admit(&caller).await?;
         let mut config = consumer_config();
         (config.isolation, config.reset) = (query.isolation(), OffsetReset::Earliest);
         if !is_tail {

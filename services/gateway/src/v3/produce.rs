@@ -10,7 +10,9 @@ use super::Cluster;
 use super::splitter::ObjectSplitter;
 use crate::Gateway;
 use crate::error::{ApiError, Result};
-use crate::http::{Input, Name, Operation, Output, parse_json, require_json};
+use crate::http::{
+    Input, Name, Operation, Output, RequestContext, parse_json, require_json, reserve_body,
+};
 use crate::records::{Destination, Encoder, SchemaChoice};
 use axum::body::BodyDataStream;
 use axum::extract::{FromRequest, Request};
@@ -20,6 +22,7 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use millrace_client::producer::Delivery;
+use millrace_limits::Reservation;
 use millrace_schema::Format;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -32,6 +35,12 @@ use tokio::sync::mpsc;
 /// The most results that are queued for the response. The limit is high, because many clients read
 /// the response only after sending the whole request.
 const MAX_PENDING_RESULTS: usize = 65_536;
+
+/// This many pending results need no reservation, so a stream that is being read always advances.
+const UNRESERVED_RESULTS: usize = 16;
+
+/// The memory of a pending result without its strings.
+const RESULT_BYTES: usize = 384;
 
 const MAX_MESSAGE_BYTES: usize = 512;
 
@@ -136,8 +145,9 @@ pub struct RecordStream {
     chunks: BodyDataStream,
     splitter: ObjectSplitter,
     gateway: Arc<Gateway>,
-    /// The memory reserved for buffering an incomplete record, with one permit for each KiB.
-    memory: Option<tokio::sync::OwnedSemaphorePermit>,
+    /// The memory reserved for buffering an incomplete record.
+    memory: Option<Reservation>,
+    context: Arc<RequestContext>,
 }
 
 impl Input for RecordStream {
@@ -152,6 +162,7 @@ impl FromRequest<Arc<Gateway>> for RecordStream {
     async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<RecordStream> {
         require_json(request.headers())?;
         Ok(RecordStream {
+            context: RequestContext::of(request.extensions())?,
             chunks: request.into_body().into_data_stream(),
             splitter: ObjectSplitter::default(),
             gateway: gateway.clone(),
@@ -203,11 +214,8 @@ impl RecordStream {
     /// Replaces the reservation with one for `bytes`. Fails if the memory is not available at once,
     /// because streams that wait for each other's memory could deadlock.
     fn reserve(&mut self, bytes: usize) -> Result<()> {
-        let (memory, kib) = (self.gateway.body_memory.clone(), (bytes / 1024) as u32);
         self.memory = None;
-        let permit = memory.try_acquire_many_owned(kib.saturating_sub(32));
-        let busy = |_| ApiError::TooManyRequests("too many large requests; retry later".into());
-        self.memory = Some(permit.map_err(busy)?);
+        self.memory = Some(reserve_body(&self.gateway, &self.context, bytes)?);
         Ok(())
     }
 }
@@ -235,7 +243,7 @@ pub async fn produce(cluster: Cluster, mut records: RecordStream) -> Result<Resu
     let (pending, results) = mpsc::channel(MAX_PENDING_RESULTS);
     tokio::spawn(send_all(destination.clone(), first, records, pending));
     let lines = stream::unfold((results, destination), |(mut results, destination)| async {
-        let result = finish(&destination, results.recv().await?).await;
+        let result = finish(&destination, results.recv().await?.0).await;
         let line = serde_json::to_string(&result).map(|json| json + "\r\n");
         Some((line, (results, destination)))
     });
@@ -246,10 +254,10 @@ async fn send_all(
     destination: Arc<Destination>,
     first: RecordRequest,
     mut records: RecordStream,
-    pending: mpsc::Sender<Result<PendingRecord>>,
+    pending: ResultSender,
 ) {
     let mut result = send(&destination, first).await;
-    while pending.send(result.map_err(shorten)).await.is_ok() {
+    while queue(&destination, &pending, result.map_err(shorten)).await {
         let next = async {
             let record = records.next().await?;
             destination.caller.check_login().await.map(|()| record)
@@ -260,9 +268,35 @@ async fn send_all(
                 Err(error) => Err(error),
             },
             Ok(None) => return,
-            Err(error) => return drop(pending.send(Err(error)).await),
+            Err(error) => return drop(pending.send((Err(error), None)).await),
         };
     }
+}
+
+type ResultSender = mpsc::Sender<(Result<PendingRecord>, Option<Reservation>)>;
+
+/// Queues a result once there is memory for it. Returns false if the response has been dropped.
+async fn queue(
+    destination: &Destination,
+    pending: &ResultSender,
+    result: Result<PendingRecord>,
+) -> bool {
+    let text_bytes = result.as_ref().map_or(MAX_MESSAGE_BYTES, |record| {
+        let subjects = record
+            .key
+            .iter()
+            .chain(&record.value)
+            .flat_map(|data| &data.subject);
+        subjects.map(String::len).sum()
+    });
+    let caller = &destination.caller;
+    let pool = &caller.gateway.pools.stream_results;
+    let memory = tokio::select! {
+        biased;
+        memory = pool.reserve(caller.holder(), RESULT_BYTES + text_bytes) => Some(memory),
+        _ = pending.reserve_many(MAX_PENDING_RESULTS - UNRESERVED_RESULTS) => None,
+    };
+    pending.send((result, memory)).await.is_ok()
 }
 
 /// Truncates an error's message, because it may quote the request and many results can be pending.

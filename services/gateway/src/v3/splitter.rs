@@ -5,6 +5,7 @@
 //! buffer after each chunk would take quadratic time.
 
 use crate::error::{ApiError, Result};
+use crate::pools::UNRESERVED_BYTES;
 use bytes::{Buf as _, Bytes, BytesMut};
 
 /// Buffers the chunks of a stream, and yields each top-level JSON object once it is complete.
@@ -49,7 +50,12 @@ impl ObjectSplitter {
             }
             if self.depth == 0 {
                 let length = std::mem::take(&mut self.scanned);
-                return Ok(Some(self.buffer.split_to(length).freeze()));
+                let object = self.buffer.split_to(length).freeze();
+                if length > UNRESERVED_BYTES {
+                    // The remainder would keep the object's allocation after its reservation ends.
+                    self.buffer = BytesMut::from(&self.buffer[..]);
+                }
+                return Ok(Some(object));
             }
         }
         Ok(None)
@@ -75,6 +81,19 @@ mod tests {
             assert_eq!(found, objects);
             assert_eq!(splitter.pending_bytes(), 0);
         }
+        Ok(())
+    }
+
+    #[test]
+    fn buffer_of_a_large_object_is_not_retained() -> Result<()> {
+        let mut splitter = ObjectSplitter::default();
+        splitter.push(format!("{{{}}}{{", " ".repeat(1 << 20)).as_bytes());
+        assert!(
+            splitter
+                .next_object()?
+                .is_some_and(|object| object.is_unique())
+        );
+        assert_eq!(splitter.pending_bytes(), 1);
         Ok(())
     }
 

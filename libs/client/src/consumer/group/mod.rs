@@ -510,14 +510,10 @@ impl GroupConsumer {
                 }
                 names.iter().cloned().collect()
             }
-            TopicSubscription::Matching(matches) => {
+            TopicSubscription::Matching(_) | TopicSubscription::Selected(_) => {
                 let metadata = self.client.refresh(TopicSelection::All, false).await?;
-                let visible = metadata
-                    .topics
-                    .values()
-                    .filter(|topic| !topic.is_internal || !self.exclude_internal);
-                let names = visible.map(|topic| topic.name.clone());
-                names.filter(|name| matches(name)).collect()
+                let selected = self.subscription.select(&metadata, self.exclude_internal);
+                selected.await?.into_iter().collect()
             }
         };
         let mut has_changed = self.membership.is_some() && topics != self.topics;

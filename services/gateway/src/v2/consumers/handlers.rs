@@ -7,6 +7,7 @@
 use super::instance::Instance;
 use super::name_is_taken;
 use super::routing::{InstanceRequest, instance_key};
+use super::subscription::{reserve_names, to_pattern};
 use crate::auth::{Caller, random_text};
 use crate::error::{ApiError, Result};
 use crate::http::{Body, Name, NoContent, PathParams, escape};
@@ -27,8 +28,6 @@ const DEFAULT_POLL_TIMEOUT_MS: u32 = 1000;
 
 /// How long the partitions of a dead replica's instances stay unconsumed.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
-
-const MAX_PATTERN_BYTES: usize = 1 << 20;
 
 /// The name, format and consumer settings of a new instance. The settings may be strings, as in
 /// Kafka's properties, or have their natural JSON type.
@@ -199,9 +198,7 @@ pub async fn create(
         escape(&name)
     );
     let instance = Instance::new(&caller, format, timeout, group, config)?;
-    gateway
-        .consumers
-        .insert(key, instance, gateway.config.max_instances)?;
+    gateway.consumers.insert(key, instance, &caller)?;
     Ok(V2(CreatedInstance {
         instance_id: name,
         base_uri,
@@ -215,20 +212,17 @@ pub async fn delete(mut request: InstanceRequest) -> Result<NoContent> {
 }
 
 pub async fn subscribe(mut request: InstanceRequest<Subscription>) -> Result<NoContent> {
-    let subscription = match (request.body.topics, request.body.topic_pattern) {
+    let (subscription, memory) = match (request.body.topics, request.body.topic_pattern) {
         (Some(topics), None) if topics.is_empty() => {
             request.instance.unsubscribe().await;
             return Ok(NoContent);
         }
         (Some(topics), None) => {
-            TopicSubscription::Named(topics.into_iter().map(|name| name.0).collect())
+            let memory = reserve_names(&request.caller, topics.iter().map(|name| name.0.len()))?;
+            let topics = topics.into_iter().map(|name| name.0).collect();
+            (TopicSubscription::Named(topics), memory)
         }
-        (None, Some(Name(pattern))) => {
-            let mut builder = regex::RegexBuilder::new(&format!("^(?:{pattern})$"));
-            let regex = builder.size_limit(MAX_PATTERN_BYTES).build();
-            let regex = regex.map_err(|error| ApiError::invalid("topic_pattern", error))?;
-            TopicSubscription::Matching(Box::new(move |topic| regex.is_match(topic)))
-        }
+        (None, Some(Name(pattern))) => to_pattern(&request.caller, pattern).await?,
         (Some(_), Some(_)) => {
             return Err(ApiError::IllegalInstanceState(
                 "give only one of topics and topic_pattern".into(),
@@ -236,7 +230,7 @@ pub async fn subscribe(mut request: InstanceRequest<Subscription>) -> Result<NoC
         }
         (None, None) => return Err(ApiError::invalid("topics", "give topics or topic_pattern")),
     };
-    request.instance.subscribe(subscription).await?;
+    request.instance.subscribe(subscription, memory).await?;
     Ok(NoContent)
 }
 
@@ -264,7 +258,9 @@ pub async fn unsubscribe(mut request: InstanceRequest) -> Result<NoContent> {
 }
 
 pub async fn assign(mut request: InstanceRequest<Partitions>) -> Result<NoContent> {
-    request.instance.assign(request.body.list()).await?;
+    let partitions = request.body.list();
+    let memory = reserve_names(&request.caller, partitions.iter().map(|tp| tp.topic.len()))?;
+    request.instance.assign(partitions, memory).await?;
     Ok(NoContent)
 }
 

@@ -14,6 +14,7 @@ use millrace_client::consumer::{
 };
 use millrace_client::security::Password;
 use millrace_client::{Client, TopicPartition};
+use millrace_limits::Reservation;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -33,6 +34,8 @@ pub struct Instance {
     tokens: watch::Sender<Password>,
     config: ConsumerConfig,
     mode: Mode,
+    /// Covers the subscription or the assignment.
+    memory: Option<Reservation>,
     committed_at: Instant,
 }
 
@@ -62,6 +65,7 @@ impl Instance {
             tokens,
             config,
             mode: Mode::Idle,
+            memory: None,
             committed_at: Instant::now(),
         })
     }
@@ -73,7 +77,11 @@ impl Instance {
         }
     }
 
-    pub async fn subscribe(&mut self, subscription: TopicSubscription) -> Result<()> {
+    pub async fn subscribe(
+        &mut self,
+        subscription: TopicSubscription,
+        memory: Reservation,
+    ) -> Result<()> {
         if matches!(self.mode, Mode::Assigned(_)) {
             return Err(illegal_state(
                 "the instance has a manual assignment; unsubscribe first",
@@ -85,13 +93,18 @@ impl Instance {
         }
         let (client, config) = (self.client.clone(), self.config.clone());
         let consumer = GroupConsumer::new(client, config, self.group.clone(), subscription);
+        self.memory = Some(memory);
         self.mode = Mode::Subscribed(Box::new(consumer));
         Ok(())
     }
 
     /// Replaces the manual assignment. A partition that was already assigned keeps its position,
     /// and the others start at their committed offset or according to `auto.offset.reset`.
-    pub async fn assign(&mut self, partitions: Vec<TopicPartition>) -> Result<()> {
+    pub async fn assign(
+        &mut self,
+        partitions: Vec<TopicPartition>,
+        memory: Reservation,
+    ) -> Result<()> {
         let positions = match &self.mode {
             Mode::Subscribed(_) => {
                 return Err(illegal_state(
@@ -125,6 +138,7 @@ impl Instance {
         if !starts.is_empty() {
             let mut consumer = Consumer::new(self.client.clone(), self.config.clone());
             consumer.assign(starts);
+            self.memory = Some(memory);
             self.mode = Mode::Assigned(Box::new(consumer));
         }
         Ok(())
@@ -133,7 +147,12 @@ impl Instance {
     /// Commits if auto-commit is enabled, and leaves the group or drops the assignment.
     pub async fn unsubscribe(&mut self) {
         self.auto_commit(Duration::ZERO).await;
-        self.topics.clear();
+        self.topics = Vec::new();
+        let memory = self.memory.take();
+        if memory.is_some() {
+            // The old client remembers every topic that it has looked up.
+            self.client = Client::new(self.client.config().clone());
+        }
         if let Mode::Subscribed(consumer) = std::mem::replace(&mut self.mode, Mode::Idle)
             && let Err(error) = consumer.close().await
         {

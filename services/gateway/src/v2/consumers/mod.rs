@@ -9,10 +9,14 @@ mod handlers;
 mod instance;
 mod records;
 mod routing;
+mod subscription;
 
+use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use crate::http::Routes;
+use crate::pools;
 use instance::Instance;
+use millrace_limits::{Holder, Reservation};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -69,7 +73,14 @@ type SharedInstance = Arc<tokio::sync::Mutex<Instance>>;
 /// This replica's instances and their last use. A key is a hash of the user, the group and the
 /// name, so a user cannot address the instances of another.
 #[derive(Default)]
-pub struct ConsumerInstances(Mutex<HashMap<String, (Instant, SharedInstance)>>);
+pub struct ConsumerInstances(Mutex<HashMap<String, InstanceEntry>>);
+
+struct InstanceEntry {
+    used_at: Instant,
+    instance: SharedInstance,
+    holder: Holder,
+    _place: Reservation,
+}
 
 impl ConsumerInstances {
     pub fn count(&self) -> usize {
@@ -82,21 +93,29 @@ impl ConsumerInstances {
 
     fn get(&self, key: &str) -> Option<SharedInstance> {
         let mut instances = self.0.lock();
-        let (used_at, instance) = instances.get_mut(key)?;
+        let InstanceEntry {
+            used_at, instance, ..
+        } = instances.get_mut(key)?;
         *used_at = Instant::now();
         Some(instance.clone())
     }
 
-    fn insert(&self, key: String, instance: Instance, limit: usize) -> Result<()> {
+    fn insert(&self, key: String, instance: Instance, caller: &Caller) -> Result<()> {
         let mut instances = self.0.lock();
         if instances.contains_key(&key) {
             return Err(name_is_taken());
         }
-        if instances.len() >= limit {
-            let message = format!("there are already {limit} instances (consumer.instances.max)");
-            return Err(ApiError::TooManyRequests(message));
-        }
-        instances.insert(key, (Instant::now(), Arc::new(instance.into())));
+        let (pool, holder) = (
+            &caller.gateway.pools.consumer_instances,
+            caller.holder().clone(),
+        );
+        let entry = InstanceEntry {
+            _place: pools::reserve(pool, &holder, 1, "instances (consumer.instances.max)")?,
+            used_at: Instant::now(),
+            instance: Arc::new(instance.into()),
+            holder,
+        };
+        instances.insert(key, entry);
         Ok(())
     }
 
@@ -106,21 +125,37 @@ impl ConsumerInstances {
 
     /// Closes the instances that have been idle for `timeout`.
     pub fn sweep(&self, timeout: Duration) {
-        self.0.lock().retain(|_, (used_at, instance)| {
-            if Arc::strong_count(instance) > 1 {
-                *used_at = Instant::now();
-            }
-            let is_expired = used_at.elapsed() > timeout;
-            if is_expired {
-                tokio::spawn(close(instance.clone()));
-            }
-            !is_expired
-        });
+        self.0.lock().retain(
+            |_,
+             InstanceEntry {
+                 used_at, instance, ..
+             }| {
+                if Arc::strong_count(instance) > 1 {
+                    *used_at = Instant::now();
+                }
+                let is_expired = used_at.elapsed() > timeout;
+                if is_expired {
+                    tokio::spawn(close(instance.clone()));
+                }
+                !is_expired
+            },
+        );
+    }
+
+    /// Closes the instances of the principal `name`.
+    pub fn release(&self, name: &str) {
+        for (_, entry) in self
+            .0
+            .lock()
+            .extract_if(|_, entry| &**entry.holder.name() == name)
+        {
+            tokio::spawn(close(entry.instance));
+        }
     }
 
     pub async fn close_all(&self) {
         let instances = std::mem::take(&mut *self.0.lock()).into_values();
-        futures_util::future::join_all(instances.map(|(_, instance)| close(instance))).await;
+        futures_util::future::join_all(instances.map(|entry| close(entry.instance))).await;
     }
 }
 

@@ -9,7 +9,7 @@ use super::instance::Instance;
 use crate::Gateway;
 use crate::auth::{Caller, digest};
 use crate::error::{ApiError, Result};
-use crate::http::{Input, Operation, PathParams, parse_json, read_body, require_json};
+use crate::http::{Input, Operation, PathParams, parse_body, parse_json, read_body, require_json};
 use crate::peers;
 use axum::extract::{FromRequest, FromRequestParts as _, Request};
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
@@ -75,7 +75,7 @@ impl IntoResponse for EarlyResponse {
     }
 }
 
-impl<T: DeserializeOwned + Send> FromRequest<Arc<Gateway>> for InstanceRequest<T> {
+impl<T: DeserializeOwned + Send + 'static> FromRequest<Arc<Gateway>> for InstanceRequest<T> {
     type Rejection = EarlyResponse;
 
     async fn from_request(request: Request, gateway: &Arc<Gateway>) -> Result<Self, EarlyResponse> {
@@ -87,7 +87,7 @@ impl<T: DeserializeOwned + Send> FromRequest<Arc<Gateway>> for InstanceRequest<T
         if !bytes.is_empty() {
             require_json(&parts.headers)?;
         }
-        let body = parse_json(&bytes)?;
+        let body = parse_body(gateway, &caller.context, bytes.clone()).await?;
         let key = instance_key(&caller, path.text("group"), path.text("instance"));
         let Some(instance) = gateway.consumers.get(&key) else {
             let response = forward(&caller, &key, &parts, bytes).await?;
@@ -138,11 +138,12 @@ async fn forward(caller: &Caller, key: &str, parts: &Parts, body: Bytes) -> Resu
         response.status(),
         response.headers().get(CONTENT_TYPE).cloned(),
     );
-    let mut response = (
-        status,
-        axum::body::Body::from(response.bytes().await.map_err(failure)?),
-    )
-        .into_response();
+    // The owner has charged the body and marked its records as fetched, so it is only passed on.
+    let chunks = futures_util::stream::try_unfold(response, |mut response| async move {
+        let chunk = response.chunk().await;
+        chunk.map(|chunk| chunk.zip(Some(response)))
+    });
+    let mut response = (status, axum::body::Body::from_stream(chunks)).into_response();
     response
         .headers_mut()
         .extend(content_type.map(|value| (CONTENT_TYPE, value)));

@@ -1,0 +1,154 @@
+"""One caller cannot fill the gateway's pools. All callers have one address, as behind a proxy."""
+
+import json
+import re
+import resource
+import socket
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from urllib.parse import urlsplit
+
+import pytest
+from harness import wait_until
+from harness.clients import create_topic
+from harness.gateway import create_user, gateway_replicas
+from harness.server import http
+from harness.topic_data import write
+
+from .rest_proxy import Instance, create_instance, media_type, post_values, text_record
+
+pytestmark = pytest.mark.quick
+
+MIB = 2**20
+
+
+@pytest.fixture
+def stack():
+    with ExitStack() as stack:
+        yield stack
+
+
+def held(gateway, pool, user="ANONYMOUS"):
+    series = f'millrace_gateway_pool_held{{pool="{pool}",principal="User:{user}"}} (.*)'
+    return sum(map(int, re.findall(series, http(f"{gateway.metrics_url}/metrics"))))
+
+
+def start_upload(stack, api, topic, sent_bytes):
+    """Announces a body of the largest size, and sends only a part of it."""
+    upload = stack.enter_context(closing(api.connect()))
+    headers = {"Content-Type": media_type("json"), "Content-Length": 8 * MIB}
+    upload.request("POST", f"/topics/{topic}", b" " * sent_bytes, api.headers | headers)
+
+
+def test_silent_connections_close_neither_the_listener_nor_a_tail(
+    start_gateway, cluster, topic, stack
+):
+    _, most_files = resource.getrlimit(resource.RLIMIT_NOFILE)
+    resource.setrlimit(resource.RLIMIT_NOFILE, (most_files, most_files))
+    rest = start_gateway(cluster).rest
+    rest.timeout_s, url = 30, urlsplit(rest.url)
+    events = stack.enter_context(rest.events(f"/api/topics/{topic}/tail"))
+    silent = [
+        stack.enter_context(socket.create_connection((url.hostname, url.port), 20))
+        for _ in range(4200)
+    ]
+    assert silent[0].recv(1) == b""
+    post_values(rest, topic, [1])
+    assert any(event.name == "record" for event in events)
+
+
+def test_unsent_bodies_hold_no_memory(start_gateway, cluster, topic, stack):
+    gateway = start_gateway(cluster)
+    for _ in range(64):
+        start_upload(stack, gateway.rest, topic, 20_000)
+    post_values(gateway.rest, topic, ["x" * 40_000])
+    assert 0 < held(gateway, "request_bodies") < MIB
+
+
+def test_full_body_memory_rejects_a_stream_and_queues_other_bodies(
+    start_gateway, cluster, topic, stack
+):
+    gateway = start_gateway(cluster)
+    rest, path = gateway.rest, f"/v3/clusters/{cluster.id}/topics/{topic}/records"
+    for _ in range(8):
+        start_upload(stack, rest, topic, 8 * MIB - 16 * 1024)
+    wait_until("the bodies have arrived", lambda: held(gateway, "request_bodies") > 63.7 * MIB)
+    for _ in range(5):
+        start_upload(stack, rest, topic, 300_000)
+    wait_until("the queue is full", lambda: held(gateway, "queued_bodies") > 30 * MIB)
+    rest.request("POST", path, b"{".ljust(100_000)).assert_error(429)
+    assert rest.call("POST", path, text_record("small"))["error_code"] == 200
+    with ThreadPoolExecutor(8) as writers:
+        list(writers.map(lambda _: post_values(rest, topic, ["x" * 900_000] * 6), range(8)))
+
+
+def test_unread_responses_make_way_for_others(start_gateway, cluster, topic, stack):
+    gateway, path = start_gateway(cluster), f"/api/topics/{topic}/records"
+    write(cluster, topic, [b"x" * 200_000] * 70)
+    for _ in range(6):
+        connection = stack.enter_context(closing(gateway.rest.connect()))
+        connection.request("GET", path)
+        assert stack.enter_context(connection.getresponse()).status == 200
+        assert 0 < held(gateway, "responses") <= 64 * MIB
+    assert len(gateway.rest.get(path)["records"]) == 70
+
+
+def test_subscriptions_and_parsed_bodies_are_bounded(rest, name):
+    instance = Instance(rest, name)
+    for body, status in [
+        ({"topics": ["a"] * 200_000}, 413),
+        ({"topics": [f"{number:0200}" for number in range(30_000)]}, 429),
+        ({"topic_pattern": "(?i)" + r"[\s\S]{0}" * 400}, 422),
+        ({"topic_pattern": r"orders-\w{100}"}, 204),
+    ]:
+        assert instance.api.request("POST", "/subscription", body).status == status
+    instance.delete()
+
+
+def test_tenant_gets_a_share_which_an_administrator_can_release(
+    secured_cluster, tmp_path, name, stack
+):
+    settings = {"consumer.instances.max": 8, "scans.max": 8}
+    gateway, peer = stack.enter_context(
+        gateway_replicas(secured_cluster, tmp_path, settings=settings, registry=False)
+    )
+    create_topic(secured_cluster, name)
+    users = [
+        create_user(gateway, f"{name}-{number}", ("TOPIC", name, "ALL")) for number in range(4)
+    ]
+    tenants = [gateway.rest.as_user(user) for user in users]
+    created = [
+        sum(create_instance(api, name, str(number)).status == 200 for number in range(8))
+        for api in [*tenants, gateway.rest]
+    ]
+    assert created == [4, 2, 1, 0, 1]
+
+    offender, other = tenants[:2]
+    offender.call("POST", f"/consumers/{name}/instances/0/subscription", {"topics": [name]})
+    start_upload(stack, offender, name, MIB)
+    for _ in range(4):
+        next(stack.enter_context(offender.events(f"/api/topics/{name}/tail")))
+    offender.request("GET", f"/api/topics/{name}/records").assert_error(429)
+    other.get(f"/api/topics/{name}/records")
+
+    def holdings():
+        pools = "connections sessions scans consumer_instances subscriptions request_bodies"
+        return [held(gateway, pool, users[0]) for pool in pools.split()]
+
+    other.request("DELETE", f"/api/holders/User:{users[0]}").assert_error(403)
+    assert all(holdings())
+    peer.rest.call("DELETE", f"/api/holders/User:{users[0]}")
+    wait_until("the offender holds nothing", lambda: not any(holdings()), 20)
+    assert held(gateway, "consumer_instances", users[1]) == 2
+    peer.rest.call("DELETE", "/api/holders/User:admin")
+
+
+def test_unread_results_of_a_stream_are_charged(start_gateway, cluster, topic, stack):
+    gateway = start_gateway(cluster)
+    stream = stack.enter_context(closing(gateway.rest.connect()))
+    body = json.dumps(text_record("a")) + '{"a":1}' * 60_000
+    path = f"/v3/clusters/{cluster.id}/topics/{topic}/records"
+    stream.request("POST", path, body, {"Content-Type": "application/json"})
+    wait_until("results are pending", lambda: held(gateway, "stream_results") > MIB)
+    assert len(stream.getresponse().read().splitlines()) == 60_001
+    assert held(gateway, "stream_results") == 0

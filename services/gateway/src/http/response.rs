@@ -1,0 +1,137 @@
+//! Charges the memory of a response to its caller until the response has been written to the socket.
+//!
+//! A response already occupies memory while it waits for room, so the waiting ones have a pool of
+//! their own, and a response that fits into neither pool is dropped. A client that reads slowly is
+//! disconnected only if it keeps another response waiting.
+
+use super::RequestContext;
+use crate::Gateway;
+use crate::error::{ApiError, Result};
+use crate::pools::{self, UNRESERVED_BYTES};
+use axum::body::{Body, HttpBody as _};
+use axum::http::Method;
+use axum::response::{IntoResponse as _, Response};
+use bytes::Bytes;
+use futures_util::{FutureExt as _, StreamExt as _};
+use millrace_limits::Reservation;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// How long a response may keep its memory while other responses wait for it.
+const SEND_GRACE_PERIOD: Duration = Duration::from_secs(3);
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// A response extension for a body that the middleware must not charge, because it is static or
+/// because its handler has reserved its memory.
+#[derive(Clone, Default)]
+pub struct ResponseMemory(Option<Arc<Reservation>>);
+
+struct ChargedBytes {
+    bytes: Bytes,
+    _memory: ResponseMemory,
+}
+
+impl AsRef<[u8]> for ChargedBytes {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl ResponseMemory {
+    pub async fn reserve(
+        gateway: &Gateway,
+        context: &RequestContext,
+        bytes: usize,
+    ) -> Result<ResponseMemory> {
+        if bytes <= UNRESERVED_BYTES {
+            return Ok(ResponseMemory::default());
+        }
+        let (pools, holder) = (&gateway.pools, context.holder());
+        let memory = Arc::new(
+            match pools.responses.reserve(holder, bytes).now_or_never() {
+                Some(memory) => memory,
+                None => {
+                    let _queued = pools::reserve(
+                        &pools.queued_responses,
+                        holder,
+                        bytes,
+                        "bytes of unread responses",
+                    )?;
+                    let memory =
+                        tokio::time::timeout(QUEUE_TIMEOUT, pools.responses.reserve(holder, bytes));
+                    memory.await.map_err(|_| {
+                        ApiError::TooManyRequests("too many unread responses".into())
+                    })?
+                }
+            },
+        );
+        let (watched, closed) = (
+            Arc::downgrade(&memory),
+            context.connection.lease.closed.clone(),
+        );
+        tokio::spawn(async move {
+            while watched.strong_count() > 0 {
+                tokio::time::sleep(SEND_GRACE_PERIOD).await;
+                if watched.upgrade().is_some_and(|memory| memory.has_waiters()) {
+                    return closed.cancel();
+                }
+            }
+        });
+        Ok(ResponseMemory(Some(memory)))
+    }
+
+    fn attach(self, bytes: Bytes) -> Bytes {
+        match self.0 {
+            Some(_) => Bytes::from_owner(ChargedBytes {
+                bytes,
+                _memory: self,
+            }),
+            None => bytes,
+        }
+    }
+}
+
+/// Charges a complete body, or each chunk of a stream. A stream ends if a chunk does not fit.
+pub async fn charge(
+    gateway: &Arc<Gateway>,
+    context: &Arc<RequestContext>,
+    method: &Method,
+    mut response: Response,
+) -> Response {
+    let size = match response.body().size_hint().exact() {
+        Some(size) if size as usize <= UNRESERVED_BYTES => return response,
+        Some(size) => size as usize,
+        None => return response.map(|body| charge_chunks(gateway.clone(), context.clone(), body)),
+    };
+    let status = response.status();
+    let charged = async {
+        let memory = match response.extensions_mut().remove() {
+            Some(memory) => memory,
+            None => ResponseMemory::reserve(gateway, context, size).await?,
+        };
+        let (parts, body) = response.into_parts();
+        let bytes = axum::body::to_bytes(body, size).await;
+        let bytes = bytes.map_err(|error| ApiError::Internal(error.to_string()))?;
+        Ok::<_, ApiError>(Response::from_parts(parts, memory.attach(bytes).into()))
+    };
+    match charged.await {
+        Ok(response) => response,
+        Err(error) if method.is_safe() || !status.is_success() => error.into_response(),
+        // Status 429 would tell the client that the request had no effect.
+        Err(error) => {
+            ApiError::Unavailable(format!("the request was executed, but there are {error}"))
+                .into_response()
+        }
+    }
+}
+
+fn charge_chunks(gateway: Arc<Gateway>, context: Arc<RequestContext>, body: Body) -> Body {
+    Body::from_stream(body.into_data_stream().then(move |chunk| {
+        let (gateway, context) = (gateway.clone(), context.clone());
+        async move {
+            let chunk = chunk?;
+            let memory = ResponseMemory::reserve(&gateway, &context, chunk.len()).await?;
+            Ok::<_, axum::BoxError>(memory.attach(chunk))
+        }
+    }))
+}

@@ -1,0 +1,83 @@
+//! The finite resources that all callers of a replica share. `docs/design/memory.md` lists what
+//! happens at each limit.
+
+use crate::config::Config;
+use crate::error::{ApiError, Result};
+use millrace_http::OpenConnections;
+use millrace_limits::{Holder, Ledger, Pool, Reservation};
+
+/// Bodies and responses up to this size count as overhead of their connection, so that small
+/// requests never wait for memory.
+pub const UNRESERVED_BYTES: usize = 16 * 1024;
+
+const MAX_CONNECTIONS: usize = 4096;
+const MAX_SESSIONS: usize = 1000;
+const MAX_CONCURRENT_LOGINS: usize = 64;
+const BUFFER_POOL_BYTES: usize = 64 << 20;
+const SUBSCRIPTION_BYTES: usize = 32 << 20;
+
+/// The pools of one replica. Each field has the name of its label in the metrics.
+pub struct Pools {
+    /// HTTP connections on all listeners.
+    pub connections: OpenConnections,
+    /// Cached broker connections, with one entry for each set of credentials.
+    pub sessions: OpenConnections,
+    pub logins: Pool,
+    pub scans: Pool,
+    pub consumer_instances: Pool,
+    /// Bytes for the topics, patterns and partitions of consumer instances.
+    pub subscriptions: Pool,
+    /// Bytes of bodies that have arrived.
+    pub request_bodies: Pool,
+    /// Bytes for the remainders of the bodies that did not fit into `request_bodies`.
+    pub queued_bodies: Pool,
+    /// Bytes of responses that are being sent.
+    pub responses: Pool,
+    /// Bytes of responses that wait for room in `responses`.
+    pub queued_responses: Pool,
+    /// Bytes of the results of v3 produce streams that their clients have not read yet.
+    pub stream_results: Pool,
+}
+
+impl Pools {
+    pub fn new(config: &Config) -> Pools {
+        let pool = |capacity| Pool::new(capacity, config.share_rule);
+        let connection_rule = config.requires_login.then_some(config.share_rule);
+        Pools {
+            connections: OpenConnections::new(MAX_CONNECTIONS, connection_rule),
+            sessions: OpenConnections::new(MAX_SESSIONS, connection_rule),
+            logins: pool(MAX_CONCURRENT_LOGINS),
+            scans: pool(config.max_scans),
+            consumer_instances: pool(config.max_instances),
+            subscriptions: pool(SUBSCRIPTION_BYTES),
+            // The largest record of a stream must fit into a tenant's share.
+            request_bodies: pool(BUFFER_POOL_BYTES.max(4 * config.max_request_bytes)),
+            queued_bodies: pool(BUFFER_POOL_BYTES / 2),
+            responses: pool(BUFFER_POOL_BYTES),
+            queued_responses: pool(BUFFER_POOL_BYTES),
+            stream_results: pool(BUFFER_POOL_BYTES),
+        }
+    }
+
+    pub fn ledgers(&self) -> Vec<(&'static str, Ledger)> {
+        vec![
+            ("connections", self.connections.ledger()),
+            ("sessions", self.sessions.ledger()),
+            ("logins", self.logins.ledger()),
+            ("scans", self.scans.ledger()),
+            ("consumer_instances", self.consumer_instances.ledger()),
+            ("subscriptions", self.subscriptions.ledger()),
+            ("request_bodies", self.request_bodies.ledger()),
+            ("queued_bodies", self.queued_bodies.ledger()),
+            ("responses", self.responses.ledger()),
+            ("queued_responses", self.queued_responses.ledger()),
+            ("stream_results", self.stream_results.ledger()),
+        ]
+    }
+}
+
+/// Reserves `amount` without waiting. `unit` names the pool's contents in the error.
+pub fn reserve(pool: &Pool, holder: &Holder, amount: usize, unit: &str) -> Result<Reservation> {
+    let reserved = pool.try_reserve(holder, amount);
+    reserved.map_err(|exceeded| ApiError::TooManyRequests(format!("too many {unit}: {exceeded}")))
+}
