@@ -3,6 +3,7 @@
 use super::api_error::ApiError;
 use super::config_rules::{check_required_config, warn_about_ignored};
 use super::topics::duplicates;
+use super::work::Executor;
 use super::{RequestContext, loggers};
 use millrace_config::{
     ClientMetricsError, ClientMetricsSettings, ConfigChange, DynamicConfigError, DynamicLevel,
@@ -120,6 +121,8 @@ async fn alter_resource(
     alteration: &ConfigAlteration,
     validate_only: bool,
 ) -> Result<(), ApiError> {
+    // Each resource gets a turn of its own, because its values may be long lists or patterns.
+    ctx.move_to(Executor::RequestPool).await;
     let names = alteration.changes.list().map(|(name, _)| name);
     if !duplicates(names).is_empty() {
         return Err(invalid_request(

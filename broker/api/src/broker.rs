@@ -6,9 +6,8 @@ use super::init_producer_id::ProducerIds;
 use super::memory::MemoryPools;
 use super::net::ConnectionLimits;
 use super::pools;
-use super::produce::ValidationPool;
-use super::push_telemetry;
 use super::throttle::Quotas;
+use super::work::WorkPools;
 use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
 use millrace_common::log_limiter::LogLimiter;
 use millrace_common::memory_plan::MemoryHolder;
@@ -72,11 +71,9 @@ pub struct Broker {
     pub(super) log_limiter: LogLimiter,
     pub sessions: FetchSessions,
     pub(super) producer_ids: ProducerIds,
-    /// Bounds the work of validating produced records.
-    pub(super) validation: ValidationPool,
     /// Metrics pushed by clients (KIP-714).
     pub telemetry: Telemetry,
-    pub(super) telemetry_permits: tokio::sync::Semaphore,
+    pub work: WorkPools,
     /// Serializes config changes, which are read-modify-write.
     pub(super) config_lock: tokio::sync::Mutex<()>,
     pub stopping: CancellationToken,
@@ -112,9 +109,8 @@ impl Broker {
                 rule,
             ),
             producer_ids: ProducerIds::default(),
-            validation: ValidationPool::new(parts.memory.codecs.clone()),
-            telemetry: Telemetry::default(),
-            telemetry_permits: tokio::sync::Semaphore::new(push_telemetry::MAX_CONCURRENT_PUSHES),
+            telemetry: Telemetry::new(rule),
+            work: WorkPools::default(),
             config_lock: tokio::sync::Mutex::default(),
             memory: parts.memory,
             connections: parts.connections,

@@ -2,8 +2,8 @@
 //! receives its assignment (KIP-848).
 
 use super::groups::{admit_member, client, message, name, optional_name, string};
+use super::work::Executor;
 use super::{Reply, RequestContext, code};
-use millrace_group::consumer::pattern::TopicFilter;
 use millrace_group::consumer::{
     HeartbeatParams, HeartbeatResult, JOIN_EPOCH, LEAVE_EPOCH, LeaveParams, Partitions,
     STATIC_LEAVE_EPOCH,
@@ -57,6 +57,15 @@ async fn process(
         .map_err(|reason| GroupRejection::new(ErrorCode::InvalidRequest, reason))?;
     let group = request.group_id.as_str();
     let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+    // The cost of these changes grows with the size of the group.
+    ctx.offload_if(
+        request.member_epoch <= JOIN_EPOCH
+            || request.subscribed_topic_names.is_some()
+            || request.subscribed_topic_regex.is_some()
+            || request.rack_id.is_some()
+            || request.server_assignor.is_some(),
+    )
+    .await;
     if request.member_epoch < JOIN_EPOCH {
         let leave = LeaveParams {
             member_id: name(&request.member_id),
@@ -68,7 +77,13 @@ async fn process(
         });
         return left.await?;
     }
-    let input = heartbeat(ctx, request);
+    let mut input = heartbeat(ctx, request);
+    if let Some(query) = coordinator.inspect(|groups| groups.pattern_query(group, &input)) {
+        // The ACLs are read after the topic catalog, so they are never older than it.
+        let is_visible = |topic: &str| ctx.may(Operation::Describe, ResourceType::Topic, topic);
+        let matches = ctx.run_in(Executor::RequestPool, || query.run(is_visible));
+        input.matches = Some(matches.await?);
+    }
     let owner = ctx.state_owner();
     let growth = coordinator.inspect(|groups| groups.heartbeat_growth(&owner, group, &input));
     admit_member(ctx, &owner, growth).await.map_err(|code| {
@@ -153,26 +168,10 @@ fn heartbeat(ctx: &RequestContext, request: &ConsumerGroupHeartbeatRequest) -> H
         rebalance_timeout_ms: Some(request.rebalance_timeout_ms).filter(|ms| *ms != -1),
         topics: topics.map(|topics| topics.iter().map(|topic| name(topic)).collect()),
         pattern: optional_name(request.subscribed_topic_regex.as_ref()),
-        topic_filter: topic_filter(ctx),
+        matches: None,
         assignor: optional_name(request.server_assignor.as_ref()),
         owned,
     }
-}
-
-/// The filter reads the ACLs when it is called, so they are never older than the topic catalog.
-fn topic_filter(ctx: &RequestContext) -> TopicFilter {
-    if !ctx.caller.access.is_restricted() {
-        return TopicFilter::default();
-    }
-    let (access, metadata) = (ctx.caller.access.clone(), ctx.broker.metadata.clone());
-    TopicFilter::new(move |topic| {
-        access.allows(
-            &metadata.acls(),
-            Operation::Describe,
-            ResourceType::Topic,
-            topic,
-        )
-    })
 }
 
 fn response(result: HeartbeatResult) -> ConsumerGroupHeartbeatResponse {

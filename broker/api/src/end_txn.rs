@@ -2,6 +2,7 @@
 //! the markers follow.
 
 use super::transactions::{self, FIRST_VERSION_WITH_PRODUCER_FENCED};
+use super::work::Executor;
 use super::{Reply, RequestContext, code};
 use millrace_common::injected::{self, InjectedBug};
 use millrace_transaction::Protocol;
@@ -10,6 +11,8 @@ use millrace_wire::messages::{EndTxnRequest, EndTxnResponse, ProducerId};
 const FIRST_V2_VERSION: i16 = 5;
 
 pub async fn handle(ctx: &RequestContext, request: EndTxnRequest) -> Reply<EndTxnResponse> {
+    // All principals share the lock under which producer IDs are allocated.
+    ctx.move_to(Executor::Runtime).await;
     let id = request.transactional_id.as_str();
     let producer = transactions::producer(request.producer_id, request.producer_epoch);
     let protocol = if injected::is_active(InjectedBug::SkipEpochBump) {

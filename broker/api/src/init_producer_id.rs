@@ -4,6 +4,7 @@
 
 use super::api_error::ApiError;
 use super::broker::Broker;
+use super::work::Executor;
 use super::{Reply, RequestContext, code, transactions};
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{MetadataCommand, MetadataOutput, PRODUCER_ID_BLOCK};
@@ -92,6 +93,8 @@ async fn init(
 ) -> Result<ProducerEpoch, ApiError> {
     let broker = &ctx.broker;
     authorize(ctx, request)?;
+    // All principals share the lock under which producer IDs are allocated.
+    ctx.move_to(Executor::Runtime).await;
     validate(request, broker.config().transaction_max_timeout_ms)?;
     // As in Kafka, an idempotent producer that requests an epoch bump gets a new ID, because no
     // state is kept for it.

@@ -86,6 +86,7 @@ mod unregister_broker;
 mod update_features;
 mod update_raft_voter;
 mod voters;
+mod work;
 mod write_txn_markers;
 
 pub use broker::{Broker, BrokerParts};
@@ -158,6 +159,7 @@ pub struct RequestContext {
     /// Size of the request body in bytes.
     request_bytes: usize,
     throttle: RequestThrottle,
+    executor: Arc<Mutex<work::Executor>>,
     /// Whether the caller may describe every topic, once that has been needed.
     sees_all_topics: OnceLock<bool>,
 }
@@ -274,16 +276,17 @@ pub fn serve(
         started,
         request_bytes: body.len(),
         throttle: RequestThrottle::new(broker),
+        executor: Arc::default(),
         sees_all_topics: OnceLock::new(),
     };
-    let future = match ctx.throttle.timer() {
+    let start = move |ctx: RequestContext| match ctx.throttle.timer() {
         None => dispatch(ctx, correlation_id, body),
         Some(busy) => {
             let future = busy.measure(|| dispatch(ctx, correlation_id, body));
             throttle::timed(busy, future)
         }
     };
-    observe::instrument(observation, future)
+    observe::instrument(observation, work::schedule(ctx, start))
 }
 
 /// Returns whether requests of this API may be pipelined on a connection. Kafka handles one request
@@ -298,11 +301,13 @@ async fn admit_and_decode<R: messages::traits::Request>(
     api: ApiKey,
     body: Bytes,
 ) -> Result<R, String> {
+    ctx.offload_by_size().await;
     let checked = CheckedRequest::<R>::new(body, ctx.version).map_err(|error| error.to_string())?;
     let shape = *checked.shape();
     ctx.admit(api, &shape)
         .await
         .map_err(|error| error.to_string())?;
+    ctx.offload_by_cost(request_cost(api, &shape)).await;
     checked.decode().map_err(|error| error.to_string())
 }
 

@@ -3,6 +3,7 @@
 
 use super::api_error::ApiError;
 use super::topics::{self, LocalReplica};
+use super::work::Executor;
 use super::{Reply, RequestContext, code};
 use millrace_common::ids::Offset;
 use millrace_metadata::acls::Operation;
@@ -14,7 +15,6 @@ use millrace_wire::messages::list_offsets_response::{
     ListOffsetsPartitionResponse, ListOffsetsTopicResponse,
 };
 use millrace_wire::messages::{ListOffsetsRequest, ListOffsetsResponse, TopicName};
-use tokio::sync::Semaphore;
 
 const LATEST: i64 = -1;
 const EARLIEST: i64 = -2;
@@ -85,7 +85,7 @@ pub async fn handle(
                 _ if duplicated.contains(&(topic.name.clone(), index)) => {
                     Err(ErrorCode::InvalidRequest.into())
                 }
-                Ok(replica) => find(replica, partition.timestamp, mark, ctx.version).await,
+                Ok(replica) => find(ctx, replica, partition.timestamp, mark, ctx.version).await,
                 Err(error) => Err(error.into()),
             };
             topic_response
@@ -127,6 +127,7 @@ fn entry(
 }
 
 async fn find(
+    ctx: &RequestContext,
     replica: LocalReplica,
     timestamp: i64,
     mark: FetchIsolation,
@@ -155,8 +156,8 @@ async fn find(
         }
         // There is no tiered storage, so nothing is uploaded or pending.
         LATEST_TIERED | EARLIEST_PENDING_UPLOAD => Ok(NOT_FOUND),
-        MAX_TIMESTAMP => look_up_timestamp(replica, None, mark).await,
-        0.. => look_up_timestamp(replica, Some(timestamp), mark).await,
+        MAX_TIMESTAMP => look_up_timestamp(ctx, replica, None, mark).await,
+        0.. => look_up_timestamp(ctx, replica, Some(timestamp), mark).await,
         other => {
             let message = format!(
                 "Timestamp {other} is negative and is not one of the special values -1 to -6."
@@ -166,20 +167,15 @@ async fn find(
     }
 }
 
-/// Limits concurrent timestamp lookups, because each may decompress a batch in memory.
-static LOOKUP_PERMITS: Semaphore = Semaphore::const_new(4);
-
-/// Looks up a timestamp on a blocking thread, since it reads from disk. `None` selects the largest
+/// Looks up a timestamp, which reads from disk and decompresses a batch. `None` selects the largest
 /// timestamp.
 async fn look_up_timestamp(
+    ctx: &RequestContext,
     replica: LocalReplica,
     timestamp: Option<i64>,
     mark: FetchIsolation,
 ) -> Result<OffsetLookup, ApiError> {
-    let handle = replica.handle.clone();
-    let permit = LOOKUP_PERMITS.acquire().await;
-    let work = tokio::task::spawn_blocking(move || -> Result<_, ReadError> {
-        let _permit = permit;
+    let lookup = ctx.run_in(Executor::LookupPool, || -> Result<_, ReadError> {
         if let Some(timestamp) = timestamp {
             return replica.handle.offset_for_timestamp(timestamp);
         }
@@ -193,11 +189,9 @@ async fn look_up_timestamp(
         }
         Ok(None)
     });
-    let found = work
-        .await
-        .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))??;
+    let found = lookup.await?;
     // Read the limit last, because the lookup sees records committed since the request arrived.
-    let limit = handle.positions().at(mark);
+    let limit = replica.handle.positions().at(mark);
     Ok(match found {
         Some(found) if found.offset < limit => OffsetLookup {
             offset: found.offset.0,

@@ -1,9 +1,10 @@
 //! ListTransactions: lists the transactional IDs that this broker coordinates (KIP-664, KIP-994,
 //! KIP-1152).
 
+use super::work::Executor;
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::try_join_all;
-use millrace_group::consumer::pattern;
+use millrace_limits::{Pattern, Syntax, WorkBudget};
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_process::clock;
 use millrace_transaction::{Transaction, TransactionState as State};
@@ -48,7 +49,10 @@ async fn list(
         .transactional_id_pattern
         .as_deref()
         .filter(|it| !it.is_empty());
-    let pattern = pattern.map(pattern::compile).transpose();
+    let pattern = pattern
+        .map(|source| Pattern::new(source, Syntax::Re2))
+        .transpose();
+    ctx.charge_elapsed();
     let pattern = pattern.map_err(|_| ErrorCode::InvalidRegularExpression)?;
     let states: HashSet<&str> = request.state_filters.iter().map(|it| it.as_str()).collect();
     let producers: HashSet<i64> = request.producer_id_filters.iter().map(|it| it.0).collect();
@@ -72,11 +76,22 @@ async fn list(
     let listed = try_join_all(reads)
         .await
         .map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
-    let listed = listed.into_iter().flatten();
-    let listed = listed.filter(|(id, ..)| pattern.as_ref().is_none_or(|it| it.is_match(id)));
-    let listed =
-        listed.filter(|(id, ..)| ctx.may(Operation::Describe, ResourceType::TransactionalId, id));
-    let entries = listed.map(|(id, producer_id, state)| {
+    ctx.move_to(Executor::RequestPool).await;
+    let budget = WorkBudget::new(Pattern::SCAN_STEPS);
+    let mut matching = Vec::new();
+    for entry in listed.into_iter().flatten() {
+        // The IDs that are hidden from the caller must not use up its budget.
+        if !ctx.may(Operation::Describe, ResourceType::TransactionalId, &entry.0) {
+            continue;
+        }
+        let is_match = pattern
+            .as_ref()
+            .map_or(Ok(true), |pattern| pattern.matches(&entry.0, &budget));
+        if is_match.or(Err(ErrorCode::InvalidRegularExpression))? {
+            matching.push(entry);
+        }
+    }
+    let entries = matching.into_iter().map(|(id, producer_id, state)| {
         TransactionState::default()
             .with_transactional_id(TransactionalId(text(&*id)))
             .with_producer_id(ProducerId(producer_id))

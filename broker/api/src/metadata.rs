@@ -76,6 +76,7 @@ pub async fn handle(ctx: &RequestContext, request: MetadataRequest) -> Reply<Met
     if let Err(error) = ctx.reserve_response(partitions * PARTITION_BYTES).await {
         return error.into();
     }
+    ctx.offload_by_cost(partitions * PARTITION_BYTES).await;
     let hosting = broker.replicas.hosted();
     let builder = TopicMetadataBuilder {
         ctx,

@@ -101,7 +101,10 @@ impl Drop for RequestObservation {
 
 /// Wraps `future` to record its outcome. The wrapper's first poll also polls `future`, which
 /// preserves request order.
-pub fn instrument(observation: RequestObservation, future: ResponseFuture) -> ResponseFuture {
+pub fn instrument(
+    observation: RequestObservation,
+    future: impl Future<Output = RequestOutcome> + Send + 'static,
+) -> ResponseFuture {
     Box::pin(async move {
         let outcome = future.await;
         observation.finish(&outcome);

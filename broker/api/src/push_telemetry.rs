@@ -1,19 +1,14 @@
 //! PushTelemetry: accepts a client's metrics, which this broker exposes at `/metrics` (KIP-714).
 
 use super::{Reply, RequestContext, code};
-use bytes::Bytes;
-use millrace_quota::telemetry::{PushInfo, Subscription, TelemetryClient, TelemetryError};
+use millrace_quota::telemetry::{PushInfo, TelemetryClient, TelemetryError};
 use millrace_wire::ErrorCode;
 use millrace_wire::compression::{self, Compression};
 use millrace_wire::messages::{PushTelemetryRequest, PushTelemetryResponse, Uuid};
 use std::time::Instant;
 
-/// Maximum decompressed size of a push. Together with [`MAX_CONCURRENT_PUSHES`], this bounds memory
-/// use.
+/// Maximum decompressed size of a push. Each thread of the work pool holds at most one.
 const MAX_DECOMPRESSED_BYTES: usize = 4 << 20;
-
-/// Maximum number of pushes decoded concurrently. Further pushes wait.
-pub const MAX_CONCURRENT_PUSHES: usize = 2;
 
 /// Client-supplied attributes are truncated to this many characters.
 const MAX_ATTRIBUTE_CHARS: usize = 200;
@@ -52,46 +47,17 @@ async fn push(ctx: &RequestContext, request: PushTelemetryRequest) -> Result<(),
         .telemetry
         .push(Instant::now(), &image, &client, &push);
     let subscription = accepted.map_err(error_code)?;
-    match codec {
-        Some(codec) if !request.metrics.is_empty() => {
-            store(ctx, client, subscription, codec, request.metrics).await
-        }
-        _ => Ok(()),
-    }
-}
-
-async fn store(
-    ctx: &RequestContext,
-    client: TelemetryClient,
-    subscription: Subscription,
-    codec: Compression,
-    metrics: Bytes,
-) -> Result<(), ErrorCode> {
-    let permit = ctx.broker.telemetry_permits.acquire().await;
-    let broker = ctx.broker.clone();
-    let work = tokio::task::spawn_blocking(move || {
-        let payload = compression::decompress(codec, &metrics, MAX_DECOMPRESSED_BYTES)
-            .map_err(|error| error.to_string())?;
-        let stored = broker.telemetry.store(&client, &subscription, &payload);
-        stored.map_err(|error| error.to_string())
-    });
-    let stored = work.await;
-    drop(permit);
-    match stored {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(error)) => {
-            tracing::debug!(
-                error,
-                address = %ctx.caller.address,
-                "failed to decode client metrics"
-            );
-            Err(ErrorCode::InvalidRecord)
-        }
-        Err(error) => {
-            tracing::error!(%error, "task panicked while decoding client metrics");
-            Err(ErrorCode::UnknownServerError)
-        }
-    }
+    let Some(codec) = codec.filter(|_| !request.metrics.is_empty()) else {
+        return Ok(());
+    };
+    let invalid = |error: &dyn std::error::Error| {
+        tracing::debug!(%error, address = %ctx.caller.address, "failed to decode client metrics");
+        ErrorCode::InvalidRecord
+    };
+    let payload = compression::decompress(codec, &request.metrics, MAX_DECOMPRESSED_BYTES)
+        .map_err(|error| invalid(&error))?;
+    let stored = ctx.broker.telemetry.store(&client, &subscription, &payload);
+    stored.map_err(|error| invalid(&error))
 }
 
 /// Returns the client attributes that subscriptions match against.
@@ -104,6 +70,7 @@ pub fn client(ctx: &RequestContext, instance: Uuid) -> TelemetryClient {
     TelemetryClient {
         client_id: truncate(ctx.client_id.as_deref().unwrap_or_default()),
         instance,
+        holder: ctx.holder(),
         software_name: truncate(name),
         software_version: truncate(version),
         source_address: ctx.caller.address.ip().to_canonical().to_string(),
@@ -114,7 +81,7 @@ pub fn client(ctx: &RequestContext, instance: Uuid) -> TelemetryClient {
 pub fn error_code(rejection: TelemetryError) -> ErrorCode {
     match rejection {
         TelemetryError::TooSoon => ErrorCode::ThrottlingQuotaExceeded,
-        TelemetryError::Terminated => ErrorCode::InvalidRequest,
+        TelemetryError::Terminated | TelemetryError::ForeignInstance => ErrorCode::InvalidRequest,
         TelemetryError::UnknownSubscription => ErrorCode::UnknownSubscriptionId,
         TelemetryError::UnsupportedCompression => ErrorCode::UnsupportedCompressionType,
         TelemetryError::TooLarge => ErrorCode::TelemetryTooLarge,

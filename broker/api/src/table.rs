@@ -70,6 +70,7 @@ macro_rules! apis {
                         Some(response) => Reply::Response(response),
                         None => {
                             $(ctx.broker.$barrier().await;)?
+                            ctx.offload_by_api().await;
                             super::$module::handle(&ctx, request).await
                         }
                     };
@@ -77,6 +78,7 @@ macro_rules! apis {
                         Reply::Response(response) => (response, Vec::new()),
                         Reply::WithRecords(response, records) => (response, records),
                         Reply::NoResponse => {
+                            ctx.charge_time();
                             throttle::mute(&ctx);
                             return RequestOutcome::NoResponse;
                         }

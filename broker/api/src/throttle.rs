@@ -7,7 +7,7 @@
 
 use super::api_error::ApiError;
 use super::{Broker, RequestContext, ResponseFuture, observe};
-use millrace_quota::{ClientIdentity, QuotaKind, QuotaLimiter};
+use millrace_quota::{ClientIdentity, Pacing, QuotaKind, QuotaLimiter};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages as m;
 use parking_lot::Mutex;
@@ -66,6 +66,7 @@ pub struct ThreadTimer(Mutex<TimerState>);
 struct TimerState {
     accumulated: Duration,
     running_since: Option<Instant>,
+    charged: Duration,
 }
 
 impl ThreadTimer {
@@ -78,6 +79,12 @@ impl ThreadTimer {
             state.accumulated += running_since.elapsed();
         }
         result
+    }
+
+    /// Returns the time since the previous call.
+    fn take_uncharged(&self) -> Duration {
+        let elapsed = self.elapsed();
+        elapsed.saturating_sub(std::mem::replace(&mut self.0.lock().charged, elapsed))
     }
 
     fn elapsed(&self) -> Duration {
@@ -104,6 +111,8 @@ pub struct RequestThrottle {
     /// Present only while a request time quota is configured.
     timer: Option<Arc<ThreadTimer>>,
     time_charged: AtomicBool,
+    /// Set once the request has been admitted to a work pool in excess of the quota.
+    is_paced: AtomicBool,
 }
 
 impl RequestThrottle {
@@ -114,6 +123,7 @@ impl RequestThrottle {
             longest: Mutex::default(),
             timer: is_timed.then(Arc::default),
             time_charged: AtomicBool::new(false),
+            is_paced: AtomicBool::new(false),
         }
     }
 
@@ -169,22 +179,50 @@ impl RequestContext {
         Some(max as u64)
     }
 
-    /// Charges the request's thread time, if it is being measured. Only the first call has an
-    /// effect.
+    /// Charges the request's thread time and records the throttle time for the response. Only the
+    /// first call has an effect.
     pub(super) fn charge_time(&self) {
+        if self.throttle.timer.is_some()
+            && !self.throttle.time_charged.swap(true, Ordering::Relaxed)
+        {
+            self.throttle
+                .record(QuotaKind::Request, self.charge_elapsed());
+        }
+    }
+
+    /// Charges the thread time that has not been charged yet, and returns the throttle time.
+    pub(super) fn charge_elapsed(&self) -> u64 {
         let Some(timer) = &self.throttle.timer else {
-            return;
+            return 0;
         };
-        if self.throttle.time_charged.swap(true, Ordering::Relaxed) {
+        let quotas = &self.broker.quotas;
+        let percent = timer.take_uncharged().as_secs_f64() * 100.0;
+        quotas
+            .limiter
+            .charge(QuotaKind::Request, self.client(), percent, quotas.now_ms())
+    }
+
+    /// Waits until a tenant's request quota admits expensive work. Muting is not enough, because it
+    /// affects only one connection. Administrators are exempt, so that they can change the quota.
+    pub(super) async fn wait_for_request_quota(&self) {
+        let (quotas, is_paced) = (&self.broker.quotas, &self.throttle.is_paced);
+        if self.throttle.timer.is_none()
+            || is_paced.load(Ordering::Relaxed)
+            || self.holder().is_administrator()
+        {
             return;
         }
-        let quotas = &self.broker.quotas;
-        let percent = timer.elapsed().as_secs_f64() * 100.0;
-        let now_ms = quotas.now_ms();
-        let ms = quotas
-            .limiter
-            .charge(QuotaKind::Request, self.client(), percent, now_ms);
-        self.throttle.record(QuotaKind::Request, ms);
+        while !self.broker.stopping.is_cancelled() {
+            match quotas.limiter.pace(self.client(), quotas.now_ms()) {
+                Pacing::WithinQuota => return,
+                Pacing::Admitted => return is_paced.store(true, Ordering::Relaxed),
+                Pacing::Wait(wait) => {
+                    let started = Instant::now();
+                    tokio::time::sleep(wait).await;
+                    self.record_wait(started.elapsed());
+                }
+            }
+        }
     }
 
     /// Returns whether the request has exceeded a quota so far.
@@ -224,6 +262,13 @@ impl RequestContext {
     }
 }
 
+/// Charges the encoding of the response, and requests that were malformed or abandoned.
+impl Drop for RequestContext {
+    fn drop(&mut self) {
+        self.charge_elapsed();
+    }
+}
+
 /// Completes a request: charges its thread time, sets the response's throttle time, and mutes the
 /// connection for that long.
 pub fn finish(ctx: &RequestContext, response: &mut impl Throttled) {
@@ -235,8 +280,7 @@ pub fn finish(ctx: &RequestContext, response: &mut impl Throttled) {
 }
 
 /// Mutes the connection if the request exceeded a quota, and returns the throttle time in
-/// milliseconds. Called directly for requests without a response, whose thread time is not charged,
-/// as in Kafka.
+/// milliseconds. Called directly for requests without a response.
 pub fn mute(ctx: &RequestContext) -> u64 {
     let Some((kind, ms)) = *ctx.throttle.longest.lock() else {
         return 0;

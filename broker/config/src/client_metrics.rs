@@ -3,7 +3,7 @@
 use super::describe::{ConfigEntry, ConfigSource, SynonymEntry};
 use super::overrides::ConfigChange;
 use super::value::ConfigType;
-use regex::{Regex, RegexBuilder};
+use millrace_limits::{Pattern, Syntax, WorkBudget};
 use std::collections::BTreeMap;
 
 const INTERVAL: &str = "interval.ms";
@@ -14,8 +14,8 @@ const MIN_INTERVAL_MS: i32 = 100;
 const MAX_INTERVAL_MS: i32 = 60 * 60 * 1000;
 const DEFAULT_INTERVAL_MS: i32 = 5 * 60 * 1000;
 
-/// Limit on the size of a compiled pattern. Larger patterns are rejected.
-const MAX_PATTERN_BYTES: usize = 1 << 20;
+/// The budget for compiling all patterns of one subscription.
+const COMPILE_STEPS: usize = 4_000_000;
 
 /// The name, type, default and description of each setting, sorted by name.
 const SETTINGS: [(&str, ConfigType, &str, &str); 3] = [
@@ -114,7 +114,12 @@ impl ClientMetricsSettings {
         };
         for (name, change) in changes {
             match change {
-                ConfigChange::Set(value) => settings.set(name, value)?,
+                ConfigChange::Set(value) => {
+                    if name == MATCH {
+                        compile(value)?;
+                    }
+                    settings.set(name, value)?;
+                }
                 // Like Kafka, silently ignore the deletion of an unknown name, and reject APPEND
                 // and SUBTRACT even for lists.
                 ConfigChange::Delete => {
@@ -142,13 +147,6 @@ impl ClientMetricsSettings {
                 }
                 ms.to_string()
             }
-            MATCH => {
-                for pattern in items(value) {
-                    selector(pattern)
-                        .ok_or_else(|| ClientMetricsError::Pattern(pattern.to_owned()))?;
-                }
-                normalize_list(value)
-            }
             _ => normalize_list(value),
         };
         self.0.insert(name, value);
@@ -170,10 +168,9 @@ impl ClientMetricsSettings {
     }
 
     /// Returns the pattern for each selector. If a selector is repeated, the last pattern wins, as
-    /// in Kafka.
-    pub fn selectors(&self) -> BTreeMap<ClientSelector, Regex> {
-        let patterns = items(self.0.get(MATCH).map_or("", String::as_str));
-        patterns.filter_map(selector).collect()
+    /// in Kafka. Returns `None` if an earlier version stored a pattern that is now invalid.
+    pub fn selectors(&self) -> Option<BTreeMap<ClientSelector, Pattern>> {
+        compile(self.0.get(MATCH).map_or("", String::as_str)).ok()
     }
 
     pub fn describe(&self) -> Vec<ConfigEntry> {
@@ -212,22 +209,23 @@ fn normalize_list(list: &str) -> String {
     items(list).collect::<Vec<_>>().join(",")
 }
 
+fn compile(list: &str) -> Result<BTreeMap<ClientSelector, Pattern>, ClientMetricsError> {
+    let budget = WorkBudget::new(COMPILE_STEPS);
+    items(list)
+        .map(|item| {
+            selector(item, &budget).ok_or_else(|| ClientMetricsError::Pattern(item.to_owned()))
+        })
+        .collect()
+}
+
 /// Parses `selector=pattern`. The pattern is anchored to match the whole value.
-fn selector(text: &str) -> Option<(ClientSelector, Regex)> {
+fn selector(text: &str, budget: &WorkBudget) -> Option<(ClientSelector, Pattern)> {
     let (name, pattern) = text.split_once('=')?;
     let pattern = pattern.trim();
     if pattern.is_empty() || pattern.contains('=') {
         return None;
     }
-    let built = RegexBuilder::new(&format!("^(?:{pattern})$"))
-        .size_limit(MAX_PATTERN_BYTES)
-        .build();
-    // Also compile the pattern alone, since an unbalanced parenthesis could close the wrapping
-    // group.
-    let alone = RegexBuilder::new(pattern)
-        .size_limit(MAX_PATTERN_BYTES)
-        .build();
-    alone.ok()?;
+    let built = Pattern::with_budget(pattern, Syntax::Java, budget);
     Some((ClientSelector::from_name(name.trim())?, built.ok()?))
 }
 
@@ -257,10 +255,15 @@ mod tests {
     #[test]
     fn patterns_need_known_selectors_and_match_the_whole_value() {
         let both = set(MATCH, "client_id=a.*b, client_source_port = 90..").unwrap();
-        let selectors = both.selectors();
-        assert!(selectors[&ClientSelector::ClientId].is_match("axxb"));
-        assert!(!selectors[&ClientSelector::ClientId].is_match("axxbc"));
-        assert!(selectors[&ClientSelector::SourcePort].is_match("9092"));
+        let selectors = both.selectors().unwrap();
+        let matches = |selector, text| {
+            selectors[&selector]
+                .matches(text, &WorkBudget::new(1000))
+                .unwrap()
+        };
+        assert!(matches(ClientSelector::ClientId, "axxb"));
+        assert!(!matches(ClientSelector::ClientId, "axxbc"));
+        assert!(matches(ClientSelector::SourcePort, "9092"));
         for invalid in [
             "client_id",
             "client_id=",
@@ -278,7 +281,7 @@ mod tests {
                 )
             );
         }
-        assert!(set(MATCH, "").unwrap().selectors().is_empty());
+        assert!(set(MATCH, "").unwrap().selectors().unwrap().is_empty());
     }
 
     #[test]
@@ -288,5 +291,12 @@ mod tests {
         let stored: Vec<(&str, &str)> = settings.iter().collect();
         assert_eq!(stored, [(METRICS, "a.b,c")]);
         assert_eq!(ClientMetricsSettings::from_stored(stored.clone()), settings);
+    }
+
+    #[test]
+    fn patterns_of_a_subscription_share_one_budget() {
+        let entry = r"client_id=(?i)[\s\S],";
+        assert!(set(MATCH, entry).is_ok());
+        assert!(set(MATCH, &entry.repeat(10)).is_err());
     }
 }

@@ -3,7 +3,7 @@
 
 use super::setting::Setting;
 use super::value::{ConfigType, InvalidValue, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// An IncrementalAlterConfigs operation on one setting.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -65,6 +65,7 @@ impl Overrides {
         let items: Vec<String> = if is_append {
             current.into_iter().chain(operands).collect()
         } else {
+            let operands = BTreeSet::from_iter(operands);
             current
                 .into_iter()
                 .filter(|item| !operands.contains(item))

@@ -20,6 +20,6 @@ mod token_bucket;
 
 pub use kind::QuotaKind;
 pub use limiter::QuotaLimiter;
-pub use rate::{QuotaWindows, Rate};
+pub use rate::{Pacing, QuotaWindows, Rate};
 pub use table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
 pub use token_bucket::TokenBucket;

@@ -2,7 +2,7 @@
 
 use super::kind::QuotaKind;
 use super::meters::Meters;
-use super::rate::{QuotaWindows, Rate};
+use super::rate::{Pacing, QuotaWindows, Rate};
 use super::table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
 use super::token_bucket::TokenBucket;
 use millrace_limits::{Holder, Ledger, ShareRule};
@@ -161,6 +161,16 @@ impl QuotaLimiter {
             QuotaKind::Request => excess_ms.min(self.windows.length_ms),
             _ => excess_ms,
         }
+    }
+
+    /// Decides whether the client's request quota admits expensive work, on any of its connections.
+    pub fn pace(&self, client: ClientIdentity<'_>, now_ms: u64) -> Pacing {
+        let Some((limit, key)) = self.limit(QuotaKind::Request, client) else {
+            return Pacing::WithinQuota;
+        };
+        let mut rates = self.request.lock();
+        let rate = rates.get(key, now_ms, || client.holder(), Rate::default);
+        rate.pace(self.windows, limit.bound, now_ms)
     }
 
     /// Reverses an earlier charge.

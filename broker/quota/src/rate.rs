@@ -1,5 +1,17 @@
 //! A per-second rate over sliding windows, equivalent to Kafka's `Rate` over a `SampledStat`.
 
+use std::time::Duration;
+
+/// Whether a client may start expensive work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pacing {
+    WithinQuota,
+    /// The quota is exceeded, and this is the one request that may start in this throttle time.
+    Admitted,
+    /// The request must try again after this time.
+    Wait(Duration),
+}
+
 /// The windows over which a rate is measured (`quota.window.num`, `quota.window.size.seconds`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaWindows {
@@ -33,6 +45,8 @@ impl QuotaWindows {
 pub struct Rate {
     samples: Vec<Sample>,
     current: usize,
+    /// The time before which [`Rate::pace`] admits no request in excess of the limit.
+    paced_until_ms: u64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -102,6 +116,21 @@ impl Rate {
             ((rate - limit) / limit * period_ms as f64).round() as u64
         } else {
             0
+        }
+    }
+
+    /// Above `limit`, admits one request in each throttle time, as one muted connection would.
+    pub fn pace(&mut self, windows: QuotaWindows, limit: f64, now_ms: u64) -> Pacing {
+        let throttle_ms = self
+            .excess_ms(windows, limit, now_ms)
+            .min(windows.length_ms);
+        if throttle_ms == 0 {
+            Pacing::WithinQuota
+        } else if now_ms < self.paced_until_ms {
+            Pacing::Wait(Duration::from_millis(self.paced_until_ms - now_ms))
+        } else {
+            self.paced_until_ms = now_ms + throttle_ms;
+            Pacing::Admitted
         }
     }
 
@@ -197,5 +226,22 @@ mod tests {
                 prop_assert!(period_ms >= 1);
             }
         }
+    }
+
+    #[test]
+    fn one_request_starts_in_each_throttle_time() {
+        let (mut rate, windows) = (Rate::default(), QuotaWindows::new(11, 1));
+        assert_eq!(rate.pace(windows, 1.0, 0), Pacing::WithinQuota);
+        rate.record(windows, 100.0, 0);
+        let wait = Pacing::Wait(Duration::from_millis(600));
+        assert_eq!(
+            [0, 400, 1_000, 11_000].map(|now_ms| rate.pace(windows, 1.0, now_ms)),
+            [
+                Pacing::Admitted,
+                wait,
+                Pacing::Admitted,
+                Pacing::WithinQuota
+            ]
+        );
     }
 }

@@ -9,6 +9,9 @@ use tracing_subscriber::{EnvFilter, Registry, reload};
 /// The name of the default logger, which covers all modules without a level of their own.
 pub const ROOT: &str = "root";
 
+/// The longest filter. Each log statement may be compared with all of its directives.
+const MAX_FILTER_BYTES: usize = 16 << 10;
+
 /// Log levels by module path, plus [`ROOT`].
 pub type LogLevels = BTreeMap<String, LevelFilter>;
 
@@ -24,6 +27,8 @@ pub enum LogFilterError {
         "the filter is empty; use a level or a filter, such as info or info,millrace_api::net=debug"
     )]
     Empty,
+    #[error("the filter has {0} bytes, and the limit is {MAX_FILTER_BYTES}")]
+    TooLong(usize),
     #[error(
         "{0:?} is not a log level; use error, warn, info, debug, trace or off, or target=level as \
          in millrace_api::net=debug"
@@ -94,6 +99,9 @@ fn text(levels: &LogLevels) -> String {
 /// Parses a filter more strictly than `EnvFilter`, which would take a misspelled level such as
 /// `inof` for a target name and disable all other logging.
 pub(crate) fn parse(text: &str) -> Result<EnvFilter, LogFilterError> {
+    if text.len() > MAX_FILTER_BYTES {
+        return Err(LogFilterError::TooLong(text.len()));
+    }
     let directives: Vec<&str> = text
         .split(',')
         .map(str::trim)
@@ -110,7 +118,9 @@ pub(crate) fn parse(text: &str) -> Result<EnvFilter, LogFilterError> {
             return Err(LogFilterError::InvalidLevel(level.to_owned()));
         }
     }
+    // By default, a field's value is compiled as a regular expression, without any size limit.
     EnvFilter::builder()
+        .with_regex(false)
         .parse(directives.join(","))
         .map_err(|error| LogFilterError::Malformed {
             directive: directives.join(","),
@@ -156,5 +166,12 @@ mod tests {
         assert!(error_text("info,millrace=debgu").contains("\"debgu\" is not a log level"));
         assert!(error_text("millrace_api").contains("target=level"));
         assert!(error_text("a[b=debug").contains("target=level"));
+    }
+
+    #[test]
+    fn filter_is_short_and_has_no_regular_expressions() {
+        assert!(parse("[span{field=(}]=debug").is_ok());
+        let long = "a=info,".repeat(5000);
+        assert_eq!(parse(&long).unwrap_err(), LogFilterError::TooLong(35_000));
     }
 }

@@ -135,14 +135,13 @@ impl Setting {
             }
             ConfigType::List if text.is_empty() => Ok(Value::List(Vec::new())),
             ConfigType::List => {
-                let mut items: Vec<String> = Vec::new();
-                for item in text.split(',').map(str::trim) {
-                    // Like Kafka, keep only the first of any duplicates.
-                    if !items.iter().any(|other| other == item) {
-                        items.push(item.to_owned());
-                    }
-                }
-                Ok(Value::List(items))
+                // Like Kafka, keep only the first of any duplicates.
+                let mut seen = std::collections::HashSet::new();
+                let items = text
+                    .split(',')
+                    .map(str::trim)
+                    .filter(|item| seen.insert(*item));
+                Ok(Value::List(items.map(str::to_owned).collect()))
             }
         }
     }

@@ -123,6 +123,7 @@ pub async fn handle(ctx: &RequestContext, request: FetchRequest) -> Reply<FetchR
             return error.into();
         }
     }
+    ctx.offload_by_cost(bytes).await;
     let deadline = Instant::now() + wait;
     let plan = FetchPlan {
         targets: fetch_context.targets(),

@@ -167,9 +167,22 @@ impl Listener {
     ) {
         // Latency matters more than small packets. Any socket error will surface on the next read.
         let _ = socket.set_nodelay(true);
-        let handshake = Handshake::new(&self.broker, &self.security, address);
+        let listener = self.clone();
         // The future is boxed, so that an established connection does not keep its memory.
-        let Some((stream, caller)) = Box::pin(login::run(handshake, socket, closing)).await else {
+        let login = Box::pin(async move {
+            let handshake = Handshake::new(&listener.broker, &listener.security, address);
+            login::run(handshake, socket, closing).await
+        });
+        let established = if self.security.has_handshake() {
+            self.broker
+                .work
+                .logins
+                .drive(&Holder::address(address.ip()), login)
+                .await
+        } else {
+            login.await
+        };
+        let Some((stream, caller)) = established else {
             return;
         };
         if self.security.has_handshake()

@@ -184,6 +184,8 @@ impl<'a> Handshake<'a> {
             if let Some(principal) = session.principal() {
                 return Ok(principal.clone());
             }
+            // A client that pipelines its requests must not keep the thread or evade the deadline.
+            tokio::task::yield_now().await;
         }
     }
 

@@ -10,10 +10,10 @@ mod rejection;
 mod single_batch;
 mod transactional;
 
-pub use records::ValidationPool;
 pub use transactional::DeferredAppends;
 
 use super::topics::{self, LocalReplica};
+use super::work::Executor;
 use super::{Reply, RequestContext};
 use bytes::Bytes;
 use millrace_cluster::reconcile::HostedTopic;
@@ -32,7 +32,7 @@ use millrace_wire::messages::produce_response::{
 };
 use millrace_wire::messages::{BrokerId, ProduceRequest, ProduceResponse, TopicName, Uuid};
 use millrace_wire::{Batch, ErrorCode};
-use records::BatchPolicy;
+use records::{BatchPolicy, BatchValidator};
 use rejection::ProduceRejection;
 use std::sync::Arc;
 use std::time::Duration;
@@ -90,6 +90,8 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
     };
     let mut transactional = TransactionalAppends::new(transactional_id, ctx.version);
     let by_id = ctx.version >= FIRST_VERSION_WITH_TOPIC_IDS;
+    let mut validator = BatchValidator::new(&ctx.broker.memory.codecs, ctx.request_bytes);
+    let executor = ctx.executor();
     let mut backpressure_deadline = None;
     let mut started = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
@@ -121,7 +123,8 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
                 now_ms,
                 timeout,
             };
-            let mut state = start_append(ctx, found, data, params, &mut transactional).await;
+            let mut state =
+                start_append(ctx, found, data, params, &mut validator, &mut transactional).await;
             if let AppendState::Rejected { rejected, .. } = &mut state {
                 record_errors_left -= rejected.truncate_record_errors(record_errors_left);
             }
@@ -130,6 +133,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
         started.push((name, topic_id, appends));
     }
     transactional.submit(ctx);
+    ctx.move_to(executor).await;
     ctx.mark_started();
     if acks == 0 {
         return unacknowledged(started);
@@ -213,6 +217,7 @@ async fn start_append(
     topic: Result<&Arc<HostedTopic>, ErrorCode>,
     data: PartitionProduceData,
     params: AppendParams,
+    validator: &mut BatchValidator<'_>,
     transactional: &mut TransactionalAppends,
 ) -> AppendState {
     let index = data.index;
@@ -233,12 +238,21 @@ async fn start_append(
     };
     let policy = BatchPolicy::for_topic(&leader_replica.topic.config, params.now_ms);
     let producer = batch.as_ref().ok().and_then(transactional::producer_of);
+    let offload = ctx.move_to(Executor::RequestPool);
     let validated = match batch {
         Ok(batch) => {
-            records::validate_batch(&ctx.broker.validation, &ctx.memory_holder, batch, policy).await
+            validator
+                .validate(batch, policy, &ctx.memory_holder, offload)
+                .await
         }
         Err(rejected) => Err(rejected),
     };
+    if validated
+        .as_ref()
+        .is_err_and(|rejected| rejected.code == ErrorCode::RequestTimedOut)
+    {
+        leader_replica.handle.view().record_retriable_rejection();
+    }
     match validated {
         Err(rejected) => AppendState::Rejected {
             rejected,

@@ -4,21 +4,20 @@
 //! compaction can read whatever is stored. Batches are recompressed if the topic requires a
 //! different codec.
 //!
-//! Small batches are validated inline. Larger ones run on blocking threads, at most one per core,
-//! with a shared bound on decoder memory.
+//! Small batches are validated inline. Larger ones run in the work pool, one in each turn, with a
+//! shared bound on decoder memory. All batches of a request share one budget.
 
 use super::rejection::ProduceRejection;
 use bytes::{Bytes, BytesMut};
 use millrace_config::{CompressionType, TimestampType, TopicConfig};
-use millrace_limits::{Holder, MemoryBudget};
+use millrace_limits::{Holder, MemoryBudget, WorkBudget};
 use millrace_wire::batch::{
     self, BatchMut, ProducedRecordsError, RecordRules, RecordsError, RecordsSummary,
     TimestampType as Stamped,
 };
 use millrace_wire::compression::{self, Codec, decoder_memory_bytes};
 use millrace_wire::{Batch, Compression, ErrorCode};
-use std::sync::Arc;
-use tokio::sync::Semaphore;
+use std::time::{Duration, Instant};
 
 /// Maximum decompressed size of a batch. It exceeds what producers batch in practice, and matches
 /// what the broker can read back.
@@ -37,20 +36,18 @@ const MAX_INLINE_DECODER_BYTES: usize = 512 << 10;
 /// The most memory that is reserved for the output of an encoder other than zstd.
 const MAX_ENCODER_BYTES: usize = 16 << 20;
 
-/// Limits the threads and memory used to validate large batches.
-pub struct ValidationPool {
-    permits: Arc<Semaphore>,
-    memory: MemoryBudget,
-}
+/// A request may decompress to this many bytes, plus [`BUDGET_PER_BYTE`] for each of its own.
+const BASE_BUDGET: usize = 2 * MAX_DECOMPRESSED_BYTES;
+const BUDGET_PER_BYTE: usize = 64;
 
-impl ValidationPool {
-    pub fn new(memory: MemoryBudget) -> ValidationPool {
-        let cores = std::thread::available_parallelism().map_or(1, usize::from);
-        ValidationPool {
-            permits: Arc::new(Semaphore::new(cores)),
-            memory,
-        }
-    }
+/// After a request's small batches have taken this long, the rest move to the work pool.
+const MAX_INLINE_TIME: Duration = Duration::from_millis(2);
+
+/// Validates the batches of one request.
+pub struct BatchValidator<'a> {
+    memory: &'a MemoryBudget,
+    budget: WorkBudget,
+    inline_time: Duration,
 }
 
 /// A topic's requirements for produced batches.
@@ -99,25 +96,82 @@ fn codec(policy: CompressionType) -> Option<Codec> {
     })
 }
 
-/// Validates a batch and returns the bytes to append.
-pub async fn validate_batch(
-    pool: &ValidationPool,
-    holder: &Holder,
-    batch: Batch,
-    policy: BatchPolicy,
-) -> Result<Bytes, ProduceRejection> {
-    let bytes = batch.header().size_bytes;
-    if bytes > policy.max_message_bytes {
-        let limit = policy.max_message_bytes;
-        let reason = format!("the batch has {bytes} bytes, max.message.bytes is {limit}");
-        return Err(ProduceRejection::without_log_start(
-            ErrorCode::MessageTooLarge,
-            reason,
-        ));
+impl BatchValidator<'_> {
+    pub fn new(memory: &MemoryBudget, request_bytes: usize) -> BatchValidator<'_> {
+        BatchValidator {
+            memory,
+            budget: WorkBudget::new(BASE_BUDGET + BUDGET_PER_BYTE * request_bytes),
+            inline_time: Duration::ZERO,
+        }
     }
-    match validate_inline(&batch, &policy) {
-        Some(validated) => fix_header(batch, validated, &policy),
-        None => pool.validate(holder, batch, policy).await,
+
+    /// Validates a batch and returns the bytes to append. Before any expensive step, this awaits
+    /// `offload`, which must start a turn in the work pool.
+    pub async fn validate(
+        &mut self,
+        batch: Batch,
+        policy: BatchPolicy,
+        holder: &Holder,
+        offload: impl Future<Output = ()>,
+    ) -> Result<Bytes, ProduceRejection> {
+        let bytes = batch.header().size_bytes;
+        if bytes > policy.max_message_bytes {
+            let limit = policy.max_message_bytes;
+            let reason = format!("the batch has {bytes} bytes, max.message.bytes is {limit}");
+            return Err(ProduceRejection::without_log_start(
+                ErrorCode::MessageTooLarge,
+                reason,
+            ));
+        }
+        if self.budget.remaining() == 0 {
+            // The error is retriable, and a retry no longer contains the earlier batches.
+            let reason = "the request's batches decompress to too many bytes; send fewer at a time";
+            return Err(ProduceRejection::without_log_start(
+                ErrorCode::RequestTimedOut,
+                reason.to_owned(),
+            )
+            .with_message());
+        }
+        let mut offload = Some(offload);
+        if let Some(offload) = offload.take_if(|_| self.inline_time > MAX_INLINE_TIME) {
+            offload.await;
+            self.inline_time = Duration::ZERO;
+        }
+        let started = Instant::now();
+        let validated = validate_inline(&batch, &policy);
+        self.inline_time += started.elapsed();
+        if let Some(validated) = validated {
+            self.spend(&validated, MAX_INLINE_DECOMPRESSED_BYTES);
+            return fix_header(batch, validated, &policy);
+        }
+        let _reservation = self
+            .memory
+            .reserve(holder, memory_bytes(&batch, &policy))
+            .await;
+        if let Some(offload) = offload {
+            offload.await;
+        }
+        let validated = batch.validate_produced_records(&policy.rules);
+        self.spend(&validated, MAX_DECOMPRESSED_BYTES);
+        match (&validated, policy.target_codec(&batch)) {
+            (Ok(produced), Some(codec)) => {
+                batch.verify_crc().map_err(ProduceRejection::corrupt)?;
+                let bytes = batch.recompressed(codec, *produced, policy.max_message_bytes)?;
+                let batch = Batch::decode(bytes).map_err(ProduceRejection::corrupt)?;
+                fix_header(batch, validated, &policy)
+            }
+            _ => fix_header(batch, validated, &policy),
+        }
+    }
+
+    /// Charges a batch's decompressed size, or `max_bytes` if it is invalid. The work has been done,
+    /// so an exhausted budget affects only the following batches.
+    fn spend(&self, validated: &Result<RecordsSummary, ProducedRecordsError>, max_bytes: usize) {
+        let _ = self.budget.spend(
+            validated
+                .as_ref()
+                .map_or(max_bytes, |summary| summary.bytes),
+        );
     }
 }
 
@@ -149,45 +203,6 @@ fn validate_inline(
                 Err(error) => Some(Err(RecordsError::Compression(error).into())),
             }
         }
-    }
-}
-
-impl ValidationPool {
-    async fn validate(
-        &self,
-        holder: &Holder,
-        batch: Batch,
-        policy: BatchPolicy,
-    ) -> Result<Bytes, ProduceRejection> {
-        // Reserve the memory first, so that a holder at its limit does not occupy a thread. Both
-        // are held until the thread finishes, even if the client disconnects.
-        let reservation = self
-            .memory
-            .reserve(holder, memory_bytes(&batch, &policy))
-            .await;
-        let permit = self.permits.clone().acquire_owned().await;
-        let permit = permit.expect("the semaphore is never closed");
-        let work = tokio::task::spawn_blocking(move || {
-            let _guards = (permit, reservation);
-            let validated = batch.validate_produced_records(&policy.rules);
-            match (&validated, policy.target_codec(&batch)) {
-                (Ok(produced), Some(codec)) => {
-                    batch.verify_crc().map_err(ProduceRejection::corrupt)?;
-                    let limit = policy.max_message_bytes;
-                    let bytes = batch.recompressed(codec, *produced, limit)?;
-                    let batch = Batch::decode(bytes).map_err(ProduceRejection::corrupt)?;
-                    fix_header(batch, validated, &policy)
-                }
-                _ => fix_header(batch, validated, &policy),
-            }
-        });
-        work.await.unwrap_or_else(|error| {
-            let reason = format!("record validation failed unexpectedly: {error}");
-            Err(
-                ProduceRejection::without_log_start(ErrorCode::UnknownServerError, reason)
-                    .with_message(),
-            )
-        })
     }
 }
 

@@ -1,7 +1,6 @@
 #![allow(clippy::unwrap_used)]
 use super::*;
 use millrace_config::{BrokerConfig, ConfigSources, TopicSettings};
-use millrace_limits::ShareRule;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use std::io::Write as _;
 
@@ -48,14 +47,15 @@ fn with_payload(batch: &Batch, payload: &[u8], valid_crc: bool) -> Batch {
     Batch::decode(bytes.freeze()).unwrap()
 }
 
+fn holder() -> Holder {
+    Holder::tenant("alice")
+}
+
 async fn run(batch: Batch, policy: BatchPolicy) -> Result<Bytes, ProduceRejection> {
-    validate_batch(
-        &ValidationPool::new(MemoryBudget::new(32 << 20, ShareRule::DEFAULT)),
-        &Holder::tenant("a"),
-        batch,
-        policy,
-    )
-    .await
+    let memory = MemoryBudget::new(32 << 20, Default::default());
+    BatchValidator::new(&memory, 0)
+        .validate(batch, policy, &holder(), async {})
+        .await
 }
 
 async fn code(batch: Batch, policy: BatchPolicy) -> ErrorCode {
@@ -214,18 +214,30 @@ async fn batch_in_target_codec_is_not_recompressed() {
 
 #[tokio::test]
 async fn large_batches_queue_for_resources_and_all_pass() {
-    let pool = ValidationPool {
-        permits: Arc::new(Semaphore::new(2)),
-        memory: MemoryBudget::new(1 << 20, ShareRule::DEFAULT),
-    };
-    let holder = Holder::tenant("a");
+    let memory = MemoryBudget::new(1 << 20, Default::default());
     let large = vec![7; 400_000];
-    let batches = (0..20).map(|n| {
-        let codec = CODECS[1 + n % 4];
-        let batch = batch_of(compressed(codec), &[&large]);
-        validate_batch(&pool, &holder, batch, policy(&[]))
+    let batches = (0..20).map(async |n| {
+        let batch = batch_of(compressed(CODECS[1 + n % 4]), &[&large]);
+        BatchValidator::new(&memory, 0)
+            .validate(batch, policy(&[]), &holder(), tokio::task::yield_now())
+            .await
     });
     let results = futures_util::future::join_all(batches).await;
     assert!(results.iter().all(Result::is_ok), "{results:?}");
-    assert_eq!(pool.memory.reserved_bytes(), 0);
+    assert_eq!(memory.reserved_bytes(), 0);
+}
+
+#[tokio::test]
+async fn batches_of_a_request_share_one_budget() {
+    let memory = MemoryBudget::new(32 << 20, Default::default());
+    let batch = batch_of(compressed(Compression::Zstd), &[&vec![0; BASE_BUDGET / 4]]);
+    let mut validator = BatchValidator::new(&memory, 0);
+    let (mut turns, mut errors) = (0, Vec::new());
+    for _ in 0..6 {
+        let validated = validator
+            .validate(batch.clone(), policy(&[]), &holder(), async { turns += 1 })
+            .await;
+        errors.extend(validated.err().map(|rejected| rejected.code));
+    }
+    assert_eq!((turns, errors), (4, vec![ErrorCode::RequestTimedOut; 2]));
 }

@@ -119,6 +119,12 @@ metrics! {
          unit.",
     POOL_CAPACITY: Gauge "millrace_pool_capacity" ["pool"]
         "The size of a shared pool: bytes for memory, and otherwise a count.",
+    WORK_JOBS: Gauge "millrace_work_jobs" ["pool", "principal"]
+        "Running and queued jobs in a work pool, for the five principals that have the most.",
+    WORK_QUEUED: Gauge "millrace_work_queued_jobs" ["pool"]
+        "Jobs that wait for a thread of a work pool.",
+    WORK_SECONDS: Counter "millrace_work_seconds" ["pool"]
+        "Time that the threads of a work pool have spent on jobs.",
     TOPICS: Gauge "millrace_topics" []
         "Topics in the cluster."
         ; "kafka.controller:type=KafkaController,name=GlobalTopicCount",

@@ -33,11 +33,6 @@ pub struct Member {
 }
 
 impl Member {
-    /// Returns true if the member supports the protocol.
-    pub fn supports(&self, protocol: &str) -> bool {
-        self.protocols.iter().any(|(name, _)| **name == *protocol)
-    }
-
     /// Returns the member's metadata for a protocol.
     pub fn metadata(&self, protocol: &str) -> Option<&Bytes> {
         let mut protocols = self.protocols.iter();

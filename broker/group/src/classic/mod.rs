@@ -11,6 +11,7 @@ mod member;
 mod memory;
 mod migration;
 mod offsets;
+pub(crate) mod protocols;
 mod rebalance;
 mod record;
 mod state;

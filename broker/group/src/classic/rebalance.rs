@@ -1,5 +1,6 @@
 //! The rebalance protocol, which moves a classic group from one generation to the next.
 
+use super::protocols::common_protocols;
 use super::state::{ClassicGroup, ClassicGroupState, InitialRebalance};
 use crate::effects::SyncResult;
 use crate::{Name, StepContext};
@@ -142,11 +143,11 @@ impl ClassicGroup {
     /// Selects the protocol by vote among those that all members support. Ties go to the name that
     /// sorts first.
     pub(super) fn choose_protocol(&self) -> Option<Name> {
+        let common = common_protocols(self.members().map(|member| &member.protocols[..]));
         let mut votes: HashMap<&Name, usize> = HashMap::new();
         for member in self.members.values() {
-            let in_common = |name: &&Name| self.members.values().all(|other| other.supports(name));
             let mut protocols = member.protocols.iter().map(|(name, _)| name);
-            if let Some(best) = protocols.find(in_common) {
+            if let Some(best) = protocols.find(|name| common.contains(name)) {
                 *votes.entry(best).or_default() += 1;
             }
         }

@@ -1,6 +1,7 @@
 //! The state of a classic group and its read-only queries.
 
 use super::Member;
+use super::protocols::common_protocols;
 use crate::Name;
 use crate::timers::Timer;
 use bytes::Bytes;
@@ -138,9 +139,9 @@ impl ClassicGroup {
         if self.members.is_empty() {
             return !protocol_type.is_empty() && !protocols.is_empty();
         }
-        let in_common =
-            |(name, _): &(Name, Bytes)| self.members.values().all(|member| member.supports(name));
-        self.protocol_type.as_deref() == Some(protocol_type) && protocols.iter().any(in_common)
+        let lists = self.members().map(|member| &member.protocols[..]);
+        self.protocol_type.as_deref() == Some(protocol_type)
+            && !common_protocols(lists.chain([protocols])).is_empty()
     }
 
     /// Looks up the member that a request identifies, and checks its instance ID.

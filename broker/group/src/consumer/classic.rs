@@ -7,6 +7,7 @@ use super::Partitions;
 use super::group::ConsumerGroup;
 use super::member::{ClassicMetadata, Member, MemberMetadata, MemberState};
 use crate::catalog::TopicCatalog;
+use crate::classic::protocols::common_protocols;
 use crate::classic::{JoinParams, LeaveResult, LeavingMember, MemberIdentity, SyncParams};
 use crate::effects::{JoinResult, SyncResult};
 use crate::timers::Timer;
@@ -118,19 +119,12 @@ impl ConsumerGroup {
 
     /// Returns true if the joining member shares a protocol with all classic members.
     fn supports(&self, join: &JoinParams) -> bool {
-        let in_common = |(name, _): &(Name, Bytes)| {
-            let mut classic = self
-                .members
-                .values()
-                .filter_map(|member| member.metadata.classic.as_ref());
-            classic.all(|classic_metadata| {
-                classic_metadata
-                    .protocols
-                    .iter()
-                    .any(|(known, _)| known == name)
-            })
-        };
-        *join.protocol_type == *PROTOCOL_TYPE && join.protocols.iter().any(in_common)
+        let classic = self
+            .members()
+            .filter_map(|member| member.metadata.classic.as_ref());
+        let lists = classic.map(|classic| &classic.protocols[..]);
+        *join.protocol_type == *PROTOCOL_TYPE
+            && !common_protocols(lists.chain([&join.protocols[..]])).is_empty()
     }
 
     pub fn sync(&mut self, ctx: &mut StepContext<'_>, sync: &SyncParams) {

@@ -4,7 +4,7 @@
 use super::admission::Admission;
 use super::group::ConsumerGroup;
 use super::member::{CurrentAssignment, Member, MemberMetadata, MemberState};
-use super::pattern::TopicFilter;
+use super::pattern::PatternMatches;
 use super::reconcile::Reconciler;
 use super::{JOIN_EPOCH, Partitions};
 use crate::classic::ClientInfo;
@@ -27,7 +27,8 @@ pub struct HeartbeatParams {
     pub topics: Option<BTreeSet<Name>>,
     /// An empty pattern clears the previous one.
     pub pattern: Option<Name>,
-    pub topic_filter: TopicFilter,
+    /// The result of the query that the state machine returned for this request, if any.
+    pub matches: Option<PatternMatches>,
     pub assignor: Option<Name>,
     pub owned: Option<Partitions>,
 }
@@ -110,6 +111,7 @@ impl ConsumerGroup {
         request: &HeartbeatParams,
     ) -> Result<HeartbeatResult, GroupRejection> {
         let admission = self.admit(ctx, request)?;
+        self.check_matched_topics(request)?;
         let id = &request.member_id;
         let subscription_changed = match admission {
             Admission::New => {
@@ -127,7 +129,7 @@ impl ConsumerGroup {
             id,
             subscription_changed,
             request.owned.as_ref(),
-            Some(&request.topic_filter),
+            request.matches.as_ref(),
         );
         self.reset_session_timer(ctx, id);
         let member = self.member(id)?;
@@ -232,9 +234,9 @@ impl ConsumerGroup {
         id: &Name,
         subscription_changed: bool,
         owned: Option<&Partitions>,
-        filter: Option<&TopicFilter>,
+        matches: Option<&PatternMatches>,
     ) -> bool {
-        self.maybe_bump_epoch(ctx, subscription_changed, filter);
+        self.maybe_bump_epoch(ctx, subscription_changed, matches);
         self.maybe_update_target(ctx);
         let Some(member) = self.members.get(id) else {
             return false;

@@ -13,6 +13,10 @@ pub struct LeaveParams {
     pub epoch: i32,
 }
 
+/// When a member leaves a larger group, the next heartbeat scans the remaining subscriptions.
+/// Scanning at once would take quadratic time if all sessions expire together.
+const MAX_MEMBERS_TO_RESCAN: usize = 32;
+
 impl ConsumerGroup {
     pub fn leave(
         &mut self,
@@ -99,7 +103,13 @@ impl ConsumerGroup {
         }
         // If the group is about to be downgraded, keep the epoch: it becomes the generation, and
         // the remaining members must still match it.
-        if !self.can_downgrade(ctx.settings) {
+        if self.can_downgrade(ctx.settings) {
+            return;
+        }
+        if self.members.len() > MAX_MEMBERS_TO_RESCAN {
+            self.catalog_version = u64::MAX;
+            self.bump_epoch(ctx);
+        } else {
             self.maybe_bump_epoch(ctx, true, None);
         }
     }

@@ -80,10 +80,12 @@ impl ConsumerGroup {
         let record_bytes = self.member_bytes(&request.member_id, &next);
         let is_added =
             |topic: &&Name| present.is_none_or(|member| !member.metadata.topics.contains(*topic));
+        let matched = request.matches.iter().flat_map(|matches| &matches.topics);
         let added_topics = next
             .topics
             .iter()
             .filter(is_added)
+            .chain(matched)
             .filter_map(|topic| catalog.topic_by_name(topic));
         // A topic that the group already consumes adds no partitions to the assignments.
         let new_topics = added_topics.filter(|topic| !self.owners.contains_key(&(topic.id, 0)));

@@ -1,15 +1,20 @@
 //! Regex subscriptions. A pattern uses RE2 syntax and must match the whole topic name.
+//!
+//! The state machine runs under its coordinator's lock, so it neither compiles nor matches a
+//! pattern. Before a heartbeat's step, the handler asks it for a [`PatternQuery`], runs the query
+//! without the lock, and passes the [`PatternMatches`] in with the heartbeat.
 
+use super::{ConsumerGroup, HeartbeatParams};
 use crate::catalog::TopicCatalog;
-use crate::{GroupRejection, Name};
+use crate::{GroupRejection, Name, StepContext};
+use millrace_limits::{Pattern, Syntax, WorkBudget};
 use millrace_wire::ErrorCode;
-use regex::{Regex, RegexBuilder};
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 
-/// Limit on the size of a compiled pattern, since patterns are untrusted input.
-const MAX_COMPILED_BYTES: usize = 256 << 10;
+/// The limit on the matched topics of a group, summed over its members. The assignors need time and
+/// memory for each of them. Topics that are subscribed by name count toward the members' memory.
+const MAX_MATCHED_TOPICS: usize = 250_000;
 
 /// The topics that a pattern resolved to.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,86 +25,156 @@ pub struct ResolvedPattern {
     pub resolved_at_ms: i64,
 }
 
-/// Limits pattern matches to the topics that a client may describe. The default allows all.
-#[derive(Clone, Default)]
-pub struct TopicFilter(Option<Arc<dyn Fn(&str) -> bool + Send + Sync>>);
+/// A pattern that is new, or was last resolved against another catalog.
+pub struct PatternQuery {
+    pattern: Name,
+    catalog: Arc<TopicCatalog>,
+}
 
-impl TopicFilter {
-    pub fn new(allows: impl Fn(&str) -> bool + Send + Sync + 'static) -> TopicFilter {
-        TopicFilter(Some(Arc::new(allows)))
+/// The result of a [`PatternQuery`].
+#[derive(Clone, Debug)]
+pub struct PatternMatches {
+    pattern: Name,
+    pub(super) topics: BTreeSet<Name>,
+    version: u64,
+}
+
+impl PatternQuery {
+    /// Returns the query for the sender's pattern, unless its topics are up to date.
+    pub(crate) fn for_heartbeat(
+        group: Option<&ConsumerGroup>,
+        request: &HeartbeatParams,
+        catalog: &Arc<TopicCatalog>,
+    ) -> Option<PatternQuery> {
+        let pattern = request
+            .pattern
+            .as_ref()
+            .or_else(|| group?.pattern_of(&request.member_id))?;
+        let resolved = group.and_then(|group| group.patterns.get(pattern));
+        let is_current = resolved.is_some_and(|resolved| resolved.version == catalog.version);
+        (!pattern.is_empty() && !is_current).then(|| PatternQuery {
+            pattern: pattern.clone(),
+            catalog: catalog.clone(),
+        })
     }
 
-    pub fn allows(&self, topic: &str) -> bool {
-        self.0.as_ref().is_none_or(|allows| allows(topic))
-    }
-}
-
-impl fmt::Debug for TopicFilter {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("TopicFilter")
-    }
-}
-
-/// Checks that a pattern is a valid regular expression.
-pub fn check(pattern: &str) -> Result<(), GroupRejection> {
-    compile(pattern).map(drop).map_err(|error| {
-        let message = format!(
-            "Cannot compile the subscription pattern `{pattern}` as an RE2 regular \
-                 expression: {error}"
-        );
-        GroupRejection::new(ErrorCode::InvalidRegularExpression, message)
-    })
-}
-
-/// Returns the topics that match. An invalid pattern matches none.
-pub fn matches(pattern: &str, catalog: &TopicCatalog) -> BTreeSet<Name> {
-    let Ok(regex) = compile(pattern) else {
-        return BTreeSet::new();
-    };
-    let topics = catalog.topics().filter(|topic| regex.is_match(&topic.name));
-    topics.map(|topic| topic.name.clone()).collect()
-}
-
-/// Compiles a pattern that must match a whole name.
-pub fn compile(pattern: &str) -> Result<Regex, String> {
-    let pattern = expand_quotes(pattern);
-    let build = |pattern: &str| {
-        let built = RegexBuilder::new(pattern)
-            .size_limit(MAX_COMPILED_BYTES)
-            .build();
-        built.map_err(|error| error.to_string())
-    };
-    // Compile the pattern alone first. Unbalanced input such as `a)(b` would be valid once wrapped.
-    build(&pattern)?;
-    build(&format!(r"\A(?:{pattern})\z"))
-}
-
-/// Replaces each `\Q...\E` section with escaped text. RE2 treats these sections as literals, and
-/// Java's `Pattern.quote` produces them.
-fn expand_quotes(pattern: &str) -> String {
-    let mut plain = String::new();
-    let mut rest = pattern;
-    while let Some(at) = rest.find('\\') {
-        let (before, escape) = rest.split_at(at);
-        plain.push_str(before);
-        rest = match escape.strip_prefix(r"\Q") {
-            Some(quoted) => {
-                let (quoted, after) = quoted.split_once(r"\E").unwrap_or((quoted, ""));
-                plain.push_str(&regex::escape(quoted));
-                after
-            }
-            None => {
-                let end = escape
-                    .char_indices()
-                    .nth(2)
-                    .map_or(escape.len(), |(at, _)| at);
-                let (escape, after) = escape.split_at(end);
-                plain.push_str(escape);
-                after
-            }
+    /// Matches the pattern against the topics that the client may describe.
+    pub fn run(self, is_visible: impl Fn(&str) -> bool) -> Result<PatternMatches, GroupRejection> {
+        let invalid = |error: &dyn std::error::Error| {
+            let message = format!(
+                "Cannot use the subscription pattern `{:.200}` as an RE2 regular expression: {error}",
+                self.pattern
+            );
+            GroupRejection::new(ErrorCode::InvalidRegularExpression, message)
         };
+        let compiled = Pattern::new(&self.pattern, Syntax::Re2).map_err(|error| invalid(&error))?;
+        let budget = WorkBudget::new(Pattern::SCAN_STEPS);
+        let mut topics = BTreeSet::new();
+        for topic in self
+            .catalog
+            .topics()
+            .filter(|topic| is_visible(&topic.name))
+        {
+            if compiled
+                .matches(&topic.name, &budget)
+                .map_err(|error| invalid(&error))?
+            {
+                topics.insert(topic.name.clone());
+            }
+        }
+        Ok(PatternMatches {
+            pattern: self.pattern,
+            topics,
+            version: self.catalog.version,
+        })
     }
-    plain + rest
+}
+
+impl ConsumerGroup {
+    fn pattern_of(&self, member: &str) -> Option<&Name> {
+        self.members.get(member)?.metadata.pattern.as_ref()
+    }
+
+    /// Checks that a heartbeat keeps the group within [`MAX_MATCHED_TOPICS`]. Existing subscriptions
+    /// may grow to twice that, so that a new topic does not fail the members of a full group.
+    pub(super) fn check_matched_topics(
+        &self,
+        request: &HeartbeatParams,
+    ) -> Result<(), GroupRejection> {
+        let previous = self.pattern_of(&request.member_id);
+        let own = request
+            .pattern
+            .as_ref()
+            .or(previous)
+            .filter(|pattern| !pattern.is_empty());
+        if own.is_none() || (own == previous && request.matches.is_none()) {
+            return Ok(());
+        }
+        let count = |pattern: &Name| match &request.matches {
+            Some(matches) if matches.pattern == *pattern => matches.topics.len(),
+            _ => self
+                .patterns
+                .get(pattern)
+                .map_or(0, |resolved| resolved.topics.len()),
+        };
+        let others = self
+            .members()
+            .filter(|member| member.id != request.member_id);
+        let patterns = others.filter_map(|member| member.metadata.pattern.as_ref());
+        let total: usize = patterns.chain(own).map(count).sum();
+        let limit = MAX_MATCHED_TOPICS * if own == previous { 2 } else { 1 };
+        if total <= limit {
+            return Ok(());
+        }
+        let message = format!(
+            "The members' patterns would match {total} topics in total, and the limit is {limit}; \
+             use narrower patterns or several groups."
+        );
+        Err(GroupRejection::new(ErrorCode::GroupMaxSizeReached, message))
+    }
+
+    /// Stores a pattern's topics, and returns true if they changed.
+    pub(super) fn apply_matches(
+        &mut self,
+        ctx: &mut StepContext<'_>,
+        matches: &PatternMatches,
+    ) -> bool {
+        if let Some(previous) = self.patterns.get_mut(&matches.pattern) {
+            // Another member's query may have started later and finished earlier.
+            if (matches.version..=ctx.catalog.version).contains(&previous.version) {
+                return false;
+            }
+            if previous.topics == matches.topics {
+                previous.version = matches.version;
+                return false;
+            }
+        }
+        let resolved = ResolvedPattern {
+            topics: matches.topics.clone(),
+            version: matches.version,
+            resolved_at_ms: ctx.now.wall_ms,
+        };
+        ctx.effects
+            .records
+            .push(self.pattern_record(&matches.pattern, &resolved));
+        self.patterns.insert(matches.pattern.clone(), resolved);
+        true
+    }
+
+    /// Drops the patterns to which no member subscribes, and returns true if there were any.
+    pub(super) fn drop_unused_patterns(&mut self, ctx: &mut StepContext<'_>) -> bool {
+        let members = self.members.values();
+        let used =
+            BTreeSet::from_iter(members.filter_map(|member| member.metadata.pattern.as_ref()));
+        let unused = Vec::from_iter(
+            self.patterns
+                .extract_if(.., |pattern, _| !used.contains(pattern)),
+        );
+        for (pattern, _) in &unused {
+            ctx.effects.records.push(self.pattern_tombstone(pattern));
+        }
+        !unused.is_empty()
+    }
 }
 
 #[cfg(test)]
@@ -108,15 +183,22 @@ mod tests {
     use crate::catalog::TopicInfo;
     use uuid::Uuid;
 
-    fn matched(pattern: &str) -> Vec<String> {
+    fn run(pattern: &str) -> Result<PatternMatches, GroupRejection> {
         let names = ["a", "ab", "abc", "b.c", "bxc", "logs-1", "logs-2"];
         let topics = names.into_iter().zip(1..).map(|(name, id)| TopicInfo {
             id: Uuid::from_u128(id),
             name: name.into(),
             racks: Vec::new(),
         });
-        let catalog = TopicCatalog::from_iter(topics);
-        let matches = matches(pattern, &catalog);
+        let query = PatternQuery {
+            pattern: pattern.into(),
+            catalog: Arc::new(topics.collect()),
+        };
+        query.run(|_| true)
+    }
+
+    fn matched(pattern: &str) -> Vec<String> {
+        let matches = run(pattern).expect(pattern).topics;
         matches.iter().map(|name| name.to_string()).collect()
     }
 
@@ -141,10 +223,10 @@ mod tests {
     #[test]
     fn invalid_pattern_is_rejected_and_named_in_the_error() {
         for bad in ["(", "a)(b", "*", r"\", "[a", "a{99999}{99999}"] {
-            let rejection = check(bad).expect_err(bad);
+            let rejection = run(bad).expect_err(bad);
             assert_eq!(rejection.code, ErrorCode::InvalidRegularExpression);
             assert!(rejection.message.contains(bad), "{}", rejection.message);
         }
-        assert_eq!(check("a+"), Ok(()));
+        assert!(run("a+").is_ok());
     }
 }

@@ -2,27 +2,25 @@
 
 use super::assignor::Subscriber;
 use super::group::{ConsumerGroup, NO_PARTITIONS};
-use super::pattern::{self, ResolvedPattern, TopicFilter};
+use super::pattern::PatternMatches;
 use crate::{Name, StepContext};
 
 impl ConsumerGroup {
     /// Bumps the group epoch if the subscriptions or the subscribed topics' metadata changed.
-    /// Patterns are only resolved with a `filter`, which has the rights of the requesting client.
     pub(super) fn maybe_bump_epoch(
         &mut self,
         ctx: &mut StepContext<'_>,
         subscription_changed: bool,
-        filter: Option<&TopicFilter>,
+        matches: Option<&PatternMatches>,
     ) {
         let catalog_changed = self.catalog_version != ctx.catalog.version;
-        if !subscription_changed && !catalog_changed {
+        if !subscription_changed && !catalog_changed && matches.is_none() {
             return;
         }
-        let patterns_changed = self.resolve_patterns(ctx, catalog_changed, filter);
+        let mut patterns_changed = self.drop_unused_patterns(ctx);
+        patterns_changed |= matches.is_some_and(|matches| self.apply_matches(ctx, matches));
         let hash = self.compute_metadata_hash(ctx.catalog);
-        if filter.is_some() || self.patterns.is_empty() {
-            self.catalog_version = ctx.catalog.version;
-        }
+        self.catalog_version = ctx.catalog.version;
         if subscription_changed || patterns_changed || hash != self.metadata_hash {
             self.metadata_hash = hash;
             self.bump_epoch(ctx);
@@ -32,56 +30,6 @@ impl ConsumerGroup {
     pub(super) fn bump_epoch(&mut self, ctx: &mut StepContext<'_>) {
         self.epoch = self.epoch.saturating_add(1);
         ctx.effects.records.push(self.record());
-    }
-
-    /// Resolves new patterns (or all patterns, if `all` is set) and drops unused ones. Returns true
-    /// if anything changed.
-    fn resolve_patterns(
-        &mut self,
-        ctx: &mut StepContext<'_>,
-        all: bool,
-        filter: Option<&TopicFilter>,
-    ) -> bool {
-        let members = self.members.values();
-        let patterns: std::collections::BTreeSet<Name> = members
-            .filter_map(|member| member.metadata.pattern.clone())
-            .collect();
-        let unused: Vec<Name> = self
-            .patterns
-            .keys()
-            .filter(|pattern| !patterns.contains(*pattern))
-            .cloned()
-            .collect();
-        let mut has_changed = !unused.is_empty();
-        for pattern in unused {
-            self.patterns.remove(&pattern);
-            ctx.effects.records.push(self.pattern_tombstone(&pattern));
-        }
-        let Some(filter) = filter else {
-            return has_changed;
-        };
-        for pattern in patterns {
-            let previous = self.patterns.get(&pattern);
-            if previous.is_some() && !all {
-                continue;
-            }
-            let mut topics = pattern::matches(&pattern, ctx.catalog);
-            topics.retain(|topic| filter.allows(topic));
-            if previous.is_some_and(|previous| previous.topics == topics) {
-                continue;
-            }
-            has_changed = true;
-            let matches = ResolvedPattern {
-                topics,
-                version: ctx.catalog.version,
-                resolved_at_ms: ctx.now.wall_ms,
-            };
-            ctx.effects
-                .records
-                .push(self.pattern_record(&pattern, &matches));
-            self.patterns.insert(pattern, matches);
-        }
-        has_changed
     }
 
     /// Returns the time until the assignment interval allows the next target assignment.

@@ -4,13 +4,22 @@ use super::{Group, GroupStateMachine, not_found};
 use crate::classic::{self, ClassicGroup, ClassicGroupState};
 use crate::consumer::{
     ConsumerGroup, DescribedConsumerGroup, HeartbeatParams, HeartbeatResult, JOIN_EPOCH,
-    LeaveParams, pattern,
+    LeaveParams, pattern::PatternQuery,
 };
 use crate::effects::Effects;
 use crate::{GroupRejection, Name, Now};
 use millrace_wire::ErrorCode;
 
 impl GroupStateMachine {
+    /// Returns the query whose result the heartbeat must carry in [`HeartbeatParams::matches`].
+    pub fn pattern_query(&self, group: &str, request: &HeartbeatParams) -> Option<PatternQuery> {
+        let group = match self.groups.get(group) {
+            Some(Group::Consumer(group)) => Some(group),
+            _ => None,
+        };
+        PatternQuery::for_heartbeat(group, request, &self.catalog)
+    }
+
     pub fn consumer_heartbeat(
         &mut self,
         now: Now,
@@ -20,9 +29,6 @@ impl GroupStateMachine {
     ) -> Result<HeartbeatResult, GroupRejection> {
         if let Some(requested) = request.assignor.as_deref() {
             self.check_assignor(requested)?;
-        }
-        if let Some(pattern) = &request.pattern {
-            pattern::check(pattern)?;
         }
         if request.epoch == JOIN_EPOCH {
             self.ensure_consumer_group(now, effects, group, request)?;

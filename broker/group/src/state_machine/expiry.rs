@@ -5,6 +5,7 @@ use crate::classic::ClassicGroupState;
 use crate::effects::Effects;
 use crate::offsets::CommittedOffset;
 use crate::{Name, Now};
+use std::collections::HashMap;
 use uuid::Uuid;
 
 /// The time from which the retention period of a group's offsets is measured.
@@ -21,9 +22,9 @@ enum ExpiryRule {
 impl GroupStateMachine {
     /// Deletes the offsets of deleted topics. Offsets of a new topic with the same name are kept.
     pub fn delete_topic_offsets(&mut self, effects: &mut Effects, topics: &[(Name, Uuid)]) {
+        let ids: HashMap<&str, &Uuid> = topics.iter().map(|(name, id)| (&**name, id)).collect();
         let is_deleted = |topic: &str, committed: &CommittedOffset| {
-            let is_match = |(name, id): &(Name, Uuid)| **name == *topic && committed.belongs_to(id);
-            topics.iter().any(is_match)
+            ids.get(topic).is_some_and(|id| committed.belongs_to(id))
         };
         for id in self.groups.keys().cloned().collect::<Vec<_>>() {
             // A tombstone would also delete a committed offset for a new topic of the same name.

@@ -458,10 +458,7 @@ fn invalid_requests_get_specific_errors() {
         expect![[r#"
             > topics t=1
             > beat g a 0 pattern=(
-              InvalidRegularExpression: Cannot compile the subscription pattern `(` as an RE2 regular expression: regex parse error:
-                (
-                ^
-            error: unclosed group
+              InvalidRegularExpression: Cannot use the subscription pattern `(` as an RE2 regular expression: unclosed group
             > beat g a 0 topics=t assignor=sticky
               UnsupportedAssignor: Unknown server-side assignor sticky; this broker offers uniform, range.
             > beat g a 2
@@ -635,5 +632,23 @@ fn most_requested_assignor_is_used() {
             > members g
               Stable 3/3 range (a 3: [t/0,1,2,3])
         "#]],
+    );
+}
+
+#[test]
+fn topics_matched_by_all_members_are_limited() {
+    let mut harness = super::harness::Harness::new();
+    let mut topics = String::from("topics");
+    topics.extend((0..125_001).map(|index| format!(" t{index}=0")));
+    harness.run(&topics);
+    assert!(
+        !harness
+            .run("beat g a 0 pattern=t.*")
+            .contains("GroupMaxSizeReached")
+    );
+    assert!(
+        harness
+            .run("beat g b 0 pattern=t.*")
+            .contains("would match 250002 topics")
     );
 }

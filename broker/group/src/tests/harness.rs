@@ -211,9 +211,13 @@ impl Harness {
             }
             ["beat", group, member, epoch] => {
                 let beat = self.heartbeat_request(&line, member, epoch);
-                let heartbeat_result =
+                let query = self.state_machine.pattern_query(group, &beat);
+                let matches = query.map(|query| query.run(|_| true)).transpose();
+                let heartbeat_result = matches.and_then(|matches| {
+                    let beat = HeartbeatParams { matches, ..beat };
                     self.state_machine
-                        .consumer_heartbeat(self.now, &mut effects, group, &beat);
+                        .consumer_heartbeat(self.now, &mut effects, group, &beat)
+                });
                 Some(self.heartbeat_result(heartbeat_result))
             }
             ["quit", group, member, epoch] => {
@@ -334,7 +338,7 @@ impl Harness {
         let epoch = epoch.parse().unwrap();
         let owned = line.options.get("owns").map(|text| self.owned(text));
         HeartbeatParams {
-            topic_filter: Default::default(),
+            matches: None,
             member_id: member.into(),
             epoch,
             client: ClientInfo {

@@ -605,7 +605,7 @@ impl Consumer {
         let topics = self.topics.iter().map(|topic| name(*topic).into());
         let is_new = |differs: bool| last_reported.is_none() || differs;
         HeartbeatParams {
-            topic_filter: Default::default(),
+            matches: None,
             member_id: self.id().into(),
             epoch: self.epoch,
             client: client(),

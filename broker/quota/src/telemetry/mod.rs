@@ -10,18 +10,18 @@ pub mod otlp;
 pub mod series;
 
 use millrace_config::{ClientMetricsSettings, ClientSelector};
+use millrace_limits::{Holder, Ledger, Pattern, ShareRule, WorkBudget};
 use millrace_metadata::MetadataImage;
-use otlp::{MalformedPayload, Sample};
+use otlp::MalformedPayload;
 use parking_lot::{Mutex, MutexGuard};
-use regex::Regex;
 use series::{Series, SeriesStore};
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 use uuid::Uuid;
 
-/// Maximum tracked client instances, as in Kafka. At the limit, the least recently seen instance is
-/// evicted.
+/// Maximum tracked client instances, as in Kafka. A principal at its share loses its least recently
+/// seen instance.
 const MAX_INSTANCES: usize = 16_384;
 
 /// The memory limit for the distinct lists of metric names that instances refer to.
@@ -37,11 +37,18 @@ const SWEEP_INTERVAL: Duration = Duration::from_secs(5);
 /// The push interval for clients that match no subscription. They check again after this long.
 const DEFAULT_INTERVAL_MS: i32 = 5 * 60 * 1000;
 
+/// The data points of a push beyond this number are dropped and counted.
+const MAX_SAMPLES_PER_PUSH: usize = 10_000;
+
+/// The budget for matching a client against one subscription. Beyond it, the client does not match.
+const MATCH_STEPS: usize = 100_000;
+
 const ALL_METRICS: &str = "*";
 
 /// The attributes of a client that subscriptions match against.
-#[derive(Clone, Debug, Default)]
+#[derive(Clone, Debug)]
 pub struct TelemetryClient {
+    pub holder: Holder,
     pub client_id: String,
     pub instance: Uuid,
     pub software_name: String,
@@ -51,16 +58,18 @@ pub struct TelemetryClient {
 }
 
 impl TelemetryClient {
-    fn matches(&self, selectors: &BTreeMap<ClientSelector, Regex>) -> bool {
-        selectors.iter().all(|(selector, pattern)| match selector {
-            ClientSelector::ClientId => pattern.is_match(&self.client_id),
-            ClientSelector::ClientInstanceId => {
-                pattern.is_match(&millrace_wire::uuid::to_text(self.instance))
-            }
-            ClientSelector::SoftwareName => pattern.is_match(&self.software_name),
-            ClientSelector::SoftwareVersion => pattern.is_match(&self.software_version),
-            ClientSelector::SourceAddress => pattern.is_match(&self.source_address),
-            ClientSelector::SourcePort => pattern.is_match(&self.source_port.to_string()),
+    fn matches(&self, selectors: &BTreeMap<ClientSelector, Pattern>) -> bool {
+        let budget = WorkBudget::new(MATCH_STEPS);
+        selectors.iter().all(|(selector, pattern)| {
+            let value = match selector {
+                ClientSelector::ClientId => &self.client_id,
+                ClientSelector::ClientInstanceId => &millrace_wire::uuid::to_text(self.instance),
+                ClientSelector::SoftwareName => &self.software_name,
+                ClientSelector::SoftwareVersion => &self.software_version,
+                ClientSelector::SourceAddress => &self.source_address,
+                ClientSelector::SourcePort => &self.source_port.to_string(),
+            };
+            pattern.matches(value, &budget) == Ok(true)
         })
     }
 }
@@ -87,6 +96,8 @@ pub enum TelemetryError {
     TooSoon,
     #[error("the client has already sent its terminating push")]
     Terminated,
+    #[error("the client instance ID belongs to another principal")]
+    ForeignInstance,
     #[error("the subscription has changed")]
     UnknownSubscription,
     #[error("unknown compression type")]
@@ -107,6 +118,7 @@ pub struct PushInfo {
 
 #[derive(Debug)]
 struct ClientInstance {
+    owner: Arc<str>,
     /// The generation of the subscriptions that `subscription` was computed from.
     generation: u64,
     subscription: Subscription,
@@ -131,7 +143,8 @@ impl ClientInstance {
 #[derive(Debug)]
 struct CompiledSubscription {
     settings: ClientMetricsSettings,
-    selectors: BTreeMap<ClientSelector, Regex>,
+    /// `None` if a stored pattern is no longer valid. Such a subscription matches no client.
+    selectors: Option<BTreeMap<ClientSelector, Pattern>>,
 }
 
 #[derive(Debug)]
@@ -141,6 +154,7 @@ pub struct TelemetryState {
     generation: u64,
     subscriptions: BTreeMap<String, CompiledSubscription>,
     instances: HashMap<Uuid, ClientInstance>,
+    instance_ledger: Ledger,
     /// Instances share equal lists of metric names, because a list can be large.
     metric_lists: HashSet<Arc<[String]>>,
     metric_list_bytes: usize,
@@ -149,7 +163,7 @@ pub struct TelemetryState {
 }
 
 impl TelemetryState {
-    fn new() -> TelemetryState {
+    fn new(rule: ShareRule) -> TelemetryState {
         TelemetryState {
             version: None,
             generation: 0,
@@ -157,7 +171,8 @@ impl TelemetryState {
             instances: HashMap::new(),
             metric_lists: HashSet::new(),
             metric_list_bytes: 0,
-            store: SeriesStore::default(),
+            store: SeriesStore::new(rule),
+            instance_ledger: Ledger::new(MAX_INSTANCES, rule),
             next_sweep: None,
         }
     }
@@ -183,7 +198,10 @@ impl TelemetryState {
         }
         self.generation += 1;
         let compile = |(name, settings): (String, ClientMetricsSettings)| {
-            let selectors = settings.selectors();
+            let selectors = match self.subscriptions.remove(&name) {
+                Some(previous) if previous.settings == settings => previous.selectors,
+                _ => settings.selectors(),
+            };
             (
                 name,
                 CompiledSubscription {
@@ -199,7 +217,11 @@ impl TelemetryState {
         let mut interval_ms = DEFAULT_INTERVAL_MS;
         let mut metrics = BTreeSet::new();
         for entry in self.subscriptions.values() {
-            if client.matches(&entry.selectors) {
+            if entry
+                .selectors
+                .as_ref()
+                .is_some_and(|selectors| client.matches(selectors))
+            {
                 interval_ms = interval_ms.min(entry.settings.interval_ms());
                 metrics.extend(entry.settings.metrics().map(str::to_owned));
             }
@@ -220,16 +242,24 @@ impl TelemetryState {
 
     /// Returns the client's instance, creating it if it is new and resetting it if the
     /// subscriptions have changed.
-    fn instance(&mut self, now: Instant, client: &TelemetryClient) -> &mut ClientInstance {
+    fn instance(
+        &mut self,
+        now: Instant,
+        client: &TelemetryClient,
+    ) -> Result<&mut ClientInstance, TelemetryError> {
         self.sweep(now);
         let known = self.instances.get(&client.instance);
+        if known.is_some_and(|known| known.owner != *client.holder.name()) {
+            return Err(TelemetryError::ForeignInstance);
+        }
         if known.is_none_or(|known| known.generation != self.generation) {
-            if known.is_none() && self.instances.len() >= MAX_INSTANCES {
-                self.evict_oldest();
+            if known.is_none() && self.instance_ledger.check(&client.holder, 1).is_err() {
+                self.evict_for(&client.holder);
             }
             let mut subscription = self.subscription(client);
             subscription.metrics = self.share(subscription.metrics);
             let instance = ClientInstance {
+                owner: client.holder.name().clone(),
                 generation: self.generation,
                 subscription,
                 subscribed_at: None,
@@ -238,12 +268,14 @@ impl TelemetryState {
                 last_error: None,
                 is_terminating: false,
             };
-            self.instances.insert(client.instance, instance);
+            if self.instances.insert(client.instance, instance).is_none() {
+                self.instance_ledger.add(client.holder.name(), 1);
+            }
         }
         let instance = self.instances.get_mut(&client.instance);
         let instance = instance.expect("the instance exists or was just inserted");
         instance.last_seen = now;
-        instance
+        Ok(instance)
     }
 
     /// Returns the shared copy of a list. At the memory limit, all instances are evicted first.
@@ -253,7 +285,8 @@ impl TelemetryState {
             return shared.clone();
         }
         if self.metric_list_bytes > MAX_METRIC_LIST_BYTES {
-            for (id, _) in self.instances.drain() {
+            for (id, instance) in self.instances.drain() {
+                self.instance_ledger.subtract(&instance.owner, 1);
                 self.store.remove(&id);
             }
             self.metric_lists.clear();
@@ -265,12 +298,19 @@ impl TelemetryState {
         metrics
     }
 
-    fn evict_oldest(&mut self) {
-        let oldest = self
+    /// Evicts the holder's oldest instance or, if it has none, that of the largest holder.
+    fn evict_for(&mut self, holder: &Holder) {
+        let holdings = self.instance_ledger.holdings().iter();
+        let owner = holdings.max_by_key(|(name, held)| (*name == holder.name(), *held));
+        let Some(owner) = owner.map(|(name, _)| name.clone()) else {
+            return;
+        };
+        let owned = self
             .instances
             .iter()
-            .min_by_key(|(_, entry)| entry.last_seen);
-        if let Some(id) = oldest.map(|(id, _)| *id) {
+            .filter(|(_, entry)| entry.owner == owner);
+        if let Some((&id, _)) = owned.min_by_key(|(_, entry)| entry.last_seen) {
+            self.instance_ledger.subtract(&owner, 1);
             self.instances.remove(&id);
             self.store.remove(&id);
         }
@@ -286,6 +326,7 @@ impl TelemetryState {
             let is_expired = instance.is_expired(now);
             if is_expired {
                 store.remove(id);
+                self.instance_ledger.subtract(&instance.owner, 1);
             }
             !is_expired
         });
@@ -296,7 +337,7 @@ impl TelemetryState {
         now: Instant,
         client: &TelemetryClient,
     ) -> Result<Subscription, TelemetryError> {
-        let instance = self.instance(now, client);
+        let instance = self.instance(now, client)?;
         let last = instance.subscribed_at.max(instance.pushed_at);
         let is_due =
             last.is_none_or(|last| now.saturating_duration_since(last) >= instance.interval());
@@ -318,7 +359,7 @@ impl TelemetryState {
         client: &TelemetryClient,
         push: &PushInfo,
     ) -> Result<Subscription, TelemetryError> {
-        let instance = self.instance(now, client);
+        let instance = self.instance(now, client)?;
         let accepted = instance.accept(now, push);
         instance.last_error = accepted.err();
         accepted?;
@@ -368,13 +409,20 @@ pub struct TelemetrySnapshot {
     pub dropped: u64,
 }
 
-impl Default for Telemetry {
-    fn default() -> Telemetry {
-        Telemetry(Mutex::new(TelemetryState::new()))
-    }
-}
-
 impl Telemetry {
+    pub fn new(rule: ShareRule) -> Telemetry {
+        Telemetry(Mutex::new(TelemetryState::new(rule)))
+    }
+
+    /// Returns the label and the ledger of each table that clients share.
+    pub fn pools(&self) -> [(&'static str, Ledger); 2] {
+        let state = self.state();
+        [
+            ("telemetry_instances", state.instance_ledger.clone()),
+            ("telemetry_series", state.store.ledger.clone()),
+        ]
+    }
+
     fn state(&self) -> MutexGuard<'_, TelemetryState> {
         self.0.lock()
     }
@@ -413,18 +461,27 @@ impl Telemetry {
         subscription: &Subscription,
         payload: &[u8],
     ) -> Result<(), MalformedPayload> {
-        otlp::walk(payload, &mut |_| ())?;
+        let (mut samples, mut dropped) = (Vec::new(), 0);
+        otlp::walk(payload, &mut |sample| {
+            if samples.len() < MAX_SAMPLES_PER_PUSH {
+                samples.push(sample);
+            } else {
+                dropped += 1;
+            }
+        })?;
+        samples.retain(|sample| subscription.includes(&sample.metric));
         let mut state = self.state();
         // If the instance has been evicted in the meantime, its metrics would never expire.
         if !state.instances.contains_key(&client.instance) {
             return Ok(());
         }
-        let store = &mut state.store;
-        otlp::walk(payload, &mut |sample: Sample<'_>| {
-            if subscription.includes(&sample.metric) {
-                store.put(client.instance, &client.client_id, sample);
-            }
-        })
+        state.store.dropped += dropped;
+        for sample in samples {
+            state
+                .store
+                .put(&client.holder, client.instance, &client.client_id, sample);
+        }
+        Ok(())
     }
 
     pub fn snapshot(&self, now: Instant) -> TelemetrySnapshot {

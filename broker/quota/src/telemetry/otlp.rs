@@ -12,6 +12,10 @@ use std::borrow::Cow;
 /// attributes.
 const MAX_ATTRIBUTES_BYTES: usize = 300;
 
+/// The longest metric name that is stored. A longer name is cut to just above this length, because
+/// it is copied for each data point.
+pub const MAX_NAME_BYTES: usize = 200;
+
 const TEMPORALITY_DELTA: u64 = 1;
 
 #[derive(Clone, Copy, Debug, PartialEq, thiserror::Error)]
@@ -58,6 +62,7 @@ fn walk_metric<'a>(
             name = std::str::from_utf8(bytes).map_err(|_| MalformedPayload)?;
         }
     }
+    let name = &name[..name.ceil_char_boundary(MAX_NAME_BYTES + 1)];
     for field in Fields(metric) {
         match field? {
             (5, Field::Bytes(gauge)) => walk_gauge(gauge, name, emit)?,
@@ -117,12 +122,16 @@ fn walk_histogram<'a>(
         }
     };
     for_each_message(histogram, 1, &mut |point| {
+        // As always in protobuf, the last value of a repeated scalar field wins.
+        let (mut count, mut sum) = (None, None);
         for field in Fields(point) {
-            let (suffix, number) = match field? {
-                (4, Field::Fixed64(count)) => ("count", count as f64),
-                (5, Field::Fixed64(sum)) => ("sum", f64::from_bits(sum)),
-                _ => continue,
-            };
+            match field? {
+                (4, Field::Fixed64(number)) => count = Some(("count", number as f64)),
+                (5, Field::Fixed64(bits)) => sum = Some(("sum", f64::from_bits(bits))),
+                _ => {}
+            }
+        }
+        for (suffix, number) in count.into_iter().chain(sum) {
             let name = Cow::Owned(format!("{name}.{suffix}"));
             emit(sample(name, point, 9, value(number))?);
         }
@@ -284,9 +293,10 @@ mod tests {
     use proptest::prelude::*;
 
     fn field(number: u8, data: &[u8]) -> Vec<u8> {
-        let length = u8::try_from(data.len()).expect("short");
-        assert!(length < 128);
-        [&[number << 3 | 2, length], data].concat()
+        let mut field = vec![number << 3 | 2];
+        varint::put(&mut field, data.len() as u64);
+        field.extend(data);
+        field
     }
 
     fn payload(name: &str, kind: u8, data: &[u8]) -> Vec<u8> {
@@ -355,6 +365,17 @@ mod tests {
         }
         assert_eq!(samples(&[0xff; 4]), Err(MalformedPayload));
         assert_eq!(samples(&payload("g", 5, &[0x0b])), Err(MalformedPayload));
+    }
+
+    #[test]
+    fn long_name_and_repeated_fields_are_not_multiplied() {
+        let counts = [4 << 3 | 1, 1, 0, 0, 0, 0, 0, 0, 0].repeat(5_000);
+        let samples = samples(&payload(&"n".repeat(20_000), 9, &field(1, &counts))).unwrap();
+        assert_eq!(samples.len(), 1);
+        assert_eq!(
+            samples[0],
+            "n".repeat(MAX_NAME_BYTES + 1) + ".count{} Total(1.0)"
+        );
     }
 
     proptest! {

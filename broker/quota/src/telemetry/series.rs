@@ -1,6 +1,7 @@
 //! A bounded store of the metrics that clients have pushed, for `/metrics`.
 
-use super::otlp::{Sample, Value};
+use super::otlp::{MAX_NAME_BYTES, Sample, Value};
+use millrace_limits::{Holder, Ledger, ShareRule};
 use std::collections::{BTreeMap, HashMap};
 use uuid::Uuid;
 
@@ -9,8 +10,6 @@ use uuid::Uuid;
 pub const MAX_SERIES: usize = 10_000;
 /// Maximum series per client, so that one client cannot fill the store.
 pub const MAX_SERIES_PER_CLIENT: usize = 1_000;
-/// Samples with longer names are dropped and counted.
-const MAX_NAME_BYTES: usize = 200;
 /// Client IDs are truncated to this many characters.
 const MAX_CLIENT_ID_CHARACTERS: usize = 100;
 
@@ -24,26 +23,36 @@ pub struct Series {
     pub value: f64,
 }
 
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct SeriesStore {
     clients: HashMap<Uuid, ClientSeries>,
-    count: usize,
+    pub ledger: Ledger,
     pub dropped: u64,
 }
 
 #[derive(Debug)]
 struct ClientSeries {
+    holder: Holder,
     client_id: String,
     /// `(is_counter, value)` by metric name and attributes.
     series: BTreeMap<(String, String), (bool, f64)>,
 }
 
 impl SeriesStore {
-    pub fn put(&mut self, instance: Uuid, client_id: &str, sample: Sample<'_>) {
+    pub fn new(rule: ShareRule) -> SeriesStore {
+        SeriesStore {
+            clients: HashMap::new(),
+            ledger: Ledger::new(MAX_SERIES, rule),
+            dropped: 0,
+        }
+    }
+
+    pub fn put(&mut self, holder: &Holder, instance: Uuid, client_id: &str, sample: Sample<'_>) {
         let entry = self
             .clients
             .entry(instance)
             .or_insert_with(|| ClientSeries {
+                holder: holder.clone(),
                 client_id: client_id.chars().take(MAX_CLIENT_ID_CHARACTERS).collect(),
                 series: BTreeMap::new(),
             });
@@ -56,7 +65,8 @@ impl SeriesStore {
             return;
         }
         let key = (sample.metric.into_owned(), attributes);
-        let is_full = self.count >= MAX_SERIES || entry.series.len() >= MAX_SERIES_PER_CLIENT;
+        let is_full =
+            self.ledger.check(holder, 1).is_err() || entry.series.len() >= MAX_SERIES_PER_CLIENT;
         let previous = entry.series.get(&key).copied();
         if previous.is_none() && is_full {
             self.dropped += 1;
@@ -74,13 +84,14 @@ impl SeriesStore {
             return;
         }
         if entry.series.insert(key, (is_counter, value)).is_none() {
-            self.count += 1;
+            self.ledger.add(entry.holder.name(), 1);
         }
     }
 
     pub fn remove(&mut self, instance: &Uuid) {
         if let Some(entry) = self.clients.remove(instance) {
-            self.count -= entry.series.len();
+            self.ledger
+                .subtract(entry.holder.name(), entry.series.len());
         }
     }
 
@@ -117,28 +128,39 @@ mod tests {
 
     #[test]
     fn deltas_add_up_and_totals_and_gauges_replace() {
-        let mut store = SeriesStore::default();
+        let mut store = SeriesStore::new(ShareRule::DEFAULT);
+        let admin = Holder::administrator("admin");
         let id = Uuid::from_u128(1);
         for value in [2.0, 3.0, -9.0, f64::NAN] {
-            store.put(id, "c", sample("delta", Value::Delta(value)));
-            store.put(id, "c", sample("total", Value::Total(value)));
-            store.put(id, "c", sample("gauge", Value::Gauge(value.min(1.0))));
+            store.put(&admin, id, "c", sample("delta", Value::Delta(value)));
+            store.put(&admin, id, "c", sample("total", Value::Total(value)));
+            store.put(
+                &admin,
+                id,
+                "c",
+                sample("gauge", Value::Gauge(value.min(1.0))),
+            );
         }
         let all = store.all();
         let values: Vec<f64> = all.iter().map(|series| series.value).collect();
         assert_eq!(values, [5.0, 1.0, 3.0], "{all:?}");
         assert_eq!(store.dropped, 4);
         store.remove(&id);
-        assert_eq!((store.all(), store.count), (Vec::new(), 0));
+        assert_eq!(
+            (store.all(), store.ledger.holdings().total()),
+            (Vec::new(), 0)
+        );
     }
 
     #[test]
     fn series_count_is_bounded() {
-        let mut store = SeriesStore::default();
+        let mut store = SeriesStore::new(ShareRule::DEFAULT);
+        let admin = Holder::administrator("admin");
         for client in 0..12 {
             for metric in 0..1_100 {
                 let name = format!("m{metric}");
                 store.put(
+                    &admin,
                     Uuid::from_u128(client),
                     "c",
                     sample(&name, Value::Gauge(1.0)),
@@ -149,7 +171,27 @@ mod tests {
         assert_eq!(store.dropped, 12 * 1_100 - MAX_SERIES as u64);
         let long = "m".repeat(MAX_NAME_BYTES + 1);
         store.remove(&Uuid::from_u128(0));
-        store.put(Uuid::from_u128(0), "c", sample(&long, Value::Gauge(1.0)));
+        store.put(
+            &admin,
+            Uuid::from_u128(0),
+            "c",
+            sample(&long, Value::Gauge(1.0)),
+        );
         assert_eq!(store.all().len(), MAX_SERIES - MAX_SERIES_PER_CLIENT);
+    }
+
+    #[test]
+    fn tenant_cannot_fill_the_store() {
+        let mut store = SeriesStore::new(ShareRule::DEFAULT);
+        for id in 0..=MAX_SERIES {
+            let holder = Holder::tenant(if id < MAX_SERIES { "alice" } else { "bob" });
+            store.put(
+                &holder,
+                Uuid::from_u128(id as u128),
+                "c",
+                sample("m", Value::Gauge(1.0)),
+            );
+        }
+        assert_eq!(store.ledger.holdings().held_by("bob"), 1);
     }
 }

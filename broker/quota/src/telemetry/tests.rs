@@ -10,7 +10,7 @@ const PUSH: PushInfo = PushInfo {
 };
 
 fn state(subscriptions: &[(&str, &[(&str, &str)])]) -> TelemetryState {
-    let mut state = TelemetryState::new();
+    let mut state = TelemetryState::new(ShareRule::DEFAULT);
     for (name, pairs) in subscriptions {
         let settings = ClientMetricsSettings::from_stored(pairs.iter().copied());
         let selectors = settings.selectors();
@@ -28,7 +28,10 @@ fn client(id: u128) -> TelemetryClient {
         client_id: format!("client-{id}"),
         instance: Uuid::from_u128(id),
         software_name: "apache-kafka-java".to_owned(),
-        ..TelemetryClient::default()
+        software_version: String::new(),
+        source_address: String::new(),
+        source_port: 0,
+        holder: Holder::administrator("admin"),
     }
 }
 
@@ -226,4 +229,25 @@ fn instances_share_their_list_of_metrics() {
     let [first, second] =
         [1, 2].map(|id| state.get_subscription(Instant::now(), &client(id)).unwrap());
     assert!(Arc::ptr_eq(&first.metrics, &second.metrics));
+}
+
+#[test]
+fn tenant_can_neither_evict_nor_use_the_instance_of_another_principal() {
+    let (mut state, start) = (TelemetryState::new(ShareRule::new(1)), Instant::now());
+    state.get_subscription(start, &client(0)).unwrap();
+    let tenant = |id| TelemetryClient {
+        holder: Holder::tenant("alice"),
+        ..client(id)
+    };
+    for id in 1..=MAX_INSTANCES as u128 {
+        state.get_subscription(start + ms(1), &tenant(id)).unwrap();
+    }
+    assert_eq!(
+        state.instances.len(),
+        state.instance_ledger.holdings().total()
+    );
+    assert_eq!(
+        state.push(start + ms(2), &tenant(0), &PUSH),
+        Err(TelemetryError::ForeignInstance)
+    );
 }

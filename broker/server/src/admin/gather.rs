@@ -77,6 +77,7 @@ pub fn all(admin: &Admin, quorum: Option<&LocalQuorumStatus>) -> Vec<MetricFamil
         security(&mut families, &broker);
         memory(&mut families, &broker);
         super::pools::pools(&mut families, &broker);
+        super::pools::work(&mut families, &broker);
         topics(&mut families, &broker);
         traffic(&mut families, &admin.metrics.topics.read());
         super::groups::groups(&mut families, &broker);

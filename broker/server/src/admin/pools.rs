@@ -11,6 +11,7 @@ fn ledgers(broker: &Broker) -> Vec<(&'static str, Ledger)> {
     ledgers.extend(broker.pools());
     ledgers.extend(broker.groups.pools());
     ledgers.extend(broker.transactions.pools());
+    ledgers.extend(broker.telemetry.pools());
     ledgers
 }
 
@@ -26,5 +27,30 @@ pub(super) fn pools(families: &mut Vec<MetricFamily>, broker: &Broker) {
     families.extend([
         MetricFamily::new(&table::POOL_HELD, held),
         MetricFamily::new(&table::POOL_CAPACITY, capacities),
+    ]);
+}
+
+pub(super) fn work(families: &mut Vec<MetricFamily>, broker: &Broker) {
+    let (mut jobs, mut queued, mut seconds) = (Vec::new(), Vec::new(), Vec::new());
+    for (pool, stats) in broker.work.stats() {
+        for (principal, count) in stats.holders {
+            jobs.push((
+                vec![pool.to_owned(), principal.to_string()],
+                MetricValue::Integer(count as u64),
+            ));
+        }
+        queued.push((
+            vec![pool.to_owned()],
+            MetricValue::Integer(stats.queued as u64),
+        ));
+        seconds.push((
+            vec![pool.to_owned()],
+            MetricValue::Float(stats.busy.as_secs_f64()),
+        ));
+    }
+    families.extend([
+        MetricFamily::new(&table::WORK_JOBS, jobs),
+        MetricFamily::new(&table::WORK_QUEUED, queued),
+        MetricFamily::new(&table::WORK_SECONDS, seconds),
     ]);
 }

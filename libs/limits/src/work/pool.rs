@@ -6,7 +6,7 @@
 //!
 //! The queues need no bound of their own, because a job is queued only while a request waits for it.
 
-use crate::Holder;
+use crate::{Holder, Holdings};
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
@@ -31,7 +31,7 @@ pub struct WorkStats {
     pub queued: usize,
     /// The total duration of all finished jobs.
     pub busy: Duration,
-    /// Each holder's running and queued jobs, largest first.
+    /// The running and queued jobs of the few holders that have the most, largest first.
     pub holders: Vec<(Arc<str>, usize)>,
 }
 
@@ -121,17 +121,15 @@ impl WorkPool {
 
     pub fn stats(&self) -> WorkStats {
         let mut stats = WorkStats::default();
+        let mut jobs = Holdings::default();
         let scheduler = self.scheduler.lock();
         (stats.running, stats.busy) = (scheduler.running, scheduler.busy);
         for (name, queue) in &scheduler.queues {
             stats.queued += queue.jobs.len();
-            let jobs = queue.running + queue.jobs.len();
-            stats.holders.push((name.clone(), jobs));
+            jobs.add(name, queue.running + queue.jobs.len());
         }
         drop(scheduler);
-        stats
-            .holders
-            .sort_by_key(|(_, jobs)| std::cmp::Reverse(*jobs));
+        stats.holders = jobs.largest();
         stats
     }
 

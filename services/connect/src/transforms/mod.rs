@@ -13,6 +13,7 @@ mod tests;
 
 use crate::data::Record;
 use crate::settings::{Config, Kind, RawConfig, Setting, SettingError};
+use millrace_limits::{Pattern, Syntax};
 use predicates::Predicate;
 use std::sync::Arc;
 
@@ -69,12 +70,19 @@ struct ConfiguredTransform {
     condition: Option<(Predicate, bool)>,
 }
 
+/// Each transform may compile two patterns, so their number is limited too.
+const MAX_TRANSFORMS: usize = 64;
+
 /// A connector's transforms, in the order in which they apply.
 #[derive(Clone, Default)]
 pub struct TransformChain(Vec<ConfiguredTransform>);
 
 impl TransformChain {
     pub fn new(aliases: &[String], raw: &RawConfig) -> Result<TransformChain, Vec<SettingError>> {
+        if aliases.len() > MAX_TRANSFORMS {
+            let message = format!("a connector can have at most {MAX_TRANSFORMS} transforms");
+            return Err(vec![SettingError::new("transforms", message)]);
+        }
         aliases
             .iter()
             .map(|alias| ConfiguredTransform::new(alias, raw))
@@ -158,6 +166,7 @@ pub fn is_native(class: &str) -> bool {
 
 /// Compiles a pattern that, as in Java, must match a whole name.
 pub fn whole_match(setting: &str, pattern: &str) -> Result<regex::Regex, SettingError> {
-    regex::Regex::new(&format!("^(?:{pattern})$"))
+    Pattern::new(pattern, Syntax::Java)
+        .and_then(|pattern| pattern.to_regex())
         .map_err(|error| SettingError::new(setting, error))
 }

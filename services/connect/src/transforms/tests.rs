@@ -109,3 +109,9 @@ fn errors_name_the_setting_or_the_transform() {
             .starts_with("transforms.t.type: Cast$Value is not a native transform")
     );
 }
+
+#[test]
+fn expensive_pattern_is_rejected() {
+    let pattern = format!("(?i){}", r"[\s\S]{0}".repeat(20));
+    assert!(super::whole_match("regex", &pattern).is_err());
+}

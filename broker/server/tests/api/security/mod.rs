@@ -4,6 +4,7 @@ mod acls;
 mod sasl;
 mod shares;
 mod tls;
+mod work;
 
 use crate::harness::{Broker, Client, error, text};
 use millrace_metadata::acls::{Operation, PatternType, Permission, ResourceType};

@@ -14,6 +14,10 @@ use super::shares::Shares;
 
 const UNREACHABLE: usize = usize::MAX;
 
+/// The limit on the edges that all phases visit, because the search runs under the coordinator's
+/// lock. Beyond it, the assignment is valid, but may be less balanced than is possible.
+const MAX_EDGE_VISITS: usize = 100_000_000;
+
 /// One link of a chain: a partition of `pool` moves between two subscriber indexes.
 struct Transfer {
     pool: usize,
@@ -47,6 +51,7 @@ pub fn balance(shares: &mut Shares<'_>) {
             memberships[*member].push((index, subscriber));
         }
     }
+    let edges: usize = memberships.iter().map(|pools| 1 + pools.len()).sum();
     let mut chains = ChainSearch {
         member_distance: vec![UNREACHABLE; shares.load.len()],
         pool_distance: vec![UNREACHABLE; shares.counts.len()],
@@ -56,8 +61,10 @@ pub fn balance(shares: &mut Shares<'_>) {
         load: max_load,
         shares,
     };
-    loop {
-        while chains.run_phase() {}
+    for _ in 0..MAX_EDGE_VISITS / edges {
+        if chains.run_phase() {
+            continue;
+        }
         // The minimum load only grows, so a load level that cannot be improved now never can be.
         let lower = chains
             .shares
