@@ -249,6 +249,7 @@ mod tests {
     ) -> ConsumerRecord {
         let bytes = |bytes: Option<&'static [u8]>| bytes.map(Bytes::from_static);
         ConsumerRecord {
+            memory: None,
             topic: Arc::from("t"),
             partition: 2,
             offset: 7,

@@ -1,10 +1,11 @@
 //! Kafka's consumer settings, except those for consumer groups.
 //!
 //! [`ConsumerConfig::apply`] reads them under the Java consumer's names, and ignores unknown names.
-//! The two limits on memory have no such name, and are set only by programs.
+//! The limits on memory have no such name, and are set only by programs.
 
 use crate::Error;
 use crate::properties::Properties;
+use millrace_limits::{Holder, Pool, WorkPool};
 use std::time::Duration;
 
 /// The visibility of transactional records (`isolation.level`). `ReadCommitted` skips aborted
@@ -60,6 +61,25 @@ pub struct ConsumerConfig {
     pub max_buffered_bytes: usize,
     /// The maximum size of one batch after decompression.
     pub max_batch_bytes: usize,
+    /// Decoding a response stops after about this much memory, and the rest is fetched again.
+    pub max_decoded_bytes: usize,
+    pub shared_pools: Option<SharedPools>,
+}
+
+/// The threads and the memory of a server that runs consumers on behalf of many principals.
+#[derive(Clone)]
+pub struct SharedPools {
+    pub holder: Holder,
+    /// Decompresses and decodes the responses.
+    pub work: WorkPool,
+    /// Bytes, reserved from the arrival of a response until its last record is dropped.
+    pub memory: Pool,
+}
+
+impl std::fmt::Debug for SharedPools {
+    fn fmt(&self, formatter: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(formatter, "SharedPools({})", self.holder)
+    }
 }
 
 impl Default for ConsumerConfig {
@@ -77,6 +97,8 @@ impl Default for ConsumerConfig {
             exclude_internal: true,
             max_buffered_bytes: 4 << 20,
             max_batch_bytes: 256 << 20,
+            max_decoded_bytes: 128 << 20,
+            shared_pools: None,
         }
     }
 }

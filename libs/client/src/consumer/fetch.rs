@@ -3,11 +3,11 @@
 //! The consumer runs each [`FetchTask`] in the background, where the response is also decompressed
 //! and decoded. Fetch sessions (KIP-227) are not used, so every request lists all its partitions.
 
-use super::ConsumerConfig;
 use super::records::{DecodedRecords, decode_partition};
+use super::{ConsumerConfig, SharedPools};
 use crate::client::topic_name;
 use crate::wire::messages::fetch_request::{FetchPartition, FetchTopic};
-use crate::wire::messages::{BrokerId, FetchRequest};
+use crate::wire::messages::{BrokerId, FetchRequest, FetchResponse};
 use crate::{Client, Error, TopicPartition};
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -43,18 +43,78 @@ pub struct FetchedPartition {
 
 impl FetchTask {
     pub async fn run(self) -> Result<Vec<FetchedPartition>, Error> {
+        match self.config.shared_pools.clone() {
+            Some(pools) => Arc::new(self).run_shared(pools).await,
+            None => Ok(self.decode(self.fetch().await?).0),
+        }
+    }
+
+    /// The memory that a response needs is known only once it is decoded. If it does not fit, the
+    /// task drops it, waits for that much memory, and fetches again. A waiting task holds no memory.
+    async fn run_shared(
+        self: Arc<Self>,
+        pools: SharedPools,
+    ) -> Result<Vec<FetchedPartition>, Error> {
+        let mut needed_bytes = 0;
+        loop {
+            let mut memory = match pools.memory.try_reserve(&pools.holder, needed_bytes) {
+                Ok(memory) => memory,
+                Err(_) => pools.memory.reserve(&pools.holder, needed_bytes).await,
+            };
+            let mut grow_to = |bytes: usize| {
+                let missing = bytes.saturating_sub(needed_bytes);
+                needed_bytes += missing;
+                memory.try_grow(missing).is_ok()
+            };
+            let response = self.fetch().await?;
+            let partitions = response
+                .responses
+                .iter()
+                .flat_map(|topic| &topic.partitions);
+            let response_bytes = partitions
+                .flat_map(|partition| &partition.records)
+                .map(|records| records.len())
+                .sum();
+            if response_bytes == 0 {
+                return Ok(self.decode(response).0);
+            }
+            if !grow_to(response_bytes) {
+                continue;
+            }
+            let task = self.clone();
+            let decode = pools.work.run(&pools.holder, move || task.decode(response));
+            let ((mut fetched, decoded_bytes), _) = decode.await;
+            if grow_to(response_bytes + decoded_bytes) {
+                let memory = Arc::new(memory);
+                let decoded = fetched
+                    .iter_mut()
+                    .flat_map(|partition| &mut partition.result);
+                for record in decoded.flat_map(|decoded| &mut decoded.records) {
+                    record.memory = Some(memory.clone());
+                }
+                return Ok(fetched);
+            }
+        }
+    }
+
+    async fn fetch(&self) -> Result<FetchResponse, Error> {
         let connection = self.client.broker(self.broker).await?;
         let version = connection.negotiated_version::<FetchRequest>(MAX_FETCH_VERSION)?;
         let response = connection
             .send_version(version, &self.request(version))
             .await?;
         Error::check(response.error_code, None)?;
+        Ok(response)
+    }
+
+    /// Returns the partitions, and the memory that they take in addition to the response.
+    fn decode(&self, response: FetchResponse) -> (Vec<FetchedPartition>, usize) {
         let offsets: HashMap<&TopicPartition, i64> = self
             .targets
             .iter()
             .map(|target| (&target.partition, target.offset))
             .collect();
-        let mut fetched = Vec::new();
+        let (mut fetched, mut decoded_bytes) = (Vec::new(), 0);
         for topic in response.responses {
             let name: Arc<str> = Arc::from(topic.topic.as_str());
             for partition in topic.partitions {
@@ -62,8 +122,9 @@ impl FetchTask {
                 let Some(&offset) = offsets.get(&tp) else {
                     continue;
                 };
-                let result = Error::check(partition.error_code, None)
-                    .map(|()| decode_partition(&tp, offset, partition, &self.config));
+                let result = Error::check(partition.error_code, None).map(|()| {
+                    decode_partition(&tp, offset, partition, &self.config, &mut decoded_bytes)
+                });
                 fetched.push(FetchedPartition {
                     partition: tp,
                     offset,
@@ -71,7 +132,7 @@ impl FetchTask {
                 });
             }
         }
-        Ok(fetched)
+        (fetched, decoded_bytes)
     }
 
     fn request(&self, version: i16) -> FetchRequest {

@@ -8,14 +8,15 @@
 //! - `records`: decodes fetched batches into records and filters aborted transactions, without I/O.
 //!
 //! Memory use is bounded because each broker has at most one fetch in flight, and no fetch is sent
-//! while [`ConsumerConfig::max_buffered_bytes`] or more are waiting to be polled.
+//! while [`ConsumerConfig::max_buffered_bytes`] or more are waiting to be polled. Each response
+//! is decoded only up to [`ConsumerConfig::max_decoded_bytes`].
 
 mod config;
 mod fetch;
 mod group;
 mod records;
 
-pub use config::{ConsumerConfig, Isolation, OffsetReset};
+pub use config::{ConsumerConfig, Isolation, OffsetReset, SharedPools};
 pub use group::{GroupConfig, GroupConsumer, GroupMetadata};
 pub use records::ConsumerRecord;
 
@@ -251,6 +252,10 @@ impl Consumer {
         let records: Vec<ConsumerRecord> = self.buffer.drain(..count).collect();
         let bytes: usize = records.iter().map(ConsumerRecord::size_bytes).sum();
         self.buffered_bytes = self.buffered_bytes.saturating_sub(bytes);
+        if self.buffer.is_empty() && self.config.shared_pools.is_some() {
+            // No reservation covers the capacity of an empty buffer.
+            self.buffer.shrink_to_fit();
+        }
         records
     }
 
@@ -438,7 +443,10 @@ impl Consumer {
             };
             let sender = self.sender.clone();
             tokio::spawn(async move {
-                let result = fetch.run().await;
+                let result = tokio::select! {
+                    result = fetch.run() => result,
+                    () = sender.closed() => return,
+                };
                 let fetched = FetchResult {
                     broker,
                     requested,
@@ -520,6 +528,23 @@ impl Consumer {
             self.buffered_bytes += record.size_bytes();
             self.buffer.push_front(record);
         }
+    }
+
+    /// Frees the records that have been fetched but not polled. A later poll fetches them again.
+    pub fn release_buffer(&mut self) {
+        while let Ok(mut fetched) = self.fetched.try_recv() {
+            fetched.result = Ok(Vec::new());
+            let _ = self.handle_fetch_result(fetched);
+        }
+        for record in std::mem::take(&mut self.buffer).into_iter().rev() {
+            if let Some(position) = self
+                .positions
+                .get_mut(&TopicPartition::new(record.topic, record.partition))
+            {
+                position.next_offset = Some(record.offset);
+            }
+        }
+        self.buffered_bytes = 0;
     }
 
     /// Stops consuming a manually assigned partition and discards its buffered records.

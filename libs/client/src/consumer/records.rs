@@ -3,15 +3,21 @@
 //! A broker returns whole batches, so records before the requested offset are dropped here, as are
 //! transaction markers. With `read_committed`, the response also lists the aborted transactions,
 //! and their producers' batches are skipped up to each abort marker. This module does no I/O.
+//!
+//! A small response can decompress to gigabytes, and a record of seven bytes takes over twenty
+//! times as much once decoded. Decoding therefore stops at a limit, but always makes progress.
 
 use super::{ConsumerConfig, Isolation};
 use crate::wire::messages::fetch_response::{AbortedTransaction, PartitionData};
 use crate::{Error, TopicPartition};
 use bytes::Bytes;
+use millrace_limits::Reservation;
 use millrace_wire::batch::{self, Batch, TimestampType};
+use millrace_wire::compression::Compression;
 use millrace_wire::control::ControlType;
 use millrace_wire::record::Headers;
 use std::collections::{HashSet, VecDeque};
+use std::ops::ControlFlow;
 use std::sync::Arc;
 
 /// A record that was read from a partition, with its position. A `value` of `None` is a tombstone.
@@ -27,6 +33,8 @@ pub struct ConsumerRecord {
     pub key: Option<Bytes>,
     pub value: Option<Bytes>,
     pub headers: Headers,
+    /// The reservation for the response that the record came from, if the consumer shares a pool.
+    pub memory: Option<Arc<Reservation>>,
 }
 
 impl ConsumerRecord {
@@ -36,8 +44,8 @@ impl ConsumerRecord {
     }
 
     /// Returns the approximate memory footprint.
-    pub(super) fn size_bytes(&self) -> usize {
-        size_of::<ConsumerRecord>() + self.payload_bytes()
+    pub fn size_bytes(&self) -> usize {
+        size_of::<ConsumerRecord>() + self.payload_bytes() + self.headers.size_bytes()
     }
 }
 
@@ -51,11 +59,13 @@ pub struct DecodedRecords {
     pub error: Option<Error>,
 }
 
+/// Decodes one partition, and adds the memory that it allocates to the response's `decoded_bytes`.
 pub fn decode_partition(
     tp: &TopicPartition,
     offset: i64,
     mut data: PartitionData,
     config: &ConsumerConfig,
+    decoded_bytes: &mut usize,
 ) -> DecodedRecords {
     let mut decoded = DecodedRecords {
         records: Vec::new(),
@@ -67,6 +77,9 @@ pub fn decode_partition(
         Isolation::ReadUncommitted => Vec::new(),
     });
     for batch in batch::split(data.records.take().unwrap_or_default()) {
+        if *decoded_bytes > config.max_decoded_bytes {
+            break;
+        }
         let batch = match batch {
             Ok(batch) => batch,
             // A broker may truncate the last batch, provided that at least one batch is complete.
@@ -81,20 +94,21 @@ pub fn decode_partition(
                 break;
             }
         };
-        if let Err(error) = read_batch(
+        match read_batch(
             tp,
-            offset,
             &batch,
             &mut aborted,
             config,
-            &mut decoded.records,
+            &mut decoded,
+            decoded_bytes,
         ) {
-            decoded.error = Some(decode_error(
-                tp,
-                batch.header().base_offset.max(offset),
-                &error,
-            ));
-            break;
+            Ok(ControlFlow::Continue(())) => {}
+            Ok(ControlFlow::Break(())) => break,
+            Err(error) => {
+                let offset = batch.header().base_offset.max(decoded.next_offset);
+                decoded.error = Some(decode_error(tp, offset, &error));
+                break;
+            }
         }
         decoded.next_offset = batch.header().next_offset().max(decoded.next_offset);
     }
@@ -105,17 +119,18 @@ fn decode_error(tp: &TopicPartition, offset: i64, reason: &dyn std::fmt::Display
     Error::Records(format!("cannot read {tp} at offset {offset}: {reason}"))
 }
 
+/// Appends the visible records of a batch. Breaks if some of them are left for the next fetch.
 fn read_batch(
     tp: &TopicPartition,
-    offset: i64,
     batch: &Batch,
     aborted: &mut AbortedTransactions,
     config: &ConsumerConfig,
-    records: &mut Vec<ConsumerRecord>,
-) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
-    let header = batch.header();
+    decoded: &mut DecodedRecords,
+    decoded_bytes: &mut usize,
+) -> Result<ControlFlow<()>, Box<dyn std::error::Error + Send + Sync>> {
+    let (header, offset) = (batch.header(), decoded.next_offset);
     if header.last_offset() < offset {
-        return Ok(());
+        return Ok(ControlFlow::Continue(()));
     }
     if config.check_crcs {
         batch.verify_crc()?;
@@ -128,18 +143,28 @@ fn read_batch(
                 aborted.end(header.producer_id);
             }
         }
-        return Ok(());
+        return Ok(ControlFlow::Continue(()));
     }
     if header.attributes.is_transactional() && aborted.contains(header.producer_id) {
-        return Ok(());
+        return Ok(ControlFlow::Continue(()));
     }
-    for record in batch.records(config.max_batch_bytes)? {
+    let records = batch.records(config.max_batch_bytes)?;
+    if header.attributes.compression()? != Compression::None {
+        *decoded_bytes += records.size_bytes();
+    }
+    for record in records {
         let record = record?;
         let record_offset = header.base_offset + i64::from(record.offset_delta);
         if record_offset < offset {
             continue;
         }
-        records.push(ConsumerRecord {
+        // The batch's size is left out, or a large one would yield one record at a time.
+        if size_of_val(&decoded.records[..]) > config.max_decoded_bytes {
+            decoded.next_offset = record_offset;
+            return Ok(ControlFlow::Break(()));
+        }
+        *decoded_bytes += size_of::<ConsumerRecord>();
+        decoded.records.push(ConsumerRecord {
             topic: Arc::clone(&tp.topic),
             partition: tp.partition,
             offset: record_offset,
@@ -149,9 +174,10 @@ fn read_batch(
             key: record.key,
             value: record.value,
             headers: record.headers,
+            memory: None,
         });
     }
-    Ok(())
+    Ok(ControlFlow::Continue(()))
 }
 
 /// Tracks which producers are inside an aborted transaction at the current offset (KIP-98).
@@ -249,7 +275,7 @@ mod tests {
             isolation,
             ..ConsumerConfig::default()
         };
-        let decoded = decode_partition(&TopicPartition::new("t", 0), offset, data, &config);
+        let decoded = decode_partition(&TopicPartition::new("t", 0), offset, data, &config, &mut 0);
         let visible: Vec<(i64, String)> = decoded
             .records
             .iter()
@@ -265,6 +291,70 @@ mod tests {
         assert_eq!(visible, expected);
         assert_eq!(decoded.next_offset, next_offset);
         assert!(decoded.error.is_none());
+    }
+
+    /// Returns the offsets that successive fetches of `log` yield under a limit of 10,000 bytes.
+    fn fetch_all(log: &[u8]) -> Vec<Vec<i64>> {
+        let config = ConsumerConfig {
+            max_decoded_bytes: 10_000,
+            ..ConsumerConfig::default()
+        };
+        let (mut offset, mut fetches) = (0, Vec::new());
+        loop {
+            let data = PartitionData::default().with_records(Some(log.to_vec().into()));
+            let decoded =
+                decode_partition(&TopicPartition::new("t", 0), offset, data, &config, &mut 0);
+            if decoded.records.is_empty() {
+                return fetches;
+            }
+            fetches.push(decoded.records.iter().map(|record| record.offset).collect());
+            offset = decoded.next_offset;
+        }
+    }
+
+    fn compressed_headers(base_offset: i64) -> Vec<u8> {
+        let mut builder = BatchBuilder::new(BatchSettings {
+            base_offset,
+            compression: Compression::Gzip,
+            ..BatchSettings::default()
+        });
+        let headers = std::iter::repeat_n((Bytes::new(), None), 10_000).collect();
+        builder.push_record(
+            1,
+            Record {
+                headers,
+                ..Record::default()
+            },
+        );
+        builder.build().expect("a batch").to_vec()
+    }
+
+    #[test]
+    fn highly_compressed_batches_are_decoded_one_at_a_time() {
+        assert_eq!(
+            fetch_all(&[0, 1, 2].map(compressed_headers).concat()),
+            [[0], [1], [2]]
+        );
+    }
+
+    #[test]
+    fn batch_of_many_records_is_delivered_in_parts() {
+        let fetches = fetch_all(&batch(0, -1, &[""; 1000]));
+        assert!(fetches.iter().all(|offsets| offsets.len() < 100));
+        assert_eq!(fetches.concat(), Vec::from_iter(0..1000));
+    }
+
+    #[test]
+    fn empty_headers_count_toward_the_size_of_a_record() {
+        let data = PartitionData::default().with_records(Some(compressed_headers(0).into()));
+        let decoded = decode_partition(
+            &TopicPartition::new("t", 0),
+            0,
+            data,
+            &ConsumerConfig::default(),
+            &mut 0,
+        );
+        assert!(decoded.records[0].size_bytes() > 20_000);
     }
 
     #[test]
@@ -315,6 +405,7 @@ mod tests {
             0,
             data,
             &ConsumerConfig::default(),
+            &mut 0,
         );
         assert_eq!(decoded.records.len(), 1);
         assert_eq!(decoded.next_offset, 1);

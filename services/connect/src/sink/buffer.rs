@@ -68,7 +68,7 @@ impl RangeBuffer {
             return false;
         }
         queue.next_offset = record.offset + 1;
-        queue.bytes += size_bytes(&record);
+        queue.bytes += record.size_bytes();
         queue.since.get_or_insert(now);
         queue.records.push(record);
         true
@@ -113,7 +113,10 @@ impl RangeBuffer {
                 .records
                 .split_off(queue.records.partition_point(|record| record.offset < end));
             let records = std::mem::replace(&mut queue.records, rest);
-            queue.bytes -= records.iter().map(size_bytes).sum::<usize>();
+            queue.bytes -= records
+                .iter()
+                .map(ConsumerRecord::size_bytes)
+                .sum::<usize>();
             queue.since = (!queue.records.is_empty()).then_some(now);
             queue.repeated = None;
             Some(Range {
@@ -125,14 +128,6 @@ impl RangeBuffer {
         });
         ready.collect()
     }
-}
-
-fn size_bytes(record: &ConsumerRecord) -> usize {
-    let headers = record
-        .headers
-        .iter()
-        .map(|(name, value)| name.len() + value.map_or(0, |value| value.len()));
-    size_of::<ConsumerRecord>() + record.payload_bytes() + headers.sum::<usize>()
 }
 
 #[cfg(test)]
@@ -164,6 +159,7 @@ mod tests {
             key: None,
             value: None,
             headers: Default::default(),
+            memory: None,
         };
         buffer.push(record, now)
     }

@@ -189,6 +189,11 @@ impl GroupConsumer {
         self.consumer.unread(records);
     }
 
+    /// See [`Consumer::release_buffer`].
+    pub fn release_buffer(&mut self) {
+        self.consumer.release_buffer();
+    }
+
     /// Returns records from the assigned partitions, joining or rejoining the group as needed.
     ///
     /// Returns no records if `wait` elapses first. The wait for records is also capped at half a
