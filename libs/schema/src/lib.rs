@@ -10,16 +10,22 @@
 //! - [`Schema`] is the interface to all formats. It parses, normalizes and compares schemas, and
 //!   converts payloads to and from JSON.
 //! - [`avro`], [`protobuf`] and [`json`] implement one format each.
+//! - [`cost`] prices the work, for a server that gives each request a budget.
 //! - [`framing`] splits and joins the schema id and the payload.
 //!
 //! **Invariant:** this crate performs no I/O, and no schema or record makes it panic, overflow the
 //! stack, or use time or memory out of proportion to the input.
 
 pub mod avro;
+pub mod cost;
 pub mod framing;
 pub mod json;
 pub mod protobuf;
+#[cfg(test)]
+mod tests;
 
+use cost::{MAX_OPERATION_UNITS, at_most};
+use millrace_limits::WorkBudget;
 use serde::{Deserialize, Serialize};
 use std::fmt;
 
@@ -102,6 +108,27 @@ impl Schema {
     /// Parses and validates a schema. `dependencies` has every direct and indirect reference, each
     /// after those it refers to. A Protobuf text may be source or a descriptor in base64.
     pub fn parse(format: Format, text: &str, dependencies: &[Dependency]) -> Result<Schema, Error> {
+        Self::parse_format(format, text, dependencies, &cost::unlimited())
+    }
+
+    /// Like [`Schema::parse`], with a budget. The units spent also estimate the schema's memory.
+    pub fn parse_within(
+        format: Format,
+        text: &str,
+        dependencies: &[Dependency],
+        budget: &WorkBudget,
+    ) -> Result<Schema, Error> {
+        at_most(MAX_OPERATION_UNITS, budget, |budget| {
+            Self::parse_format(format, text, dependencies, budget)
+        })
+    }
+
+    fn parse_format(
+        format: Format,
+        text: &str,
+        dependencies: &[Dependency],
+        budget: &WorkBudget,
+    ) -> Result<Schema, Error> {
         let dependency_bytes: usize = dependencies.iter().map(|other| other.text.len()).sum();
         for (what, actual, limit) in [
             ("bytes", text.len(), MAX_SCHEMA_BYTES),
@@ -115,11 +142,17 @@ impl Schema {
             }
         }
         Ok(match format {
-            Format::Avro => Schema::Avro(avro::AvroSchema::parse(text, dependencies)?),
-            Format::Json => Schema::Json(json::JsonSchema::parse(text, dependencies)?),
-            Format::Protobuf => {
-                Schema::Protobuf(protobuf::ProtobufSchema::parse(text, dependencies)?)
+            Format::Avro => {
+                Schema::Avro(avro::AvroSchema::parse_within(text, dependencies, budget)?)
             }
+            Format::Json => {
+                Schema::Json(json::JsonSchema::parse_within(text, dependencies, budget)?)
+            }
+            Format::Protobuf => Schema::Protobuf(protobuf::ProtobufSchema::parse_within(
+                text,
+                dependencies,
+                budget,
+            )?),
         })
     }
 
@@ -145,37 +178,53 @@ impl Schema {
     }
 
     /// Returns the reasons why this schema cannot read every record that `writer` can write.
-    pub fn check_reads(&self, writer: &Schema) -> Vec<Incompatibility> {
-        match (self, writer) {
-            (Schema::Avro(reader), Schema::Avro(writer)) => reader.check_reads(writer),
-            (Schema::Protobuf(reader), Schema::Protobuf(writer)) => reader.check_reads(writer),
-            (Schema::Json(reader), Schema::Json(writer)) => reader.check_reads(writer),
+    pub fn check_reads(&self, writer: &Schema, budget: &WorkBudget) -> Vec<Incompatibility> {
+        at_most(MAX_OPERATION_UNITS, budget, |budget| match (self, writer) {
+            (Schema::Avro(reader), Schema::Avro(writer)) => {
+                reader.check_reads_within(writer, budget)
+            }
+            (Schema::Protobuf(reader), Schema::Protobuf(writer)) => {
+                reader.check_reads_within(writer, budget)
+            }
+            (Schema::Json(reader), Schema::Json(writer)) => {
+                reader.check_reads_within(writer, budget)
+            }
             _ => vec![Incompatibility {
                 rule: "SCHEMA_TYPE_CHANGED",
                 path: "schemaType".to_owned(),
                 message: format!("{} cannot read {}", self.format(), writer.format()),
             }],
-        }
+        })
     }
 
     /// Converts a record's payload to JSON text. Avro uses its specification's JSON encoding, which
     /// wraps union values in their type's name.
-    pub fn decode(&self, payload: &[u8]) -> Result<String, Error> {
-        dispatch!(self, schema => schema.decode(payload))
+    pub fn decode(&self, payload: &[u8], budget: &WorkBudget) -> Result<String, Error> {
+        at_most(
+            MAX_OPERATION_UNITS,
+            budget,
+            |budget| dispatch!(self, schema => schema.decode_within(payload, budget)),
+        )
     }
 
     /// Like [`Schema::decode`], but for people: Avro unions are not wrapped, and logical types are
     /// shown as decimal numbers and ISO 8601 times.
-    pub fn display(&self, payload: &[u8]) -> Result<String, Error> {
+    pub fn display(&self, payload: &[u8], budget: &WorkBudget) -> Result<String, Error> {
         match self {
-            Schema::Avro(schema) => schema.display(payload),
-            _ => self.decode(payload),
+            Schema::Avro(schema) => at_most(MAX_OPERATION_UNITS, budget, |budget| {
+                schema.display_within(payload, budget)
+            }),
+            _ => self.decode(payload, budget),
         }
     }
 
     /// The inverse of [`Schema::decode`]. Avro union values may also be given without a wrapper.
     /// Protobuf uses the first message of the file.
-    pub fn encode(&self, json: &str) -> Result<Vec<u8>, Error> {
-        dispatch!(self, schema => schema.encode(json))
+    pub fn encode(&self, json: &str, budget: &WorkBudget) -> Result<Vec<u8>, Error> {
+        at_most(
+            MAX_OPERATION_UNITS,
+            budget,
+            |budget| dispatch!(self, schema => schema.encode_within(json, budget)),
+        )
     }
 }

@@ -39,6 +39,7 @@ mod registry;
 mod service;
 mod v2;
 mod v3;
+mod work;
 
 pub use service::run;
 

@@ -23,6 +23,7 @@ pub struct Metrics {
     pub(crate) forwarded_requests: Counter,
     pool_held: Family<Labels<2>, Gauge>,
     pool_capacity: Family<Labels<1>, Gauge>,
+    work_seconds: Counter<f64>,
     sessions: Gauge,
     instances: Gauge,
     scans: Gauge,
@@ -44,6 +45,7 @@ impl Default for Metrics {
             forwarded_requests: Counter::default(),
             pool_held: Family::default(),
             pool_capacity: Family::default(),
+            work_seconds: Counter::default(),
             sessions: Gauge::default(),
             instances: Gauge::default(),
             scans: Gauge::default(),
@@ -95,6 +97,7 @@ impl Metrics {
             forwarded_requests "forwarded_requests" "Requests forwarded to another replica",
             pool_held "pool_held" "Amount of each shared pool that its largest holders hold",
             pool_capacity "pool_capacity" "Size of each shared pool",
+            work_seconds "work_seconds" "Time that the work pool spent on untrusted input",
             sessions "sessions" "Credentials with open broker connections",
             instances "consumer_instances" "Consumer instances on this replica",
             scans "scans" "Reads, searches and tails in progress",
@@ -117,7 +120,14 @@ pub(crate) fn scrape(gateway: &Gateway) -> String {
     let state = registry.and_then(|registry| registry.local_state().ok());
     let is_writer = registry.is_some_and(|registry| registry.is_writer());
     metrics.pool_held.clear();
-    for (pool, ledger) in gateway.pools.ledgers() {
+    let (work, mut jobs) = (gateway.work.stats(), millrace_limits::Holdings::default());
+    jobs.extend(work.holders.iter().map(|(name, count)| (name, *count)));
+    metrics.record_pool("work", gateway.config.work_threads.max(2), &jobs.largest());
+    metrics
+        .work_seconds
+        .inc_by((work.busy.as_secs_f64() - metrics.work_seconds.get()).max(0.0));
+    let registry_pools = registry.into_iter().flat_map(|registry| registry.ledgers());
+    for (pool, ledger) in gateway.pools.ledgers().into_iter().chain(registry_pools) {
         metrics.record_pool(pool, ledger.capacity(), &ledger.holdings().largest());
     }
     for (gauge, value) in [

@@ -37,6 +37,10 @@ pub struct Pools {
     pub queued_responses: Pool,
     /// Bytes of the results of v3 produce streams that their clients have not read yet.
     pub stream_results: Pool,
+    /// Bytes of the records that consumer instances and scans have fetched.
+    pub fetched_records: Pool,
+    /// Bytes of rendered records before their response, and of encoded ones before they are sent.
+    pub converted_data: Pool,
 }
 
 impl Pools {
@@ -55,6 +59,8 @@ impl Pools {
             queued_bodies: pool(BUFFER_POOL_BYTES / 2),
             responses: pool(BUFFER_POOL_BYTES),
             queued_responses: pool(BUFFER_POOL_BYTES),
+            fetched_records: pool(BUFFER_POOL_BYTES),
+            converted_data: pool(BUFFER_POOL_BYTES),
             stream_results: pool(BUFFER_POOL_BYTES),
         }
     }
@@ -72,6 +78,8 @@ impl Pools {
             ("responses", self.responses.ledger()),
             ("queued_responses", self.queued_responses.ledger()),
             ("stream_results", self.stream_results.ledger()),
+            ("fetched_records", self.fetched_records.ledger()),
+            ("converted_data", self.converted_data.ledger()),
         ]
     }
 }

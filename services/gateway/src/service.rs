@@ -32,7 +32,10 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         cookies: auth::CookieCipher::new(config.session_secret.as_ref())?,
         outbound: Outbound::new(&config.tls)?,
         consumers: v2::ConsumerInstances::default(),
-        registry: config.store.take().map(registry::Registry::start),
+        registry: config
+            .store
+            .take()
+            .map(|store| registry::Registry::start(store, config.share_rule)),
         history: Default::default(),
         metrics: Default::default(),
         work: millrace_limits::WorkPool::new(config.work_threads),
@@ -65,6 +68,9 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
     {
         gateway.sessions.sweep();
         gateway.consumers.sweep(config.instance_timeout);
+        gateway
+            .consumers
+            .release_idle_buffers(&gateway.pools.fetched_records);
     }
     connections.close();
     let _ = tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, connections.wait()).await;

@@ -7,6 +7,7 @@
 use super::model::{Field, Kind, Type, TypeId, Types};
 use super::{Logical, MAX_DEPTH};
 use crate::Error;
+use millrace_limits::WorkBudget;
 
 /// Nulls and empty records take no bytes, and names are not in the payload, so a few bytes can
 /// stand for any amount of output. A record may expand to about this size, plus `MAX_EXPANSION`
@@ -40,7 +41,7 @@ pub enum Token<'a> {
 pub struct Reader<'a> {
     types: &'a Types,
     rest: &'a [u8],
-    budget_bytes: usize,
+    pub(super) budget: WorkBudget,
 }
 
 impl<'a> Reader<'a> {
@@ -48,7 +49,9 @@ impl<'a> Reader<'a> {
         Reader {
             types,
             rest: payload,
-            budget_bytes: BASE_BUDGET_BYTES + payload.len().saturating_mul(MAX_EXPANSION),
+            budget: WorkBudget::new(
+                BASE_BUDGET_BYTES + payload.len().saturating_mul(MAX_EXPANSION),
+            ),
         }
     }
 
@@ -66,14 +69,13 @@ impl<'a> Reader<'a> {
             (_, Some(Logical::Decimal { scale, .. })) => scale,
             _ => 0,
         };
-        let left = self
-            .budget_bytes
-            .checked_sub(BYTES_PER_VALUE + implied_bytes);
-        self.budget_bytes = left.ok_or_else(|| {
-            Error(format!(
-                "the record expands to over {MAX_EXPANSION} times its size"
-            ))
-        })?;
+        self.budget
+            .spend(BYTES_PER_VALUE + implied_bytes)
+            .map_err(|_| {
+                Error(format!(
+                    "the record expands to over {MAX_EXPANSION} times its size"
+                ))
+            })?;
         Ok(token)
     }
 

@@ -9,11 +9,13 @@ use super::AvroSchema;
 use super::model::{Field, Kind, Type, TypeId, Types};
 use super::text::join_path;
 use crate::Incompatibility;
+use crate::cost::{MAX_OPERATION_UNITS, at_most};
+use millrace_limits::WorkBudget;
 use std::collections::{HashMap, HashSet, VecDeque};
 use std::mem::discriminant;
 
-const MAX_PAIRS: usize = 200_000;
-const MAX_STEPS: usize = 5_000_000;
+const PAIR_UNITS: usize = 320;
+const STEP_UNITS: usize = 32;
 const MAX_REPORTED: usize = 50;
 
 /// A reason for a pair to fail. The message is written only if it is reported.
@@ -46,10 +48,21 @@ struct PairGraph<'a> {
     writer: &'a Types,
     pairs: Vec<TypePair<'a>>,
     indexes: HashMap<(TypeId, TypeId), usize>,
+    /// The steps that have not been charged to the budget yet.
     steps: usize,
 }
 
-pub fn check(reader: &AvroSchema, writer: &AvroSchema) -> Vec<Incompatibility> {
+pub fn check(
+    reader: &AvroSchema,
+    writer: &AvroSchema,
+    budget: &WorkBudget,
+) -> Vec<Incompatibility> {
+    at_most(MAX_OPERATION_UNITS, budget, |budget| {
+        compare(reader, writer, budget)
+    })
+}
+
+fn compare(reader: &AvroSchema, writer: &AvroSchema, budget: &WorkBudget) -> Vec<Incompatibility> {
     let mut graph = PairGraph {
         reader: &reader.types,
         writer: &writer.types,
@@ -59,9 +72,12 @@ pub fn check(reader: &AvroSchema, writer: &AvroSchema) -> Vec<Incompatibility> {
     };
     let mut next = graph.index(reader.root, writer.root);
     while next < graph.pairs.len() {
+        let known_pairs = graph.pairs.len();
         graph.expand(next);
         next += 1;
-        if graph.pairs.len() > MAX_PAIRS || graph.steps > MAX_STEPS {
+        let units = (graph.pairs.len() - known_pairs) * PAIR_UNITS
+            + std::mem::take(&mut graph.steps) * STEP_UNITS;
+        if budget.spend(units).is_err() {
             return vec![Incompatibility {
                 rule: "SCHEMA_TOO_COMPLEX",
                 path: reader.root_name().to_owned(),

@@ -8,6 +8,8 @@ use super::model::{Kind, TypeId, Types};
 use super::text::{into_string, push_json, quote};
 use super::{AvroSchema, FieldError};
 use crate::Error;
+use crate::cost::{self, TEXT_BYTE_UNITS, escaped_bytes};
+use millrace_limits::WorkBudget;
 
 /// The form of the JSON output: for programs that may encode it again, or for people.
 #[derive(Clone, Copy, PartialEq)]
@@ -18,14 +20,25 @@ pub enum JsonStyle {
     Readable,
 }
 
-pub fn to_json(schema: &AvroSchema, payload: &[u8], style: JsonStyle) -> Result<String, Error> {
+pub fn to_json(
+    schema: &AvroSchema,
+    payload: &[u8],
+    style: JsonStyle,
+    budget: &WorkBudget,
+) -> Result<String, Error> {
+    budget.spend(payload.len())?;
     let mut decoder = Decoder {
         types: &schema.types,
         reader: Reader::new(&schema.types, payload),
         style,
-        output: Vec::with_capacity(2 * payload.len() + 64),
+        output: Vec::with_capacity(payload.len() + 64),
+        charged_bytes: 0,
+        budget,
     };
     let result = decoder.value(schema.root, 0);
+    if decoder.reader.budget.remaining() == 0 {
+        cost::exhaust(decoder.budget);
+    }
     result.map_err(|error| error.into_error(schema))?;
     decoder.reader.finish()?;
     Ok(into_string(decoder.output))
@@ -36,11 +49,27 @@ struct Decoder<'a> {
     reader: Reader<'a>,
     style: JsonStyle,
     output: Vec<u8>,
+    /// The length of the output that has been charged to the budget.
+    charged_bytes: usize,
+    budget: &'a WorkBudget,
 }
 
 impl Decoder<'_> {
+    /// Charges the output so far, and a string that is about to be written.
+    fn charge(&mut self, upcoming: &[u8]) -> Result<(), Error> {
+        let bytes =
+            (self.output.len() + escaped_bytes(upcoming)).saturating_sub(self.charged_bytes);
+        self.charged_bytes += bytes;
+        Ok(self.budget.spend(bytes * TEXT_BYTE_UNITS)?)
+    }
+
     fn value(&mut self, id: TypeId, depth: usize) -> Result<(), FieldError> {
         let token = self.reader.read(id, depth)?;
+        self.charge(match token {
+            Token::Text(text) => text.as_bytes(),
+            Token::Bytes(bytes) => bytes,
+            _ => &[],
+        })?;
         let is_readable = self.style == JsonStyle::Readable;
         let logical = self.types[id].logical.filter(|_| is_readable);
         if let Some(json) = logical.and_then(|logical| logical.to_json(&token)) {
@@ -102,6 +131,7 @@ impl Decoder<'_> {
         self.output.push(b'{');
         while self.reader.has_item(&mut left_in_block)? {
             let key = self.reader.text()?;
+            self.charge(key.as_bytes())?;
             self.key(key);
             self.value(values, depth)
                 .map_err(|error| error.within(quote(key)))?;

@@ -6,10 +6,12 @@
 use super::model::{Kind, TypeId, Types};
 use super::text::describe;
 use crate::Error;
+use millrace_limits::WorkBudget;
 use serde_json::Value;
 
 /// Bounds the check, which can take exponential time for nested unions of records.
 const MAX_STEPS: usize = 2_000_000;
+const STEP_UNITS: usize = 16;
 
 /// Reads a number, or one of the strings that stand for the numbers that JSON lacks.
 pub fn as_float(value: &Value) -> Option<f64> {
@@ -30,14 +32,20 @@ pub fn unquote(kind: &Kind, default: Value) -> Value {
     }
 }
 
-pub fn validate(types: &Types) -> Result<(), Error> {
-    let mut validator = Validator { types, steps: 0 };
+pub fn validate(types: &Types, budget: &WorkBudget) -> Result<(), Error> {
+    crate::cost::at_most(MAX_STEPS * STEP_UNITS, budget, |budget| {
+        validate_fields(types, budget)
+    })
+}
+
+fn validate_fields(types: &Types, budget: &WorkBudget) -> Result<(), Error> {
+    let mut validator = Validator { types, budget };
     for record in &types.0 {
         for field in record.fields() {
             let default = field.default.as_ref();
             if let Some(default) = default.filter(|value| !validator.is_valid(field.type_id, value))
             {
-                let problem = if validator.steps > MAX_STEPS {
+                let problem = if validator.budget.remaining() == 0 {
                     "is too complex to check against"
                 } else {
                     "does not have"
@@ -57,13 +65,12 @@ pub fn validate(types: &Types) -> Result<(), Error> {
 
 struct Validator<'a> {
     types: &'a Types,
-    steps: usize,
+    budget: &'a WorkBudget,
 }
 
 impl Validator<'_> {
     fn step(&mut self) -> bool {
-        self.steps += 1;
-        self.steps <= MAX_STEPS
+        self.budget.spend(STEP_UNITS).is_ok()
     }
 
     fn is_valid(&mut self, id: TypeId, value: &Value) -> bool {

@@ -9,6 +9,7 @@ use super::model::{Kind, Type, TypeId, Types};
 use super::text::{describe, quote};
 use super::{AvroSchema, FieldError, MAX_DEPTH};
 use crate::Error;
+use millrace_limits::WorkBudget;
 use serde_json::{Map, Value};
 
 /// Trying branches can take exponential time, and defaults can expand exponentially. The work is
@@ -17,16 +18,23 @@ const BASE_BUDGET_BYTES: usize = 2 * 1024 * 1024;
 const MAX_EXPANSION: usize = 128;
 const BYTES_PER_VALUE: usize = 8;
 
-pub fn to_binary(schema: &AvroSchema, value: &Value) -> Result<Vec<u8>, Error> {
-    let mut encoder = Encoder {
-        types: &schema.types,
-        budget_bytes: BASE_BUDGET_BYTES + size(value).saturating_mul(MAX_EXPANSION),
-        is_in_default: false,
-        output: Vec::new(),
-    };
-    let result = encoder.value(schema.root, value, 0);
-    result.map_err(|error| error.into_error(schema))?;
-    Ok(encoder.output)
+pub fn to_binary(
+    schema: &AvroSchema,
+    value: &Value,
+    budget: &WorkBudget,
+) -> Result<Vec<u8>, Error> {
+    let max_units = BASE_BUDGET_BYTES + size(value).saturating_mul(MAX_EXPANSION);
+    crate::cost::at_most(max_units, budget, |budget| {
+        let mut encoder = Encoder {
+            types: &schema.types,
+            budget,
+            is_in_default: false,
+            output: Vec::new(),
+        };
+        let result = encoder.value(schema.root, value, 0);
+        result.map_err(|error| error.into_error(schema))?;
+        Ok(encoder.output)
+    })
 }
 
 fn size(value: &Value) -> usize {
@@ -45,7 +53,7 @@ fn size(value: &Value) -> usize {
 
 struct Encoder<'a> {
     types: &'a Types,
-    budget_bytes: usize,
+    budget: &'a WorkBudget,
     /// Whether a field's default is being encoded. A default has no union wrappers, and may have
     /// fields that its record lacks.
     is_in_default: bool,
@@ -54,8 +62,7 @@ struct Encoder<'a> {
 
 impl Encoder<'_> {
     fn spend(&mut self, bytes: usize) -> Result<(), FieldError> {
-        self.budget_bytes = self.budget_bytes.saturating_sub(bytes);
-        if self.budget_bytes == 0 {
+        if self.budget.spend(bytes).is_err() {
             let message = "the record takes too much work; wrap union values and give all fields";
             return Err(message.to_owned().into());
         }

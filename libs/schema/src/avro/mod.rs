@@ -26,7 +26,9 @@ pub use binary::{Reader, Token};
 pub use logical::Logical;
 pub use model::{Field, Kind, Name, Type, TypeId, Types};
 
+use crate::cost;
 use crate::{Dependency, Error, Incompatibility, MAX_SCHEMA_BYTES};
+use millrace_limits::WorkBudget;
 use serde_json::Value;
 
 /// The deepest nesting of records, arrays, maps and unions in a record.
@@ -42,11 +44,21 @@ pub struct AvroSchema {
 
 impl AvroSchema {
     pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<AvroSchema, Error> {
-        let (types, root) = parse::parse(text, dependencies)?;
-        defaults::validate(&types)?;
+        Self::parse_within(text, dependencies, &cost::unlimited())
+    }
+
+    pub(crate) fn parse_within(
+        text: &str,
+        dependencies: &[Dependency],
+        budget: &WorkBudget,
+    ) -> Result<AvroSchema, Error> {
+        let (types, root) = parse::parse(text, dependencies, budget)?;
+        defaults::validate(&types, budget)?;
         let canonical = canonical::write(&types, root, canonical::TextForm::Canonical)?;
         // Moving a definition to its first use can make the text deeper than the original.
-        if canonical.len() > MAX_SCHEMA_BYTES || text::parse_json(&canonical).is_err() {
+        if canonical.len() > MAX_SCHEMA_BYTES
+            || text::parse_json(&canonical, &cost::unlimited()).is_err()
+        {
             return Err(canonical::too_large());
         }
         Ok(AvroSchema {
@@ -66,26 +78,55 @@ impl AvroSchema {
     }
 
     pub fn check_reads(&self, writer: &AvroSchema) -> Vec<Incompatibility> {
-        compatibility::check(self, writer)
+        self.check_reads_within(writer, &cost::unlimited())
+    }
+
+    pub(crate) fn check_reads_within(
+        &self,
+        writer: &AvroSchema,
+        budget: &WorkBudget,
+    ) -> Vec<Incompatibility> {
+        compatibility::check(self, writer, budget)
     }
 
     pub fn decode(&self, payload: &[u8]) -> Result<String, Error> {
-        decode::to_json(self, payload, decode::JsonStyle::Specification)
+        self.decode_within(payload, &cost::unlimited())
+    }
+
+    pub(crate) fn decode_within(
+        &self,
+        payload: &[u8],
+        budget: &WorkBudget,
+    ) -> Result<String, Error> {
+        decode::to_json(self, payload, decode::JsonStyle::Specification, budget)
     }
 
     pub fn display(&self, payload: &[u8]) -> Result<String, Error> {
-        decode::to_json(self, payload, decode::JsonStyle::Readable)
+        self.display_within(payload, &cost::unlimited())
+    }
+
+    pub(crate) fn display_within(
+        &self,
+        payload: &[u8],
+        budget: &WorkBudget,
+    ) -> Result<String, Error> {
+        decode::to_json(self, payload, decode::JsonStyle::Readable, budget)
     }
 
     pub fn encode(&self, json: &str) -> Result<Vec<u8>, Error> {
+        self.encode_within(json, &cost::unlimited())
+    }
+
+    pub(crate) fn encode_within(&self, json: &str, budget: &WorkBudget) -> Result<Vec<u8>, Error> {
+        budget.spend(cost::json_tree_bytes(json.as_bytes()))?;
         let value = serde_json::from_str(json)
             .map_err(|error| Error(format!("the record is not valid JSON: {error}")))?;
-        self.encode_value(&value)
+        encode::to_binary(self, &value, budget)
     }
 
     /// Like [`AvroSchema::encode`], for JSON that is already parsed.
     pub fn encode_value(&self, value: &Value) -> Result<Vec<u8>, Error> {
-        encode::to_binary(self, value)
+        encode::to_binary(self, value, &cost::unlimited())
     }
 
     /// All types of the schema and of its dependencies.

@@ -2,10 +2,12 @@
 //!
 //! Strings and paths are shortened in messages, so that a huge input does not cause a huge error.
 
+use crate::{Error, cost};
+use millrace_limits::WorkBudget;
 use serde_json::Value;
 
 /// Parses a schema's JSON. Like Java's parser, it allows `//` and `/* */` comments.
-pub fn parse_json(text: &str) -> Result<Value, String> {
+pub fn parse_json(text: &str, budget: &WorkBudget) -> Result<Value, String> {
     let mut bytes = text.as_bytes().to_vec();
     let (mut position, mut is_in_string) = (0, false);
     while let Some(rest @ [first, ..]) = text.as_bytes().get(position..) {
@@ -26,6 +28,10 @@ pub fn parse_json(text: &str) -> Result<Value, String> {
         is_in_string ^= *first == b'"';
         position += comment_bytes.unwrap_or(if *first == b'\\' { 2 } else { 1 });
     }
+    // The text is also kept in its canonical form.
+    budget
+        .spend(cost::json_tree_bytes(&bytes) + 2 * bytes.len())
+        .map_err(|error| Error::from(error).0)?;
     serde_json::from_slice(&bytes).map_err(|error| format!("the schema is not valid JSON: {error}"))
 }
 

@@ -4,28 +4,36 @@
 //! therefore charges *steps*, a rough unit of work, to a [`Budget`]. Unlike a timeout, counting
 //! gives the same result on every machine.
 
+pub use millrace_limits::BudgetExhausted;
+use millrace_limits::WorkBudget;
+
 /// The most levels of recursion. Together they fit into a thread's stack of 2 MiB.
 const MAX_DEPTH: usize = 512;
 
-/// The error when a [`Budget`] runs out. It means that the result is unknown, not that it is
-/// negative.
-#[derive(Clone, Copy, Debug)]
-pub struct BudgetExhausted;
+/// The price of a step in the request's budget.
+const STEP_UNITS: usize = 16;
 
-/// The steps that an operation has left, and its current depth of recursion.
-pub struct Budget {
-    steps: usize,
+/// The work that an operation has left, and its current depth of recursion. Running out of either
+/// means that the result is unknown, not that it is negative.
+pub struct Budget<'a> {
+    pub work: &'a WorkBudget,
     depth: usize,
 }
 
-impl Budget {
-    pub fn new(steps: usize) -> Self {
-        Self { steps, depth: 0 }
+impl Budget<'_> {
+    /// Runs an operation of at most `max_steps`, and charges it to the request's budget.
+    pub fn run<T>(
+        max_steps: usize,
+        request: &WorkBudget,
+        operation: impl FnOnce(Budget) -> T,
+    ) -> T {
+        crate::cost::at_most(max_steps * STEP_UNITS, request, |work| {
+            operation(Budget { work, depth: 0 })
+        })
     }
 
     pub fn spend(&mut self, steps: usize) -> Result<(), BudgetExhausted> {
-        self.steps = self.steps.checked_sub(steps).ok_or(BudgetExhausted)?;
-        Ok(())
+        self.work.spend(steps.saturating_mul(STEP_UNITS))
     }
 
     /// Accounts for copying, hashing or scanning a text.

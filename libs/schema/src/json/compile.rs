@@ -10,13 +10,19 @@ use super::number::Bound;
 use super::resolve::{MAX_SUBSCHEMAS, Resolver, Subschema, too_many_subschemas};
 use super::text::identity;
 use crate::Error;
+use crate::cost::json_tree_bytes;
 use jsonschema::Draft;
+use millrace_limits::WorkBudget;
 use serde_json::Value;
 use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 
-pub fn compile(document: &Value, references: &[(&str, Value)]) -> Result<Graph, Error> {
-    let (resolver, root) = Resolver::new(document, references)?;
+pub fn compile(
+    document: &Value,
+    references: &[(&str, Value)],
+    budget: &WorkBudget,
+) -> Result<Graph, Error> {
+    let (resolver, root) = Resolver::new(document, references, budget)?;
     let mut compiler = Compiler {
         resolver,
         root: root.clone(),
@@ -28,7 +34,7 @@ pub fn compile(document: &Value, references: &[(&str, Value)]) -> Result<Graph, 
     let mut nodes = vec![Node::default()];
     // A queue instead of recursion, since references can form long chains.
     while let Some(located) = compiler.pending.pop_front() {
-        let mut node = compiler.node(&located)?;
+        let mut node = compiler.node(&located, budget)?;
         node.weight = weight(&node);
         if node.assertions == Assertions::default() && node.edges().len() == 1 {
             node.alias = node.all_of.first().copied();
@@ -87,7 +93,8 @@ impl<'a> Compiler<'a> {
             .collect()
     }
 
-    fn node(&mut self, at: &Subschema<'a>) -> Result<Node, Error> {
+    fn node(&mut self, at: &Subschema<'a>, budget: &WorkBudget) -> Result<Node, Error> {
+        budget.spend(2 * size_of::<Node>())?;
         let mut node = Node::default();
         match at.schema {
             Value::Object(_) | Value::Bool(true) => {}
@@ -114,12 +121,19 @@ impl<'a> Compiler<'a> {
                 node.all_of.push(self.id_of(target));
             }
         }
+        // These values are copied, and a `$ref` into one makes its parts be copied again.
+        for value in ["enum", "const"]
+            .iter()
+            .filter_map(|name| at.schema.get(name))
+        {
+            budget.spend(2 * json_tree_bytes(value.to_string().as_bytes()))?;
+        }
         node.assertions = assertions(at);
         node.asserts_format = at.is_classic();
         self.applicators(at, &mut node);
         let own_pattern = node.assertions.pattern.iter();
         for pattern in own_pattern.chain(node.pattern_properties.keys()) {
-            self.matchers.add_pattern(pattern)?;
+            self.matchers.add_pattern(pattern, budget)?;
         }
         if let Some(format) = &node.assertions.format {
             self.matchers.add_format(format);

@@ -1,22 +1,25 @@
 //! Compiles and matches a schema's regular expressions and string formats, within bounds.
 //!
-//! The `jsonschema` crate does the matching, through a validator with a single keyword. Each
-//! pattern gets the cheapest engine and the smallest size limit with which it compiles, and a match
-//! is charged to the [`Budget`] accordingly.
+//! A [`Pattern`] charges each step of a match. Lookaround and backreferences need the backtracking
+//! engine of the `jsonschema` crate, which does not report its steps. Such a match is therefore
+//! tried with increasing limits, and each limit is charged in full.
 
 use super::budget::{Budget, BudgetExhausted};
 use crate::Error;
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Draft, PatternOptions, Validator};
+use millrace_limits::{Pattern, PatternError, Syntax, WorkBudget};
 use serde_json::{Value, json};
 use std::collections::HashMap;
 
-const SMALL_PATTERN_BYTES: usize = 64 * 1024;
-const LARGE_PATTERN_BYTES: usize = 4 * 1024 * 1024;
-/// The bound on the sum of the size limits under which a schema's patterns are compiled.
-const MAX_COMPILED_BYTES: usize = 64 * 1024 * 1024;
+const MAX_PATTERNS: usize = 1024;
 const MAX_PATTERN_LENGTH: usize = 4096;
-const MAX_BACKTRACKS: usize = 100_000;
+const BACKTRACK_LIMITS: [usize; 3] = [64, 2048, 100_000];
+/// The backtracking engine builds an automaton with a cache for each part between lookarounds.
+const AUTOMATON_CACHE_BYTES: usize = 8 * 1024;
+const MAX_AUTOMATON_BYTES: usize = 4 * 1024 * 1024;
+/// One backtrack may scan the whole text, which takes a step for this many bytes.
+const SCANNED_BYTES_PER_STEP: usize = 128;
 
 /// The formats that are checked. Drafts 4 to 7 allow an implementation to ignore the others.
 const FORMATS: [&str; 12] = [
@@ -37,37 +40,42 @@ const FORMATS: [&str; 12] = [
 /// The compiled patterns and formats of one schema, by their text.
 #[derive(Default)]
 pub struct Matchers {
-    patterns: HashMap<String, Pattern>,
+    patterns: HashMap<String, Matcher>,
     formats: HashMap<String, Validator>,
-    compiled_bytes: usize,
 }
 
-struct Pattern {
-    validator: Validator,
-    large: bool,
-    backtracks: bool,
+enum Matcher {
+    Automaton(Pattern),
+    /// One validator for each of [`BACKTRACK_LIMITS`].
+    Backtracking(Vec<Validator>),
 }
 
 impl Matchers {
-    pub fn add_pattern(&mut self, pattern: &str) -> Result<(), Error> {
+    pub fn add_pattern(&mut self, pattern: &str, budget: &WorkBudget) -> Result<(), Error> {
         if self.patterns.contains_key(pattern) {
             return Ok(());
         }
-        // Only lookaround and backreferences need the backtracking engine.
-        let compiled = [(false, false), (true, false), (false, true), (true, true)]
-            .into_iter()
-            .filter(|_| pattern.len() <= MAX_PATTERN_LENGTH)
-            .find_map(|(large, backtracks)| Pattern::compile(pattern, large, backtracks))
-            .ok_or_else(|| {
-                Error(format!(
-                    "the pattern {pattern:.100} is invalid or too large"
-                ))
-            })?;
-        self.compiled_bytes += size_limit(compiled.large);
-        if self.compiled_bytes > MAX_COMPILED_BYTES {
+        if self.patterns.len() == MAX_PATTERNS {
             return Err(Error("the schema has too many patterns".to_owned()));
         }
-        self.patterns.insert(pattern.to_owned(), compiled);
+        let matcher = match Pattern::with_budget(pattern, Syntax::Ecma, budget) {
+            Err(PatternError::Invalid(_)) if pattern.len() <= MAX_PATTERN_LENGTH => {
+                let validators = BACKTRACK_LIMITS
+                    .iter()
+                    .map(|limit| backtracking(pattern, *limit, budget));
+                validators
+                    .collect::<Result<_, _>>()
+                    .map(Matcher::Backtracking)
+            }
+            compiled => compiled.map(Matcher::Automaton),
+        };
+        let invalid = |error| {
+            Error(format!(
+                "the pattern {pattern:.100} is invalid or too large: {error}"
+            ))
+        };
+        self.patterns
+            .insert(pattern.to_owned(), matcher.map_err(invalid)?);
         Ok(())
     }
 
@@ -93,44 +101,45 @@ impl Matchers {
         budget: &mut Budget,
     ) -> Result<bool, BudgetExhausted> {
         budget.spend_bytes(pattern.len())?;
-        let pattern = self.patterns.get(pattern).ok_or(BudgetExhausted)?;
-        budget.spend(text.len() * if pattern.large { 16 } else { 1 })?;
-        if pattern.backtracks {
-            // Lookaround may scan the rest of the text from every position.
-            budget.spend(64 + text.len().saturating_mul(text.len()) / 256)?;
-        }
-        match pattern.validator.validate(&Value::from(text)) {
-            Ok(()) => Ok(true),
-            Err(error) if matches!(error.kind(), ValidationErrorKind::Pattern { .. }) => Ok(false),
-            // An abandoned match is not a mismatch, which `not` would turn into a success.
-            Err(_) => Err(BudgetExhausted),
-        }
-    }
-}
-
-impl Pattern {
-    fn compile(pattern: &str, large: bool, backtracks: bool) -> Option<Self> {
-        let bytes = size_limit(large);
-        let options = jsonschema::options().with_draft(Draft::Draft7);
-        let options = if backtracks {
-            let engine = PatternOptions::fancy_regex().backtrack_limit(MAX_BACKTRACKS);
-            options.with_pattern_options(engine.size_limit(bytes).dfa_size_limit(bytes))
-        } else {
-            let engine = PatternOptions::regex();
-            options.with_pattern_options(engine.size_limit(bytes).dfa_size_limit(bytes))
+        let validators = match self.patterns.get(pattern).ok_or(BudgetExhausted)? {
+            Matcher::Automaton(pattern) => return pattern.matches(text, budget.work),
+            Matcher::Backtracking(validators) => validators,
         };
-        Some(Self {
-            validator: options.build(&json!({ "pattern": pattern })).ok()?,
-            large,
-            backtracks,
-        })
+        for (limit, validator) in BACKTRACK_LIMITS.iter().zip(validators) {
+            // Lookaround may also scan the rest of the text from every position.
+            let scans = limit + text.len() / 2;
+            budget.spend(scans * (1 + (text.len() + pattern.len()) / SCANNED_BYTES_PER_STEP))?;
+            match validator.validate(&Value::from(text)) {
+                Ok(()) => return Ok(true),
+                Err(error) if matches!(error.kind(), ValidationErrorKind::Pattern { .. }) => {
+                    return Ok(false);
+                }
+                Err(_) => {}
+            }
+        }
+        // An abandoned match is not a mismatch, which `not` would turn into a success.
+        Err(BudgetExhausted)
     }
 }
 
-fn size_limit(large: bool) -> usize {
-    if large {
-        LARGE_PATTERN_BYTES
-    } else {
-        SMALL_PATTERN_BYTES
-    }
+fn backtracking(
+    pattern: &str,
+    limit: usize,
+    budget: &WorkBudget,
+) -> Result<Validator, PatternError> {
+    // The `jsonschema` crate translates the pattern itself, so it gets the original. That crate does
+    // not know `\Q`, which would hide the rest of the pattern from the check.
+    Pattern::checked_source(&pattern.replace(r"\Q", r"\t"), budget)?;
+    let parts = pattern.matches(['(', '[', '\\', '|']).count();
+    budget.spend(parts * AUTOMATON_CACHE_BYTES)?;
+    let engine = PatternOptions::fancy_regex()
+        .backtrack_limit(limit)
+        .size_limit(MAX_AUTOMATON_BYTES)
+        .dfa_size_limit(AUTOMATON_CACHE_BYTES);
+    let options = jsonschema::options()
+        .with_draft(Draft::Draft7)
+        .with_pattern_options(engine);
+    options.build(&json!({ "pattern": pattern })).map_err(|_| {
+        PatternError::Invalid("its lookaround or backreference is not supported".into())
+    })
 }

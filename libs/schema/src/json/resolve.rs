@@ -6,6 +6,7 @@
 
 use crate::Error;
 use jsonschema::{Draft, uri};
+use millrace_limits::WorkBudget;
 use serde_json::Value;
 use std::collections::HashMap;
 use std::rc::Rc;
@@ -94,14 +95,19 @@ impl<'a> Resolver<'a> {
     pub fn new(
         root: &'a Value,
         references: &'a [(&str, Value)],
+        budget: &WorkBudget,
     ) -> Result<(Self, Subschema<'a>), Error> {
         let mut resolver = Resolver::default();
-        let root = resolver.add_document(root, DEFAULT_BASE.into(), Draft::Draft7)?;
+        let root = resolver.add_document(root, DEFAULT_BASE.into(), Draft::Draft7, budget)?;
         for (name, document) in references {
             let base = join(&root.base, name).unwrap_or_else(|| DEFAULT_BASE.into());
-            let located = resolver.add_document(document, base, root.draft)?;
+            let located = resolver.add_document(document, base, root.draft, budget)?;
             let name = name.trim_end_matches('#').to_owned();
             resolver.targets.entry(name).or_insert(located);
+        }
+        // With the root's declarations first, resolving a dynamic reference needs no search.
+        for declarations in resolver.dynamic_anchors.values_mut() {
+            declarations.sort_by_key(|declaration| declaration.base != root.base);
         }
         Ok((resolver, root))
     }
@@ -111,21 +117,29 @@ impl<'a> Resolver<'a> {
         schema: &'a Value,
         base: Rc<str>,
         draft: Draft,
+        budget: &WorkBudget,
     ) -> Result<Subschema<'a>, Error> {
         let name = base.to_string();
         let draft = draft_of(schema, draft);
-        let located = self.add(Subschema {
-            schema,
-            draft,
-            base,
-        })?;
+        let located = self.add(
+            Subschema {
+                schema,
+                draft,
+                base,
+            },
+            budget,
+        )?;
         for name in [name, located.base.to_string()] {
             self.targets.entry(name).or_insert_with(|| located.clone());
         }
         Ok(located)
     }
 
-    fn add(&mut self, mut located: Subschema<'a>) -> Result<Subschema<'a>, Error> {
+    fn add(
+        &mut self,
+        mut located: Subschema<'a>,
+        budget: &WorkBudget,
+    ) -> Result<Subschema<'a>, Error> {
         if self.subschemas.len() >= MAX_SUBSCHEMAS {
             return Err(too_many_subschemas());
         }
@@ -136,6 +150,7 @@ impl<'a> Resolver<'a> {
         if !path.is_empty()
             && let Some(base) = join(&located.base, path)
         {
+            budget.spend(2 * base.len())?;
             located.base = base;
             located.draft = draft_of(schema, located.draft);
             let entry = self.targets.entry(located.base.to_string());
@@ -144,6 +159,7 @@ impl<'a> Resolver<'a> {
         let dynamic = schema["$dynamicAnchor"].as_str();
         let anchors = [Some(id_anchor), schema["$anchor"].as_str(), dynamic];
         for anchor in anchors.into_iter().flatten().filter(|a| !a.is_empty()) {
+            budget.spend(located.base.len())?;
             let entry = self.targets.entry(format!("{}#{anchor}", located.base));
             entry.or_insert_with(|| located.clone());
         }
@@ -160,7 +176,7 @@ impl<'a> Resolver<'a> {
                 _ => vec![value],
             };
             for child in children.into_iter().filter(|child| child.is_object()) {
-                self.add(located.inner(child))?;
+                self.add(located.inner(child), budget)?;
             }
         }
         Ok(located)
@@ -208,7 +224,7 @@ impl<'a> Resolver<'a> {
         let Some(declarations) = anchor.and_then(|anchor| self.dynamic_anchors.get(anchor)) else {
             return Ok(target);
         };
-        match declarations.iter().find(|other| other.base == root.base) {
+        match declarations.first().filter(|other| other.base == root.base) {
             Some(outermost) => Ok(outermost.clone()),
             None if declarations.len() == 1 => Ok(target),
             None => Err(Error(format!(

@@ -4,13 +4,16 @@
 //! both, so [`compact`] works on the text instead.
 
 use crate::Error;
+use millrace_limits::WorkBudget;
 use serde_json::Value;
 use std::fmt::Write;
 
 /// Validation against the meta-schema recurses several times for each level.
 const MAX_SCHEMA_DEPTH: usize = 100;
 
-pub fn parse_schema(text: &str) -> Result<Value, Error> {
+pub fn parse_schema(text: &str, budget: &WorkBudget) -> Result<Value, Error> {
+    // Strings are also kept in the canonical text and in the graph.
+    budget.spend(crate::cost::json_tree_bytes(text.as_bytes()) + 2 * text.len())?;
     let document = serde_json::from_str(text)
         .map_err(|error| Error(format!("the schema is not valid JSON: {error}")))?;
     if depth(&document) > MAX_SCHEMA_DEPTH {

@@ -5,8 +5,9 @@
 //! files. The linked file is printed as canonical source, which is linked again if it differs.
 
 use super::print::{self, PrintOrder};
-use super::{builtin, descriptor, limits};
+use super::{builtin, descriptor, limits, price};
 use crate::{Dependency, Error, MAX_SCHEMA_BYTES};
+use millrace_limits::WorkBudget;
 use prost_reflect::prost_types::field_descriptor_proto::Type;
 use prost_reflect::prost_types::{FieldDescriptorProto, FileDescriptorProto};
 use prost_reflect::{DescriptorPool, FileDescriptor};
@@ -20,26 +21,34 @@ const ROOT_NAME: &str = "default";
 const MAX_LOCATED_BYTES: usize = 16 * 1024;
 
 /// Returns the linked file and its canonical source.
-pub fn compile(text: &str, dependencies: &[Dependency]) -> Result<(FileDescriptor, String), Error> {
+pub fn compile(
+    text: &str,
+    dependencies: &[Dependency],
+    budget: &WorkBudget,
+) -> Result<(FileDescriptor, String), Error> {
     // prost-reflect asserts on some malformed definitions, such as an option whose type is a
     // handwritten map entry without a key.
-    catch_unwind(AssertUnwindSafe(|| compile_root(text, dependencies)))
-        .unwrap_or_else(|_| Err(Error("the file has a malformed definition".to_owned())))
+    catch_unwind(AssertUnwindSafe(|| {
+        compile_root(text, dependencies, budget)
+    }))
+    .unwrap_or_else(|_| Err(Error("the file has a malformed definition".to_owned())))
 }
 
 fn compile_root(
     text: &str,
     dependencies: &[Dependency],
+    budget: &WorkBudget,
 ) -> Result<(FileDescriptor, String), Error> {
     if text.trim().is_empty() {
         return Err(Error("the schema is empty".to_owned()));
     }
     let mut linker = Linker {
         dependencies,
+        budget,
         imports: DescriptorPool::new(),
         importing: vec![ROOT_NAME.to_owned()],
     };
-    let source = match descriptor::from_base64(text)? {
+    let source = match descriptor::from_base64(text, linker.budget)? {
         None => Cow::Borrowed(text),
         // The file may define its own custom options, so it is linked once without them.
         Some(upload) => {
@@ -52,6 +61,7 @@ fn compile_root(
             )?)
         }
     };
+    linker.budget.spend(price::source_units(&source))?;
     let mut file = linker.link_root(&source)?;
     let canonical = print::linked(&file, PrintOrder::Declared)?;
     if canonical.len() > MAX_SCHEMA_BYTES {
@@ -70,6 +80,7 @@ fn compile_root(
 
 struct Linker<'a> {
     dependencies: &'a [Dependency],
+    budget: &'a WorkBudget,
     imports: DescriptorPool,
     /// The chain of imports that leads to the current file.
     importing: Vec<String>,
@@ -118,16 +129,15 @@ impl Linker<'_> {
             .map_err(|error| in_import(error.to_string()))
     }
 
-    fn open(&self, path: &str) -> Result<FileDescriptorProto, Error> {
+    fn open(&mut self, path: &str) -> Result<FileDescriptorProto, Error> {
         let global = DescriptorPool::global();
         if let Some(dependency) = self.dependencies.iter().find(|other| other.name == path) {
-            return match descriptor::from_base64(&dependency.text)? {
-                Some(upload) => parse(
-                    path,
-                    &print::source(&upload, &global, PrintOrder::Declared)?,
-                ),
-                None => parse(path, &dependency.text),
+            let source = match descriptor::from_base64(&dependency.text, self.budget)? {
+                Some(upload) => Cow::Owned(print::source(&upload, &global, PrintOrder::Declared)?),
+                None => Cow::Borrowed(&dependency.text),
             };
+            self.budget.spend(price::source_units(&source))?;
+            return parse(path, &source);
         }
         if let Some(source) = builtin::source(path) {
             return parse(path, &source);

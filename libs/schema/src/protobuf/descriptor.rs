@@ -6,15 +6,19 @@
 
 use crate::Error;
 use base64::prelude::{BASE64_STANDARD, Engine};
+use millrace_limits::WorkBudget;
 use prost_reflect::prost_types::FileDescriptorProto;
 use prost_reflect::{DynamicMessage, ReflectMessage, Value};
 use std::borrow::Cow;
 
 /// Decodes a descriptor in base64. Returns `None` for source text, which always has a character
 /// that base64 lacks.
-pub fn from_base64(text: &str) -> Result<Option<DynamicMessage>, Error> {
-    let bytes = BASE64_STANDARD.decode(text.trim()).ok();
-    bytes.map(|bytes| decode(&bytes)).transpose()
+pub fn from_base64(text: &str, budget: &WorkBudget) -> Result<Option<DynamicMessage>, Error> {
+    let Ok(bytes) = BASE64_STANDARD.decode(text.trim()) else {
+        return Ok(None);
+    };
+    super::price::charge_message(&FileDescriptorProto::default().descriptor(), &bytes, budget)?;
+    decode(&bytes).map(Some)
 }
 
 pub fn decode(bytes: &[u8]) -> Result<DynamicMessage, Error> {

@@ -5,6 +5,7 @@
 //!
 //! - `compile` parses and links a file, guarded by `limits`, with the imports in `builtin`.
 //! - `print` and `options` turn a `descriptor` back into source.
+//! - `price` charges source and payloads to a budget before they are read.
 //! - `compatibility` compares two files, and `record` converts payloads to and from JSON.
 //!
 //! **Invariant:** an uploaded descriptor is never linked. It is printed as source first, so that
@@ -16,13 +17,16 @@ mod compile;
 mod descriptor;
 mod limits;
 mod options;
+mod price;
 mod print;
 mod record;
 #[cfg(test)]
 mod tests;
 
+use crate::cost;
 use crate::{Dependency, Error, Incompatibility};
 use base64::prelude::{BASE64_STANDARD, Engine};
+use millrace_limits::WorkBudget;
 use print::PrintOrder;
 use prost_reflect::{DynamicMessage, FileDescriptor};
 
@@ -33,15 +37,32 @@ pub struct ProtobufSchema {
     canonical: String,
     /// The number of fields of the largest message, including imported ones.
     max_fields: usize,
+    /// The number of messages and fields, including imported ones.
+    definitions: usize,
 }
 
 impl ProtobufSchema {
     pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<Self, Error> {
-        let (file, canonical) = compile::compile(text, dependencies)?;
+        Self::parse_within(text, dependencies, &cost::unlimited())
+    }
+
+    pub(crate) fn parse_within(
+        text: &str,
+        dependencies: &[Dependency],
+        budget: &WorkBudget,
+    ) -> Result<Self, Error> {
+        let (file, canonical) = compile::compile(text, dependencies, budget)?;
+        let definitions: usize = file
+            .parent_pool()
+            .all_messages()
+            .map(|message| 1 + message.fields().len())
+            .sum();
+        budget.spend(definitions * price::DEFINITION_UNITS)?;
         let messages = file.parent_pool().all_messages();
         let max_fields = messages.map(|message| message.fields().len()).max();
         Ok(Self {
             max_fields: max_fields.unwrap_or(0),
+            definitions,
             file,
             canonical,
         })
@@ -69,6 +90,23 @@ impl ProtobufSchema {
     }
 
     pub fn check_reads(&self, writer: &Self) -> Vec<Incompatibility> {
+        self.check_reads_within(writer, &cost::unlimited())
+    }
+
+    pub(crate) fn check_reads_within(
+        &self,
+        writer: &Self,
+        budget: &WorkBudget,
+    ) -> Vec<Incompatibility> {
+        if let Err(error) =
+            budget.spend((self.definitions + writer.definitions) * price::COMPARISON_UNITS)
+        {
+            return vec![Incompatibility {
+                rule: "SCHEMA_TOO_COMPLEX",
+                path: "package".to_owned(),
+                message: Error::from(error).0,
+            }];
+        }
         compatibility::check(&self.file, &writer.file)
     }
 
@@ -79,11 +117,25 @@ impl ProtobufSchema {
 
     /// Returns the proto3 JSON mapping, with the declared field names and with default values.
     pub fn decode(&self, payload: &[u8]) -> Result<String, Error> {
-        record::to_json(&self.message(payload)?, self.max_fields)
+        self.decode_within(payload, &cost::unlimited())
+    }
+
+    pub(crate) fn decode_within(
+        &self,
+        payload: &[u8],
+        budget: &WorkBudget,
+    ) -> Result<String, Error> {
+        record::charge(&self.file, payload, budget)?;
+        record::to_json(&self.message(payload)?, self.max_fields, budget)
     }
 
     /// Encodes the file's first message, preceded by its index.
     pub fn encode(&self, json: &str) -> Result<Vec<u8>, Error> {
+        self.encode_within(json, &cost::unlimited())
+    }
+
+    pub(crate) fn encode_within(&self, json: &str, budget: &WorkBudget) -> Result<Vec<u8>, Error> {
+        budget.spend(price::json_units(json, self.max_fields))?;
         record::from_json(&self.file, json)
     }
 }

@@ -4,7 +4,10 @@
 //! all as zigzag varints. For example, the indexes 1 and 0 mean the first type nested in the second
 //! message. A count of zero stands for the first message.
 
+use super::price;
 use crate::Error;
+use crate::cost::TEXT_BYTE_UNITS;
+use millrace_limits::WorkBudget;
 use prost::Message;
 use prost_reflect::{
     Cardinality, DynamicMessage, FileDescriptor, MessageDescriptor, ReflectMessage,
@@ -26,6 +29,12 @@ pub fn message(file: &FileDescriptor, mut payload: &[u8]) -> Result<DynamicMessa
         let name = descriptor.full_name();
         Error(format!("the record is not a valid {name}: {error}"))
     })
+}
+
+/// Charges the cost of [`message`] without decoding the payload.
+pub fn charge(file: &FileDescriptor, mut payload: &[u8], budget: &WorkBudget) -> Result<(), Error> {
+    let descriptor = message_type(file, &mut payload)?;
+    Ok(price::charge_message(&descriptor, payload, budget)?)
 }
 
 fn message_type(file: &FileDescriptor, payload: &mut &[u8]) -> Result<MessageDescriptor, Error> {
@@ -57,7 +66,11 @@ fn read_index(payload: &mut &[u8]) -> Result<usize, Error> {
     }
 }
 
-pub fn to_json(message: &DynamicMessage, max_fields: usize) -> Result<String, Error> {
+pub fn to_json(
+    message: &DynamicMessage,
+    max_fields: usize,
+    budget: &WorkBudget,
+) -> Result<String, Error> {
     let options = SerializeOptions::new()
         .use_proto_field_name(true)
         .skip_default_fields(false);
@@ -65,21 +78,24 @@ pub fn to_json(message: &DynamicMessage, max_fields: usize) -> Result<String, Er
         depth: 0,
         objects_left: MAX_FIELD_VISITS / max_fields.max(1),
     };
-    let mut serializer = serde_json::Serializer::with_formatter(BoundedText(Vec::new()), formatter);
+    let mut serializer =
+        serde_json::Serializer::with_formatter(BoundedText(Vec::new(), budget), formatter);
     message
         .serialize_with_options(&mut serializer, &options)
         .map_err(|error| Error(format!("the record cannot be converted to JSON: {error}")))?;
     String::from_utf8(serializer.into_inner().0).map_err(|error| Error(error.to_string()))
 }
 
-struct BoundedText(Vec<u8>);
+struct BoundedText<'a>(Vec<u8>, &'a WorkBudget);
 
-impl io::Write for BoundedText {
+impl io::Write for BoundedText<'_> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.0.len() + bytes.len() > MAX_JSON_BYTES {
             let message = format!("it needs more than {MAX_JSON_BYTES} bytes");
             return Err(io::Error::other(message));
         }
+        let charged = self.1.spend(bytes.len() * TEXT_BYTE_UNITS);
+        charged.map_err(|error| io::Error::other(Error::from(error)))?;
         self.0.write(bytes)
     }
 

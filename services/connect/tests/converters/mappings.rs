@@ -21,7 +21,10 @@ async fn read(class: &str, format: &str, schemas: &[(&str, &str)], json: &str) -
         millrace_schema::Schema::parse(parse(&format!("'{format}'")), &text, &dependencies);
     let payload = schema
         .expect("valid")
-        .encode(&json.replace('\'', "\""))
+        .encode(
+            &json.replace('\'', "\""),
+            &millrace_schema::cost::unlimited(),
+        )
         .expect(json);
     let mut converter = registry.converter(class, "");
     decode(&mut converter, framing::join(id, &payload))

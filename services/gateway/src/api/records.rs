@@ -102,7 +102,7 @@ async fn open_stream(
         let (mut scan, mut reported_at) = state?;
         let records = match scan.step().await {
             Ok(records) => records,
-            Err(error) => return Some((vec![event("error", &error.body())], None)),
+            Err(error) => return Some(((vec![event("error", &error.body())], None), None)),
         };
         let mut events = Vec::from_iter(records.iter().map(|record| event("record", record)));
         let interval = match kind {
@@ -115,9 +115,18 @@ async fn open_stream(
             events.push(progress_event(&scan));
             reported_at = Instant::now();
         }
-        Some((events, (!scan.is_done()).then_some((scan, reported_at))))
+        Some((
+            (events, scan.take_memory()),
+            (!scan.is_done()).then_some((scan, reported_at)),
+        ))
     });
-    let events = stream::iter([first]).chain(steps.flat_map(stream::iter));
+    // The reservation of a step lives as long as the stream of its events.
+    let events = steps.flat_map(|(events, memory)| {
+        stream::iter(events).inspect(move |_| {
+            let _held = &memory;
+        })
+    });
+    let events = stream::iter([first]).chain(events);
     Ok(EventStream(
         events.take_until(stop.cancelled_owned()).boxed(),
     ))

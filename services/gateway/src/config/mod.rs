@@ -190,6 +190,7 @@ fn store_config(settings: &Settings) -> anyhow::Result<StoreConfig> {
         kafka,
         topic: settings.text("kafkastore.topic").to_owned(),
         replication_factor: replication_factor.transpose()?,
+        max_bytes: settings.positive("schema.registry.max.bytes")?,
         default_level: level.context("schema.compatibility.level")?,
     })
 }

@@ -3,15 +3,17 @@
 //! A [`Scan`] reads a topic without a consumer group. `start` determines its offsets, `filter`
 //! selects its records, and `payload` renders them as text. In the other direction, `produce`
 //! encodes the JSON of a request and sends it. This file has the lookups of topics and offsets.
+//! `select` is the part of a scan that runs in the work pool.
 
 mod filter;
 mod payload;
 mod produce;
 mod scan;
+mod select;
 mod start;
 
 pub use payload::{Encoding, RecordView};
-pub use produce::{Destination, Encoder, SchemaChoice};
+pub use produce::{Destination, Encoder, SchemaChoice, encoding_budget};
 pub use scan::{Progress, Scan, ScanKind};
 pub use start::ScanQuery;
 
@@ -76,9 +78,10 @@ pub async fn list_all_offsets(
 /// Consumer settings with memory limits that suit many concurrent consumers.
 pub fn consumer_config() -> ConsumerConfig {
     ConsumerConfig {
-        fetch_max_bytes: 4 << 20,
+        fetch_max_bytes: 2 << 20,
+        max_decoded_bytes: 4 << 20,
         max_buffered_bytes: 2 << 20,
-        max_batch_bytes: 64 << 20,
+        max_batch_bytes: 32 << 20,
         max_poll_records: 2000,
         allow_auto_create: false,
         ..ConsumerConfig::default()

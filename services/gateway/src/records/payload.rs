@@ -3,16 +3,26 @@
 //! A record does not state its format, so by default the format is detected. A key or value that
 //! starts with the id of a registered schema is decoded to JSON. Other printable UTF-8 is returned
 //! as it is, and everything else as base64. Rendering never fails: if bytes do not match their
-//! schema, they are returned as base64 together with the error.
+//! schema, they are returned as base64 together with the error. A part that is too large to
+//! render is left out, and the record has an error that says so.
 
-use crate::registry::Registry;
+use crate::registry::RecordSchemas;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use millrace_client::consumer::ConsumerRecord;
+use millrace_limits::WorkBudget;
+use millrace_schema::cost::{MAX_OPERATION_UNITS, escaped_bytes};
 use millrace_schema::{Format, framing};
 use schemars::JsonSchema;
 use serde::de::IgnoredAny;
 use serde::{Deserialize, Serialize};
+
+/// The most memory for one rendered record. It fits the largest uncompressed record in base64.
+const MAX_VIEW_BYTES: usize = 22 << 20;
+
+/// The memory of a rendered key, value or header in addition to its text.
+const PART_OVERHEAD_BYTES: usize = 128;
+const MAX_HEADERS: usize = 10_000;
 
 /// How to render bytes. `auto` detects their format, `text` reads them as UTF-8 and replaces
 /// invalid sequences, and `base64` preserves them exactly.
@@ -34,6 +44,11 @@ pub struct RecordView {
     key: Option<Payload>,
     value: Option<Payload>,
     headers: Vec<HeaderView>,
+    /// Present if parts of the record are left out, or if a search could not examine the record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    error: Option<String>,
+    #[serde(skip)]
+    size_bytes: usize,
 }
 
 #[derive(Serialize, JsonSchema)]
@@ -70,81 +85,164 @@ enum PayloadEncoding {
 }
 
 impl RecordView {
-    pub fn new(record: &ConsumerRecord, encoding: Encoding, schemas: Option<&Registry>) -> Self {
-        let headers = record.headers.iter().map(|(name, value)| HeaderView {
-            name: String::from_utf8_lossy(&name).into_owned(),
-            value: value.map(|value| Payload::new(&value, encoding, None)),
-        });
-        RecordView {
+    pub(super) fn new(record: &ConsumerRecord, encoding: Encoding, decoder: &Decoder) -> Self {
+        let mut view = RecordView {
             partition: record.partition,
             offset: record.offset,
             timestamp_ms: record.timestamp_ms,
-            key: (record.key.as_ref()).map(|key| Payload::new(key, encoding, schemas)),
-            value: (record.value.as_ref()).map(|value| Payload::new(value, encoding, schemas)),
-            headers: headers.collect(),
+            key: None,
+            value: None,
+            headers: Vec::new(),
+            error: None,
+            size_bytes: size_of::<RecordView>(),
+        };
+        let mut render = |part: &str, bytes: &[u8]| {
+            let decoded = (encoding == Encoding::Auto).then(|| decoder.decode(bytes));
+            view.payload(bytes, encoding, decoded.flatten())
+                .unwrap_or_else(|| {
+                    let error = format!("the {part} is too large to show");
+                    view.report(&error);
+                    Payload {
+                        encoding: PayloadEncoding::Text,
+                        data: String::new(),
+                        size_bytes: bytes.len(),
+                        schema_id: None,
+                        error: Some(error),
+                    }
+                })
+        };
+        let key = record.key.as_ref().map(|key| render("key", key));
+        let value = record.value.as_ref().map(|value| render("value", value));
+        (view.key, view.value) = (key, value);
+        match view.headers(record, encoding) {
+            Some(headers) => view.headers = headers,
+            None => view.report(&format!(
+                "the {} headers are too many or too large to show",
+                record.headers.len()
+            )),
         }
+        view
     }
 
-    /// The approximate size in JSON.
+    /// The approximate size in memory and in JSON.
     pub fn size_bytes(&self) -> usize {
-        let size = |payload: &Option<Payload>| {
-            payload.as_ref().map_or(0, |payload| payload.data.len()) + 64
-        };
-        let headers = self
-            .headers
-            .iter()
-            .map(|header| header.name.len() + size(&header.value));
-        size(&self.key) + size(&self.value) + headers.sum::<usize>()
+        self.size_bytes
     }
-}
 
-impl Payload {
-    fn new(bytes: &[u8], encoding: Encoding, schemas: Option<&Registry>) -> Payload {
-        let decoded = decode(bytes, schemas.filter(|_| encoding == Encoding::Auto));
-        let schema_id = decoded.as_ref().map(|(id, _)| *id);
-        let decoded = decoded.map(|(_, result)| result).transpose();
-        let error = decoded.as_ref().err().cloned();
+    pub(super) fn report(&mut self, problem: &str) {
+        self.error = Some(match &self.error {
+            Some(earlier) => format!("{earlier}; {problem}"),
+            None => problem.to_owned(),
+        });
+    }
+
+    /// Adds a part to the size, unless the record would become too large.
+    fn grow(&mut self, text_bytes: usize) -> Option<()> {
+        let size_bytes = self.size_bytes + PART_OVERHEAD_BYTES + text_bytes;
+        (size_bytes <= MAX_VIEW_BYTES).then(|| self.size_bytes = size_bytes)
+    }
+
+    fn text(&mut self, bytes: &[u8]) -> Option<String> {
+        let replacement_bytes = char::REPLACEMENT_CHARACTER.len_utf8();
+        let sizes = bytes
+            .utf8_chunks()
+            .map(|chunk| escaped_bytes(chunk.valid().as_bytes()) + replacement_bytes);
+        self.grow(sizes.sum())?;
+        Some(String::from_utf8_lossy(bytes).into_owned())
+    }
+
+    fn headers(&mut self, record: &ConsumerRecord, encoding: Encoding) -> Option<Vec<HeaderView>> {
+        let headers = record.headers.iter().map(|(name, value)| {
+            let value = match value {
+                Some(value) => Some(self.payload(&value, encoding, None)?),
+                None => None,
+            };
+            Some(HeaderView {
+                name: self.text(&name)?,
+                value,
+            })
+        });
+        (record.headers.len() <= MAX_HEADERS).then(|| headers.collect())?
+    }
+
+    fn payload(
+        &mut self,
+        bytes: &[u8],
+        encoding: Encoding,
+        decoded: Option<Decoded>,
+    ) -> Option<Payload> {
+        let schema_id = decoded.as_ref().map(|decoded| decoded.schema_id);
+        let decoded = decoded.map(|decoded| decoded.json).transpose();
+        let error = decoded.as_ref().err().map(|error| format!("{error:.1000}"));
+        self.size_bytes += error.as_ref().map_or(0, String::len);
         let (encoding, data) = match (decoded, encoding, printable(bytes)) {
-            (Ok(Some((Format::Avro, json))), ..) => (PayloadEncoding::Avro, json),
-            (Ok(Some((Format::Protobuf, json))), ..) => (PayloadEncoding::Protobuf, json),
-            (Ok(Some((Format::Json, json))), ..) => (PayloadEncoding::JsonSchema, json),
-            (_, Encoding::Text, _) => (
-                PayloadEncoding::Text,
-                String::from_utf8_lossy(bytes).into_owned(),
-            ),
-            (_, Encoding::Auto, Some(text)) if is_json(text) => {
-                (PayloadEncoding::Json, text.to_owned())
+            (Ok(Some((format, json))), ..) => {
+                self.grow(escaped_bytes(json.as_bytes()))?;
+                let encoding = match format {
+                    Format::Avro => PayloadEncoding::Avro,
+                    Format::Protobuf => PayloadEncoding::Protobuf,
+                    Format::Json => PayloadEncoding::JsonSchema,
+                };
+                (encoding, json)
             }
-            (_, Encoding::Auto, Some(text)) => (PayloadEncoding::Text, text.to_owned()),
-            _ => (PayloadEncoding::Base64, STANDARD.encode(bytes)),
+            (_, Encoding::Auto, Some(text)) if is_json(text) => {
+                (PayloadEncoding::Json, self.text(bytes)?)
+            }
+            (_, Encoding::Text, _) | (_, Encoding::Auto, Some(_)) => {
+                (PayloadEncoding::Text, self.text(bytes)?)
+            }
+            _ => {
+                self.grow(base64::encoded_len(bytes.len(), true)?)?;
+                (PayloadEncoding::Base64, STANDARD.encode(bytes))
+            }
         };
-        Payload {
+        Some(Payload {
             encoding,
             data,
             size_bytes: bytes.len(),
             schema_id,
             error,
-        }
+        })
     }
 }
 
-/// Decodes bytes with the schema that they name, and returns its id, its format and the JSON.
-///
-/// Returns `None` unless the bytes start with a zero byte and the id of a known schema. An unknown
-/// id is no error, because other values, such as small big-endian integers, also start with zero.
-pub(super) fn decode(
-    bytes: &[u8],
-    schemas: Option<&Registry>,
-) -> Option<(i32, Result<(Format, String), String>)> {
-    let (id, payload) = framing::split(bytes)?;
-    let schema = schemas?
-        .local_schema(id)?
-        .map_err(|error| error.to_string());
-    let display = |schema: std::sync::Arc<millrace_schema::Schema>| match schema.display(payload) {
-        Ok(json) => Ok((schema.format(), json)),
-        Err(error) => Err(error.0),
-    };
-    Some((id, schema.and_then(display)))
+/// Decodes the keys and values of one job, and charges them to its budget.
+pub(super) struct Decoder {
+    pub schemas: RecordSchemas,
+    pub budget: WorkBudget,
+}
+
+/// The result of decoding bytes with the schema that they name.
+pub(super) struct Decoded {
+    schema_id: i32,
+    pub json: Result<(Format, String), String>,
+    /// Whether decoding was given up although the bytes may be valid.
+    pub is_abandoned: bool,
+}
+
+impl Decoder {
+    /// Returns `None` unless the bytes start with a zero byte and the id of a known schema. An
+    /// unknown id is no error, because other values, such as small integers, also start with zero.
+    pub fn decode(&self, bytes: &[u8]) -> Option<Decoded> {
+        let (schema_id, payload) = framing::split(bytes)?;
+        let schema = self.schemas.get(schema_id)?;
+        // Each value gets the same limit, so that one expensive record does not fail the next.
+        let budget = WorkBudget::new(MAX_OPERATION_UNITS);
+        let json = match &schema {
+            Ok(schema) => schema
+                .display(payload, &budget)
+                .map(|json| (schema.format(), json))
+                .map_err(|error| error.0),
+            Err(error) => Err(error.to_string()),
+        };
+        let _ = self.budget.spend(MAX_OPERATION_UNITS - budget.remaining());
+        let is_abandoned = json.is_err() && (schema.is_err() || budget.remaining() == 0);
+        Some(Decoded {
+            schema_id,
+            json,
+            is_abandoned,
+        })
+    }
 }
 
 fn printable(bytes: &[u8]) -> Option<&str> {

@@ -7,16 +7,29 @@
 use super::find_topic;
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
-use crate::registry::{Definition, Registry};
+use crate::registry::{Definition, RecordSchemas, Registry};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 use millrace_client::producer::{Delivery, Producer, ProducerRecord, RecordMetadata};
 use millrace_client::wire::ErrorCode;
-use millrace_schema::{Format, Schema, framing};
-use serde_json::value::RawValue;
+use millrace_limits::WorkBudget;
+use millrace_schema::cost::MAX_OPERATION_UNITS;
+use millrace_schema::{Format, framing};
 use std::borrow::Cow;
 use std::sync::Arc;
+
+/// The work that a request may cause for each byte of its body, in addition to a fixed amount.
+const UNITS_PER_BYTE: usize = 256;
+
+/// Returns the budget for encoding `bytes` of a request. A stream passes the budget of its previous
+/// record, so that it gets the fixed amount only once.
+pub fn encoding_budget(previous: Option<&WorkBudget>, bytes: usize) -> WorkBudget {
+    let fixed = previous
+        .map_or(usize::MAX, WorkBudget::remaining)
+        .min(MAX_OPERATION_UNITS);
+    WorkBudget::new(fixed + bytes * UNITS_PER_BYTE)
+}
 
 /// Converts a key or value in a request's JSON to the bytes of a record.
 pub enum Encoder {
@@ -31,7 +44,7 @@ pub enum Encoder {
         id: i32,
         version: Option<i32>,
         subject: String,
-        schema: Arc<Schema>,
+        format: Format,
     },
 }
 
@@ -65,24 +78,30 @@ impl Encoder {
                 (id, Some(version))
             }
         };
-        let schema = registry.schema(id).await?;
-        if let Some(format) = choice.format.filter(|format| *format != schema.format()) {
-            let message = format!("schema {id} has the type {}, not {format}", schema.format());
+        let actual = registry.format_of(id).await?;
+        if let Some(format) = choice.format.filter(|format| *format != actual) {
+            let message = format!("schema {id} has the type {actual}, not {format}");
             return Err(ApiError::InvalidRecordSchema(message));
         }
         Ok(Encoder::Schema {
             id,
             version,
             subject,
-            schema,
+            format: actual,
         })
     }
 
     /// Converts one key or value. An error lacks the name of the field, which the handler adds.
-    pub fn encode(&self, json: Option<&RawValue>) -> Result<Option<Bytes>, String> {
-        let Some(json) = json.map(RawValue::get) else {
+    pub fn encode(
+        &self,
+        json: Option<&[u8]>,
+        schemas: &RecordSchemas,
+        budget: &WorkBudget,
+    ) -> Result<Option<Bytes>, String> {
+        let Some(json) = json else {
             return Ok(None);
         };
+        let json = str::from_utf8(json).map_err(|error| error.to_string())?;
         let string = || match serde_json::from_str::<&str>(json) {
             Ok(unescaped) => Ok(Cow::Borrowed(unescaped)),
             Err(_) => serde_json::from_str(json).map_err(|_| "expected a string".to_owned()),
@@ -94,12 +113,13 @@ impl Encoder {
                 let decoded = STANDARD.decode(&*string()?);
                 decoded.map_err(|error| format!("expected base64: {error}"))?
             }
-            Encoder::Schema { id, schema, .. } => {
-                // Validation against a hostile JSON Schema can take seconds.
-                let payload = match schema.format() {
-                    Format::Json => tokio::task::block_in_place(|| schema.encode(json)),
-                    Format::Avro | Format::Protobuf => schema.encode(json),
-                };
+            Encoder::Schema { id, .. } => {
+                let schema = schemas
+                    .get(*id)
+                    .ok_or("its schema is no longer available")?;
+                let payload = schema
+                    .map_err(|error| error.to_string())?
+                    .encode(json, budget);
                 framing::join(*id, &payload.map_err(|error| error.0)?)
             }
         };

@@ -10,16 +10,18 @@
 //! that continues from it neither skips nor repeats a record.
 
 use super::filter::Filter;
+use super::select::{Order, Selection, order};
 use super::start::{Origin, ScanQuery, format_cursor};
 use super::{Encoding, RecordView, consumer_config, find_topic};
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use millrace_client::consumer::{Consumer, ConsumerRecord, OffsetReset, StartPosition};
 use millrace_client::{Client, TopicPartition};
-use millrace_limits::Reservation;
+use millrace_limits::{Reservation, WorkBudget};
 use schemars::JsonSchema;
 use serde::Serialize;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long one step waits for records. A search can report its progress only between steps.
@@ -31,6 +33,12 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The most rendered bytes that a read returns, or that any scan holds.
 const MAX_RESULT_BYTES: usize = 16 << 20;
+
+/// A step renders no further record after this many bytes.
+const MAX_STEP_BYTES: usize = 1 << 20;
+
+/// The work that a read or search may do for each byte of `scan.max.bytes`.
+const UNITS_PER_SCANNED_BYTE: usize = 8;
 
 /// The kind of request that a scan serves, which determines when the scan ends.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -73,7 +81,7 @@ pub struct Scan {
     client: Client,
     consumer: Consumer,
     kind: ScanKind,
-    filter: Filter,
+    filter: Arc<Filter>,
     encoding: Encoding,
     limit: usize,
     /// The next offset to scan in each partition, from which the cursor is formatted.
@@ -81,9 +89,12 @@ pub struct Scan {
     /// The end offset of each unfinished partition.
     ends: BTreeMap<TopicPartition, i64>,
     /// With `from=newest`, the newest matches so far by timestamp, partition and offset.
-    newest: Option<BTreeMap<(i64, i32, i64), RecordView>>,
+    newest: Option<BTreeMap<Order, RecordView>>,
     /// The size of the rendered matches that have not been passed on to the client yet.
     held_bytes: usize,
+    /// The reservation for those matches.
+    memory: Option<Reservation>,
+    budget: WorkBudget,
     progress: Progress,
     started_at: Instant,
     _permit: Reservation,
@@ -125,6 +136,7 @@ impl Scan {
         let permit = admit(&caller).await?;
         let mut config = consumer_config();
         (config.isolation, config.reset) = (query.isolation(), OffsetReset::Earliest);
+        config.shared_pools = Some(caller.consumer_pools());
         if !is_tail {
             config.fetch_max_wait = Duration::from_millis(5);
         }
@@ -154,13 +166,18 @@ impl Scan {
             encoding: query.encoding.unwrap_or_default(),
             limit: if is_tail { usize::MAX } else { limit },
             held_bytes: 0,
+            memory: None,
+            budget: WorkBudget::new(
+                (caller.gateway.config.max_scan_bytes as usize)
+                    .saturating_mul(UNITS_PER_SCANNED_BYTE),
+            ),
             started_at: Instant::now(),
             _permit: permit,
             caller,
             client,
             consumer,
             kind,
-            filter,
+            filter: Arc::new(filter),
         })
     }
 
@@ -175,6 +192,11 @@ impl Scan {
         }
     }
 
+    /// Takes the reservation for the matches of the last step, to keep until they are sent.
+    pub fn take_memory(&mut self) -> Option<Reservation> {
+        self.memory.take_if(|_| self.newest.is_none())
+    }
+
     /// Scans some records and returns the matches.
     pub async fn step(&mut self) -> Result<Vec<RecordView>> {
         // Polling need not wait, and other requests must get their turn.
@@ -184,7 +206,7 @@ impl Scan {
         if !self.ends.is_empty() {
             let records = self.consumer.poll_progress(STEP_WAIT).await?;
             let scanned_before = self.progress.scanned_bytes;
-            self.scan(records, &mut matches);
+            matches = self.scan(records).await?;
             let scanned = self.progress.scanned_bytes - scanned_before;
             self.caller.gateway.metrics.scanned_bytes.inc_by(scanned);
         }
@@ -203,32 +225,32 @@ impl Scan {
             && (self.progress.matched_records >= self.limit || self.held_bytes >= MAX_RESULT_BYTES)
     }
 
-    fn scan(&mut self, records: Vec<ConsumerRecord>, matches: &mut Vec<RecordView>) {
-        let schemas = self.caller.gateway.registry.clone();
-        let mut records = records.into_iter();
-        while !self.is_full()
-            && let Some(record) = records.next()
-        {
+    async fn scan(&mut self, mut records: Vec<ConsumerRecord>) -> Result<Vec<RecordView>> {
+        records.retain(|record| {
             let tp = TopicPartition::new(record.topic.clone(), record.partition);
-            if self.ends.get(&tp).is_none_or(|end| record.offset >= *end) {
-                continue;
-            }
+            self.ends.get(&tp).is_some_and(|end| record.offset < *end)
+        });
+        let mut matches = Vec::new();
+        if records.is_empty() {
+            return Ok(matches);
+        }
+        let (caller, selection) = (self.caller.clone(), self.selection());
+        let select = move || (selection.run(&caller, &records), records);
+        let ((views, units), mut records) = self.caller.work(select).await;
+        let _ = self.budget.spend(units);
+        self.consumer.unread(records.split_off(views.len()));
+        for (record, view) in records.iter().zip(views) {
             self.progress.scanned_records += 1;
-            self.progress.scanned_bytes += record.payload_bytes() as u64;
-            if !self.filter.matches(&record, schemas.as_deref()) {
-                continue;
-            }
-            let render = || RecordView::new(&record, self.encoding, schemas.as_deref());
+            self.progress.scanned_bytes +=
+                (record.payload_bytes() + record.headers.size_bytes()) as u64;
+            let Some(view) = view else { continue };
+            self.held_bytes += view.size_bytes();
             let Some(newest) = &mut self.newest else {
-                matches.push(render());
-                self.held_bytes += matches.last().map_or(0, RecordView::size_bytes);
+                matches.push(view);
                 self.progress.matched_records += 1;
                 continue;
             };
-            let order = (record.timestamp_ms, record.partition, record.offset);
-            if newest.len() < self.limit || newest.keys().next() < Some(&order) {
-                self.held_bytes += newest.entry(order).or_insert_with(render).size_bytes();
-            }
+            newest.insert(order(record), view);
             while newest.len() > self.limit
                 || (self.held_bytes > MAX_RESULT_BYTES && newest.len() > 1)
             {
@@ -238,7 +260,32 @@ impl Scan {
             }
             self.progress.matched_records = newest.len();
         }
-        self.consumer.unread(records.collect());
+        self.memory = None;
+        self.memory = Some(self.caller.hold_converted(self.held_bytes)?);
+        Ok(matches)
+    }
+
+    fn selection(&self) -> Selection {
+        let (max_matches, max_bytes) = match self.newest {
+            Some(_) => (usize::MAX, MAX_STEP_BYTES),
+            None => (
+                self.limit - self.progress.matched_records,
+                MAX_RESULT_BYTES
+                    .saturating_sub(self.held_bytes)
+                    .min(MAX_STEP_BYTES),
+            ),
+        };
+        let full = self
+            .newest
+            .as_ref()
+            .filter(|newest| newest.len() >= self.limit);
+        Selection {
+            filter: self.filter.clone(),
+            encoding: self.encoding,
+            max_matches,
+            max_bytes,
+            newer_than: full.and_then(|newest| newest.keys().next().copied()),
+        }
     }
 
     /// Moves the cursor, also past transaction markers and compacted offsets.
@@ -265,6 +312,7 @@ impl Scan {
         } else if self.is_full() && self.progress.matched_records >= self.limit {
             Some(Reason::Limit)
         } else if (is_read && self.is_full())
+            || self.budget.remaining() == 0
             || self.progress.scanned_bytes >= config.max_scan_bytes
         {
             Some(Reason::Bytes)

@@ -27,14 +27,43 @@ pub use writer::execute_forwarded;
 
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
-use millrace_schema::Schema;
-use model::{Command, Registration, SchemaCache, State, VersionRef};
+use millrace_limits::{Ledger, Pool, ShareRule, WorkBudget};
+use millrace_schema::{Format, Schema};
+use model::{Command, Registration, SchemaCache, SchemaParser, State, VersionRef};
 use std::sync::Arc;
 use store::Store;
-use tokio::sync::Semaphore;
 
-/// Parsing and comparing large schemas takes much CPU time and memory.
-const MAX_CONCURRENT_ANALYSES: usize = 4;
+const CACHE_BYTES: usize = 48 << 20;
+
+/// The changes that are being planned or wait for the writer. A tenant's other changes wait for
+/// its own, so they do not lengthen the writer's queue.
+const MAX_PENDING_CHANGES: usize = 8;
+
+/// The work for one lookup, check or registration, which may involve all versions of a subject.
+const ANALYSIS_UNITS: usize = 1 << 30;
+
+/// The schemas that this replica knows, for one job of the work pool that converts records.
+#[derive(Default)]
+pub struct RecordSchemas(Option<(Arc<State>, SchemaParser)>);
+
+impl RecordSchemas {
+    /// Has no schemas if the registry is disabled or unavailable. Parsing is charged to `budget`.
+    pub fn new(caller: &Caller, budget: &WorkBudget) -> RecordSchemas {
+        let registry = caller.gateway.registry.as_ref();
+        RecordSchemas(registry.and_then(|registry| {
+            Some((
+                registry.local_state().ok()?,
+                registry.parser(caller, budget.clone()),
+            ))
+        }))
+    }
+
+    /// Returns a parsed schema without any I/O, or `None` if this replica does not know the id.
+    pub fn get(&self, id: i32) -> Option<Result<Arc<Schema>>> {
+        let (state, parser) = self.0.as_ref()?;
+        Some(parser.get_or_parse(state, state.versions_of_id(id).next()?))
+    }
+}
 
 /// This replica's schema registry. It serves the registry's routes, and supplies the schemas with
 /// which the other APIs encode and decode records.
@@ -42,16 +71,18 @@ pub struct Registry {
     store: Arc<Store>,
     cache: Arc<SchemaCache>,
     writer: writer::Writer,
-    analyses: Arc<Semaphore>,
+    pending_changes: Pool,
+    rule: ShareRule,
 }
 
 impl Registry {
-    pub fn start(config: StoreConfig) -> Arc<Registry> {
+    pub fn start(config: StoreConfig, rule: ShareRule) -> Arc<Registry> {
         Arc::new(Registry {
             store: Store::start(config),
-            cache: Arc::default(),
+            cache: Arc::new(SchemaCache::new(CACHE_BYTES, rule)),
             writer: writer::Writer::default(),
-            analyses: Arc::new(Semaphore::new(MAX_CONCURRENT_ANALYSES)),
+            pending_changes: Pool::new(MAX_PENDING_CHANGES, rule),
+            rule,
         })
     }
 
@@ -95,33 +126,40 @@ impl Registry {
         Ok(state)
     }
 
-    /// Returns a parsed schema without any I/O, or `None` if this replica does not know the id.
-    pub fn local_schema(&self, id: i32) -> Option<Result<Arc<Schema>>> {
-        let state = self.local_state().ok()?;
-        let version = state.versions_of_id(id).next()?;
-        Some(self.cache.get_or_parse(&state, version))
+    pub async fn format_of(&self, id: i32) -> Result<Format> {
+        Ok(self.state_with(id).await?.by_id(id)?.definition.format)
     }
 
-    pub async fn schema(&self, id: i32) -> Result<Arc<Schema>> {
-        let state = self.state_with(id).await?;
-        self.cache.get_or_parse(&state, state.by_id(id)?)
+    /// Returns the registry's shared pools by name, for metrics.
+    pub fn ledgers(&self) -> [(&'static str, Ledger); 3] {
+        let stored = self
+            .local_state()
+            .map(|state| (*state.usage.holdings).clone());
+        let stored = Ledger::with_holdings(
+            self.store.config.max_bytes,
+            self.rule,
+            stored.unwrap_or_default(),
+        );
+        [
+            ("schemas", stored),
+            ("schema_cache", self.cache.ledger()),
+            ("schema_changes", self.pending_changes.ledger()),
+        ]
     }
 
-    /// Runs CPU-bound work outside the runtime's threads.
+    fn parser(&self, caller: &Caller, budget: WorkBudget) -> SchemaParser {
+        SchemaParser::new(self.cache.clone(), caller.holder().clone(), budget)
+    }
+
+    /// Parses or compares schemas in the work pool.
     async fn analyze<T: Send + 'static>(
         &self,
+        caller: &Caller,
         state: Arc<State>,
-        work: impl FnOnce(&State, &SchemaCache) -> Result<T> + Send + 'static,
-    ) -> Result<T> {
-        let (permit, cache) = (
-            self.analyses.clone().acquire_owned().await,
-            self.cache.clone(),
-        );
-        let work = move || {
-            let _permit = permit;
-            work(&state, &cache)
-        };
-        tokio::task::spawn_blocking(work).await?
+        work: impl FnOnce(&State, &SchemaParser) -> T + Send + 'static,
+    ) -> T {
+        let parser = self.parser(caller, WorkBudget::new(ANALYSIS_UNITS));
+        caller.work(move || work(&state, &parser)).await
     }
 
     /// Returns the id and the number of a subject's version, by default the latest.

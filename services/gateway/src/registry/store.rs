@@ -5,7 +5,7 @@
 //! fails, the registry is unavailable until the task has read the whole topic again. To see the
 //! changes that other replicas have acknowledged, a request calls [`Store::catch_up`].
 
-use super::model::{Change, Level, State};
+use super::model::{Change, Level, OWNER_HEADER, State, UNKNOWN_OWNER};
 use crate::error::{ApiError, Result};
 use crate::records::{consumer_config, find_topic, list_all_offsets};
 use anyhow::{Context as _, ensure};
@@ -32,6 +32,7 @@ pub struct StoreConfig {
     pub topic: String,
     pub replication_factor: Option<i16>,
     pub default_level: Level,
+    pub max_bytes: usize,
 }
 
 /// The state after all records before `next_offset`.
@@ -154,8 +155,13 @@ impl Store {
         (state.max_id, state.topic_id) = (max_id, topic_id.as_u128());
         loop {
             for record in consumer.poll_progress(POLL_WAIT).await? {
+                let header = record.headers.iter().find(|(name, _)| name == OWNER_HEADER);
+                let owner = header
+                    .and_then(|(_, owner)| owner)
+                    .unwrap_or(UNKNOWN_OWNER.into());
+                let owner = String::from_utf8_lossy(&owner).into();
                 match Change::decode(&record.key.unwrap_or_default(), record.value.as_deref()) {
-                    Ok(Some(change)) => state.apply(change, record.offset),
+                    Ok(Some(change)) => state.apply(change, record.offset, owner),
                     Ok(None) => {}
                     Err(error) => tracing::error!(
                         offset = record.offset,

@@ -1,12 +1,12 @@
 //! Executes the commands that change the registry, one at a time. The writer catches up with the
-//! topic, plans a command on that state, and commits its records in one Kafka transaction.
+//! topic, confirms a command's draft on that state, and commits its records in one transaction.
 //!
 //! All replicas use the same transactional id, so only the one that initialized it last can commit.
 //! That replica is the writer. Another replica forwards a change to it, and takes the id over only
 //! if no peer claims to be the writer. Correctness depends on the fencing alone; forwarding just
 //! keeps the replicas from fencing each other on every change.
 
-use super::model::{Change, Command, Outcome};
+use super::model::{Change, Command, Draft, OWNER_HEADER, Outcome};
 use super::store::{MAX_RECORD_BYTES, unavailable};
 use super::{Registry, access};
 use crate::auth::Caller;
@@ -20,6 +20,7 @@ use millrace_client::Client;
 use millrace_client::producer::{
     ProducerConfig, ProducerRecord, TransactionError, TransactionalProducer,
 };
+use millrace_limits::WorkBudget;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -82,7 +83,7 @@ impl Registry {
         if let Command::Register(registration) = &*command {
             access::require_read(caller, &registration.subject).await?;
             access::require_references(caller, registration).await?;
-            if let Some(outcome) = self.find_registered(&command).await {
+            if let Some(outcome) = self.find_registered(caller, &command).await {
                 return Ok(outcome);
             }
         }
@@ -96,7 +97,7 @@ impl Registry {
             };
             let attempt = match owner {
                 Some(owner) => forward(caller, &owner, &command).await,
-                None => self.execute_here(command.clone()).await,
+                None => self.execute_here(caller, command.clone()).await,
             };
             let error = match attempt {
                 Ok(outcome) => return Ok(outcome),
@@ -119,29 +120,60 @@ impl Registry {
         }
     }
 
-    async fn find_registered(&self, command: &Arc<Command>) -> Option<Outcome> {
+    async fn find_registered(&self, caller: &Caller, command: &Arc<Command>) -> Option<Outcome> {
         let (state, command) = (
             self.read(|state| Ok(state.clone())).await.ok()?,
             command.clone(),
         );
-        let find = self.analyze(state, move |state, cache| match &*command {
+        let find = self.analyze(caller, state, move |state, parser| match &*command {
             Command::Register(registration) => {
-                Ok(registration.existing(state, cache, &registration.candidate(state)?))
+                registration.existing(state, parser, &registration.candidate(state, parser).ok()?)
             }
-            _ => Ok(None),
+            _ => None,
         });
-        find.await.ok()?
+        find.await
     }
 
-    /// Executes a command on this replica, which becomes the writer if necessary. The work runs in
-    /// its own task, so that a client's disconnect cannot leave a transaction open.
-    async fn execute_here(self: &Arc<Self>, command: Arc<Command>) -> Result<Outcome, Failure> {
+    /// Executes a command on this replica, which becomes the writer if necessary.
+    async fn execute_here(
+        self: &Arc<Self>,
+        caller: &Caller,
+        command: Arc<Command>,
+    ) -> Result<Outcome, Failure> {
+        let deadline = Instant::now() + RETRY_PERIOD;
+        let slot = self.pending_changes.reserve(caller.holder(), 1);
+        let _slot = tokio::time::timeout(RETRY_PERIOD, slot)
+            .await
+            .map_err(|_| busy())?;
+        while Instant::now() < deadline {
+            let (state, command) = (
+                self.local_state().map_err(Failure::Rejected)?,
+                command.clone(),
+            );
+            let draft = self.analyze(caller, state, |state, parser| {
+                Draft::new(command, state, parser)
+            });
+            if let Some(outcome) = self.submit(caller.clone(), draft.await).await? {
+                return Ok(outcome);
+            }
+        }
+        Err(busy())
+    }
+
+    /// Commits a draft, or returns `None` if it is out of date. The work runs in its own task, so
+    /// that a client's disconnect cannot leave a transaction open.
+    async fn submit(
+        self: &Arc<Self>,
+        caller: Caller,
+        draft: Draft,
+    ) -> Result<Option<Outcome>, Failure> {
         let producer =
             tokio::time::timeout(RETRY_PERIOD, self.writer.producer.clone().lock_owned());
-        let busy = |_| Failure::NotCommitted(unavailable("too many changes are waiting"));
-        let (mut producer, registry) = (producer.await.map_err(busy)?, self.clone());
+        let (mut producer, registry) = (producer.await.map_err(|_| busy())?, self.clone());
         let task = tokio::spawn(async move {
-            let result = registry.decide_and_commit(&mut producer, command).await;
+            let result = registry
+                .decide_and_commit(&mut producer, &caller, draft)
+                .await;
             if let Err(Failure::NotCommitted(_) | Failure::OutcomeUnknown(_)) = result {
                 // The next initialization, here or elsewhere, completes an open transaction.
                 *producer = None;
@@ -158,8 +190,9 @@ impl Registry {
     async fn decide_and_commit(
         &self,
         producer: &mut Option<WriterProducer>,
-        command: Arc<Command>,
-    ) -> Result<Outcome, Failure> {
+        caller: &Caller,
+        draft: Draft,
+    ) -> Result<Option<Outcome>, Failure> {
         self.local_state().map_err(Failure::Rejected)?;
         let producer = match producer {
             Some(producer) => producer,
@@ -167,13 +200,29 @@ impl Registry {
         };
         let state = self.store.catch_up(producer.end_offset).await;
         let state = state.map_err(Failure::NotCommitted)?;
-        let plan = self.analyze(state, move |state, cache| command.plan(state, cache));
-        let plan = plan.await.map_err(Failure::Rejected)?;
+        let plan = draft.confirm(&state, &self.parser(caller, WorkBudget::new(0)));
+        let Some(plan) = plan.map_err(Failure::Rejected)? else {
+            return Ok(None);
+        };
+        let (config, holder) = (&self.store.config, caller.holder());
+        state
+            .usage
+            .check(&plan.changes, holder, config.max_bytes, self.rule)
+            .map_err(Failure::Rejected)?;
         if !plan.changes.is_empty() {
-            let topic = &self.store.config.topic;
-            producer.end_offset = commit(&mut producer.producer, topic, &plan.changes).await?;
+            let owner = |change: &Change| {
+                Some(
+                    state
+                        .usage
+                        .owner(change)
+                        .unwrap_or(holder.name())
+                        .to_string(),
+                )
+            };
+            producer.end_offset =
+                commit(&mut producer.producer, &config.topic, &plan.changes, owner).await?;
         }
-        Ok(plan.outcome)
+        Ok(Some(plan.outcome))
     }
 
     /// Fences the previous writer and commits a barrier record. A state that has reached the
@@ -192,10 +241,11 @@ impl Registry {
         };
         let producer = TransactionalProducer::init(Client::new(store.kafka.clone()), config).await;
         let mut producer = producer.map_err(|error| Failure::NotCommitted(unavailable(error)))?;
-        let end_offset = match commit(&mut producer, &store.topic, &[Change::Barrier]).await {
-            Err(Failure::OutcomeUnknown(error)) => return Err(Failure::NotCommitted(error)),
-            result => result?,
-        };
+        let end_offset =
+            match commit(&mut producer, &store.topic, &[Change::Barrier], |_| None).await {
+                Err(Failure::OutcomeUnknown(error)) => return Err(Failure::NotCommitted(error)),
+                result => result?,
+            };
         self.writer.is_active.store(true, Ordering::Relaxed);
         tracing::info!("this replica is now the schema registry's writer");
         Ok(WriterProducer {
@@ -205,11 +255,16 @@ impl Registry {
     }
 }
 
+fn busy() -> Failure {
+    Failure::NotCommitted(unavailable("too many changes are waiting"))
+}
+
 /// Writes the changes in one transaction, and returns the offset after the last record.
 async fn commit(
     producer: &mut TransactionalProducer,
     topic: &str,
     changes: &[Change],
+    owner: impl Fn(&Change) -> Option<String>,
 ) -> Result<i64, Failure> {
     let mut records = Vec::new();
     for change in changes {
@@ -225,7 +280,9 @@ async fn commit(
             )));
         }
         let record = ProducerRecord::new(topic, "").with_key(key);
+        let header = owner(change).map(|owner| (OWNER_HEADER.into(), Some(owner.into())));
         records.push(ProducerRecord {
+            headers: header.into_iter().collect(),
             partition: Some(0),
             value: value.map(Into::into),
             ..record
@@ -290,7 +347,7 @@ pub async fn execute_forwarded(
     if !registry.is_writer() {
         return Err(ApiError::NotCommitted("the writer has changed".into()));
     }
-    match registry.execute_here(Arc::new(command)).await {
+    match registry.execute_here(&caller, Arc::new(command)).await {
         Ok(outcome) => Ok(Json(outcome)),
         Err(Failure::NotCommitted(error)) => Err(ApiError::NotCommitted(error.to_string())),
         Err(Failure::Rejected(error) | Failure::OutcomeUnknown(error)) => Err(error),

@@ -5,6 +5,7 @@
 //! between requests.
 
 mod consumers;
+mod encode;
 mod metadata;
 mod produce;
 

@@ -3,6 +3,7 @@
 //! All records are encoded first, so if any record is invalid, none is sent. Sending is not atomic:
 //! the response has status 200, with an offset or an error for each record.
 
+use super::encode::{JsonRecord, encode_all};
 use super::{EmbeddedFormat, MEDIA_TYPE};
 use crate::Gateway;
 use crate::auth::Caller;
@@ -23,6 +24,9 @@ use std::sync::Arc;
 /// The most records in one request. The limit on the body's size is not enough, because a record
 /// takes far more memory than the three bytes of its shortest JSON.
 const MAX_RECORDS: usize = 100_000;
+
+/// The memory of a record and of its result, without its key and value.
+const RECORD_OVERHEAD_BYTES: usize = 256;
 
 #[derive(Deserialize, JsonSchema)]
 struct ProduceRequest<'a> {
@@ -145,37 +149,27 @@ pub async fn produce(
     batch: ProduceBody,
 ) -> Result<ProduceResponse> {
     let ProduceBody(format, body) = batch;
-    let request: ProduceRequest = parse_json(&body)?;
     let partition = path.optional("partition").map(|_| path.number("partition"));
     let partition = partition.transpose()?;
+    let max_records = memchr::memchr2_iter(b'{', b'[', &body)
+        .take(MAX_RECORDS)
+        .count();
+    let _overhead = caller
+        .reserve_converted(max_records * RECORD_OVERHEAD_BYTES)
+        .await?;
+    let body_bytes = body.len();
+    let (request, inputs) = caller
+        .linear_work(body_bytes, move || parse(&body, partition))
+        .await?;
     let destination = Destination::open(caller, path.text("topic")).await?;
-    let has_keys = request.records.iter().any(|record| record.key.is_some());
-    let has_values = request.records.iter().any(|record| record.value.is_some());
+    let has_keys = inputs.iter().any(|record| record.key.is_some());
+    let has_values = inputs.iter().any(|record| record.value.is_some());
     let schema = (request.key_schema_id, request.key_schema.as_deref());
     let keys = encoder(&destination, format, "key", schema, has_keys).await?;
     let schema = (request.value_schema_id, request.value_schema.as_deref());
     let values = encoder(&destination, format, "value", schema, has_values).await?;
-
-    // Default values can make a record far larger than its JSON.
-    let mut budget = 2 * destination.caller.gateway.config.max_request_bytes;
-    let records = request.records.iter().enumerate().map(|(index, embedded)| {
-        let encode = |encoder: &Encoder, field: &str, json| {
-            let variant = match encoder {
-                Encoder::Schema { .. } => ApiError::RecordViolatesSchema,
-                _ => ApiError::InvalidField,
-            };
-            let error = |problem| variant(format!("records[{index}].{field}: {problem}"));
-            encoder.encode(json).map_err(error)
-        };
-        let mut record = destination.record(partition.or(embedded.partition))?;
-        record.key = encode(&keys, "key", embedded.key)?;
-        record.value = encode(&values, "value", embedded.value)?;
-        let size: usize = record.key.iter().chain(&record.value).map(Bytes::len).sum();
-        let too_large = || ApiError::TooLarge("records: they are too large once encoded".into());
-        budget = budget.checked_sub(size).ok_or_else(too_large)?;
-        Ok(record)
-    });
-    let records = records.collect::<Result<Vec<_>>>()?;
+    let (key_schema_id, value_schema_id) = (keys.schema_id(), values.schema_id());
+    let (records, _memory) = encode_all(&destination, inputs, keys, values, body_bytes).await?;
     let mut offsets = Vec::with_capacity(records.len());
     for delivery in destination.send(records).await {
         offsets.push(match destination.wait(delivery).await {
@@ -193,9 +187,39 @@ pub async fn produce(
     }
     Ok(ProduceResponse {
         offsets,
-        key_schema_id: keys.schema_id(),
-        value_schema_id: values.schema_id(),
+        key_schema_id,
+        value_schema_id,
     })
+}
+
+/// Returns the request without its records, and the records with slices of the body.
+fn parse(
+    body: &Bytes,
+    partition: Option<i32>,
+) -> Result<(ProduceRequest<'static>, Vec<JsonRecord>)> {
+    let ProduceRequest {
+        records,
+        key_schema,
+        key_schema_id,
+        value_schema,
+        value_schema_id,
+    } = parse_json(body)?;
+    let slice = |json: &RawValue| body.slice_ref(json.get().as_bytes());
+    let records = records.iter().map(|record| JsonRecord {
+        key: record.key.map(slice),
+        value: record.value.map(slice),
+        partition: partition.or(record.partition),
+    });
+    Ok((
+        ProduceRequest {
+            records: Vec::new(),
+            key_schema,
+            key_schema_id,
+            value_schema,
+            value_schema_id,
+        },
+        records.collect(),
+    ))
 }
 
 /// Returns the encoder for all keys or all values of a request. `field` is `key` or `value`, and

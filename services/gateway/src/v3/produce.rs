@@ -9,11 +9,14 @@
 use super::Cluster;
 use super::splitter::ObjectSplitter;
 use crate::Gateway;
+use crate::auth::Caller;
 use crate::error::{ApiError, Result};
 use crate::http::{
     Input, Name, Operation, Output, RequestContext, parse_json, require_json, reserve_body,
 };
-use crate::records::{Destination, Encoder, SchemaChoice};
+use crate::pools::UNRESERVED_BYTES;
+use crate::records::{Destination, Encoder, SchemaChoice, encoding_budget};
+use crate::registry::RecordSchemas;
 use axum::body::BodyDataStream;
 use axum::extract::{FromRequest, Request};
 use axum::http::StatusCode;
@@ -22,7 +25,8 @@ use axum::response::{IntoResponse, Response};
 use bytes::Bytes;
 use futures_util::{StreamExt as _, stream};
 use millrace_client::producer::Delivery;
-use millrace_limits::Reservation;
+use millrace_client::wire::record::Headers;
+use millrace_limits::{Reservation, WorkBudget};
 use millrace_schema::Format;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -52,6 +56,8 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 struct RecordRequest {
     partition_id: Option<i32>,
     headers: Option<Vec<RecordHeader>>,
+    #[serde(skip)]
+    encoded_headers: Option<Result<Headers>>,
     key: Option<RecordData>,
     value: Option<RecordData>,
     /// In RFC 3339 format. The default is the current time.
@@ -237,11 +243,19 @@ impl Output for ResultStream {
 
 pub async fn produce(cluster: Cluster, mut records: RecordStream) -> Result<ResultStream> {
     let empty = || ApiError::invalid("body", "expected a record");
-    let first = parse_json(&records.next().await?.ok_or_else(empty)?)?;
+    let json = records.next().await?.ok_or_else(empty)?;
+    let budget = encoding_budget(None, json.len());
+    let first = parse(&cluster.caller, json).await?;
     let destination = Destination::open(cluster.caller, cluster.path.text("topic")).await;
     let destination = Arc::new(destination.map_err(super::renumber_missing_topic)?);
     let (pending, results) = mpsc::channel(MAX_PENDING_RESULTS);
-    tokio::spawn(send_all(destination.clone(), first, records, pending));
+    tokio::spawn(send_all(
+        destination.clone(),
+        first,
+        records,
+        pending,
+        budget,
+    ));
     let lines = stream::unfold((results, destination), |(mut results, destination)| async {
         let result = finish(&destination, results.recv().await?.0).await;
         let line = serde_json::to_string(&result).map(|json| json + "\r\n");
@@ -255,18 +269,22 @@ async fn send_all(
     first: RecordRequest,
     mut records: RecordStream,
     pending: ResultSender,
+    mut budget: WorkBudget,
 ) {
-    let mut result = send(&destination, first).await;
+    let mut result = send(&destination, first, &budget).await;
     while queue(&destination, &pending, result.map_err(shorten)).await {
         let next = async {
             let record = records.next().await?;
             destination.caller.check_login().await.map(|()| record)
         };
         result = match next.await {
-            Ok(Some(json)) => match parse_json(&json) {
-                Ok(request) => send(&destination, request).await,
-                Err(error) => Err(error),
-            },
+            Ok(Some(json)) => {
+                budget = encoding_budget(Some(&budget), json.len());
+                match parse(&destination.caller, json).await {
+                    Ok(request) => send(&destination, request, &budget).await,
+                    Err(error) => Err(error),
+                }
+            }
             Ok(None) => return,
             Err(error) => return drop(pending.send((Err(error), None)).await),
         };
@@ -304,7 +322,37 @@ fn shorten(error: ApiError) -> ApiError {
     error.map_message(|message| message[..message.floor_char_boundary(MAX_MESSAGE_BYTES)].into())
 }
 
-async fn send(destination: &Destination, request: RecordRequest) -> Result<PendingRecord> {
+/// Parses a record, and converts its headers to their compact wire format.
+async fn parse(caller: &Caller, json: Bytes) -> Result<RecordRequest> {
+    let parsed = caller.linear_work(json.len(), move || {
+        let mut request: RecordRequest = parse_json(&json)?;
+        let (schemas, budget) = (RecordSchemas::default(), WorkBudget::new(0));
+        let headers = request
+            .headers
+            .take()
+            .into_iter()
+            .flatten()
+            .enumerate()
+            .map(|(index, header)| {
+                let invalid =
+                    |problem| ApiError::invalid(format!("headers[{index}].value"), problem);
+                let json = header.value.as_ref().map(|json| json.get().as_bytes());
+                let value = Encoder::Binary
+                    .encode(json, &schemas, &budget)
+                    .map_err(invalid)?;
+                Ok((Bytes::from(header.name), value))
+            });
+        request.encoded_headers = Some(headers.collect());
+        Ok(request)
+    });
+    parsed.await
+}
+
+async fn send(
+    destination: &Destination,
+    request: RecordRequest,
+    budget: &WorkBudget,
+) -> Result<PendingRecord> {
     let mut record = destination.record(request.partition_id)?;
     let timestamp = request
         .timestamp
@@ -317,23 +365,17 @@ async fn send(destination: &Destination, request: RecordRequest) -> Result<Pendi
     if timestamp_ms < 0 {
         return Err(ApiError::invalid("timestamp", "expected a time after 1970"));
     }
-    let headers = request
-        .headers
-        .into_iter()
-        .flatten()
-        .enumerate()
-        .map(|(index, header)| {
-            let invalid = |problem| ApiError::invalid(format!("headers[{index}].value"), problem);
-            let value = Encoder::Binary
-                .encode(header.value.as_deref())
-                .map_err(invalid)?;
-            Ok((Bytes::from(header.name), value))
-        });
-    record.headers = headers.collect::<Result<_>>()?;
+    record.headers = request.encoded_headers.transpose()?.unwrap_or_default();
     record.timestamp_ms = Some(timestamp_ms);
+    // Default values can make a record far larger than its JSON.
+    let mut memory = Vec::new();
     let (key, value);
-    (record.key, key) = encode(destination, "key", request.key).await?.unzip();
-    (record.value, value) = encode(destination, "value", request.value).await?.unzip();
+    (record.key, key) = encode(destination, "key", request.key, budget, &mut memory)
+        .await?
+        .unzip();
+    (record.value, value) = encode(destination, "value", request.value, budget, &mut memory)
+        .await?
+        .unzip();
     let delivery = destination.send(vec![record]).await.swap_remove(0);
     Ok(PendingRecord {
         delivery,
@@ -348,6 +390,8 @@ async fn encode(
     destination: &Destination,
     field: &str,
     request: Option<RecordData>,
+    budget: &WorkBudget,
+    memory: &mut Vec<Reservation>,
 ) -> Result<Option<(Bytes, WrittenData)>> {
     let Some(request) = request.filter(|request| request.data.is_some()) else {
         return Ok(None);
@@ -382,10 +426,23 @@ async fn encode(
         }
     };
     let invalid = |problem| ApiError::invalid(format!("{field}.data"), problem);
-    let bytes = encoder
-        .encode(request.data.as_deref())
-        .map_err(invalid)?
-        .unwrap_or_default();
+    let caller = &destination.caller;
+    let json = request.data.unwrap_or_default();
+    let (json_bytes, has_schema) = (json.get().len(), encoder.schema_id().is_some());
+    let (schemas, budget) = (RecordSchemas::new(caller, budget), budget.clone());
+    let job = move || {
+        (
+            encoder.encode(Some(json.get().as_bytes()), &schemas, &budget),
+            encoder,
+        )
+    };
+    let (bytes, encoder) = if has_schema {
+        caller.work(job).await
+    } else {
+        caller.linear_work(json_bytes, job).await
+    };
+    let bytes = bytes.map_err(invalid)?.unwrap_or_default();
+    memory.push(caller.hold_converted(bytes.len().saturating_sub(json_bytes + UNRESERVED_BYTES))?);
     let mut written = WrittenData {
         data_type: request.data_type.unwrap_or(DataType::Avro),
         size: bytes.len(),
@@ -396,12 +453,12 @@ async fn encode(
     if let Encoder::Schema {
         subject,
         version,
-        schema,
+        format,
         ..
     } = encoder
     {
         (written.subject, written.schema_version) = (Some(subject), version);
-        written.data_type = match schema.format() {
+        written.data_type = match format {
             Format::Avro => DataType::Avro,
             Format::Protobuf => DataType::Protobuf,
             Format::Json => DataType::JsonSchema,

@@ -12,23 +12,31 @@ use super::text::{describe, join_path, parse_json, quote};
 use super::{Logical, defaults};
 use crate::{Dependency, Error};
 use attributes::{Attributes, check_length, check_name, check_namespace};
+use millrace_limits::WorkBudget;
 use serde_json::Value;
 use std::collections::{HashMap, HashSet};
 
 /// Bounds the full names, each of which repeats a namespace that the text has only once.
 const MAX_TOTAL_NAME_BYTES: usize = 16 * 1024 * 1024;
 
-pub fn parse(text: &str, dependencies: &[Dependency]) -> Result<(Types, TypeId), Error> {
+pub fn parse(
+    text: &str,
+    dependencies: &[Dependency],
+    budget: &WorkBudget,
+) -> Result<(Types, TypeId), Error> {
     let mut parser = Parser {
         is_in_dependency: true,
         ..Parser::default()
     };
     for dependency in dependencies {
         let in_reference = |error| Error(format!("reference {}: {error}", dependency.name));
-        parser.document(&dependency.text).map_err(in_reference)?;
+        parser
+            .document(&dependency.text, budget)
+            .map_err(in_reference)?;
     }
     parser.is_in_dependency = false;
-    let root = parser.document(text).map_err(Error)?;
+    let root = parser.document(text, budget).map_err(Error)?;
+    budget.spend(parser.name_bytes + size_of_val(&parser.types.0[..]))?;
     Ok((parser.types, root))
 }
 
@@ -53,8 +61,8 @@ struct Parser {
 }
 
 impl Parser {
-    fn document(&mut self, text: &str) -> Result<TypeId, String> {
-        let root = self.schema(parse_json(text)?, "");
+    fn document(&mut self, text: &str, budget: &WorkBudget) -> Result<TypeId, String> {
+        let root = self.schema(parse_json(text, budget)?, "");
         let root = root.map_err(|message| format!("{}{message}", self.location()))?;
         for (name, location) in std::mem::take(&mut self.forward_references) {
             if self.definition(&name) == DefinitionState::Missing {

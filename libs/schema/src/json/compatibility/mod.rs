@@ -17,6 +17,7 @@ mod writer;
 use super::budget::{Budget, BudgetExhausted};
 use super::graph::{Graph, Node, NodeId, ROOT, TypeSet};
 use crate::Incompatibility;
+use millrace_limits::WorkBudget;
 use std::collections::{HashMap, HashSet};
 use writer::WriterValues;
 
@@ -30,12 +31,18 @@ type Findings = Vec<Incompatibility>;
 /// The result of a comparison. No findings means that the reader is compatible.
 type Verdict = Result<Findings, BudgetExhausted>;
 
-pub fn check(reader: &Graph, writer: &Graph) -> Vec<Incompatibility> {
+pub fn check(reader: &Graph, writer: &Graph, budget: &WorkBudget) -> Vec<Incompatibility> {
+    Budget::run(MAX_STEPS, budget, |budget| {
+        compare_roots(reader, writer, budget)
+    })
+}
+
+fn compare_roots(reader: &Graph, writer: &Graph, budget: Budget) -> Findings {
     let mut comparison = Comparison {
         reader,
         writer,
         negated: false,
-        budget: Budget::new(MAX_STEPS),
+        budget,
         compatible: HashSet::new(),
         trail: Vec::new(),
         incompatible: HashMap::new(),
@@ -78,7 +85,7 @@ struct Comparison<'a> {
     writer: &'a Graph,
     /// Whether the two graphs have swapped roles, which they do below `not`.
     negated: bool,
-    budget: Budget,
+    budget: Budget<'a>,
     /// The pairs that are proven or assumed to be compatible.
     compatible: HashSet<Pair>,
     /// The same pairs, in the order of their insertion.

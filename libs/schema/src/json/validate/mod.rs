@@ -91,14 +91,14 @@ type Evaluated = BTreeSet<usize>;
 
 type Outcome = Result<Evaluated, Failure>;
 
-struct Validation<'a> {
+struct Validation<'a, 'b> {
     graph: &'a Graph,
-    budget: &'a mut Budget,
+    budget: &'a mut Budget<'b>,
     /// Without this cache, a recursive `oneOf` takes time exponential in the record's depth.
     outcomes: HashMap<(NodeId, *const Value), Outcome>,
 }
 
-impl Validation<'_> {
+impl Validation<'_, '_> {
     fn check(&mut self, id: NodeId, value: &Value) -> Outcome {
         let node = &self.graph.nodes[id];
         let branches = node.any_of.len() + node.one_of.len() + node.all_of.len();
@@ -112,6 +112,13 @@ impl Validation<'_> {
         let outcome = self.check_node(node, value);
         self.budget.ascend(1);
         if cacheable {
+            if let Err(Failure::Invalid(violation)) = &outcome {
+                let path = violation
+                    .path
+                    .iter()
+                    .map(|step| size_of::<String>() + step.len());
+                self.budget.spend_bytes(path.sum())?;
+            }
             if self.outcomes.len() == MAX_CACHED_OUTCOMES {
                 self.outcomes.clear();
             }

@@ -9,7 +9,7 @@ mod settings;
 mod subjects;
 
 use super::Registry;
-use super::model::{Definition, State, SubjectVersion};
+use super::model::{Definition, State, SubjectVersion, VersionRef};
 use crate::auth::Caller;
 use crate::error::Result;
 use crate::http::{Operation, Output, Routes};
@@ -105,6 +105,8 @@ struct ListQuery {
     #[serde(default)]
     latest_only: Flag,
     subject_prefix: Option<String>,
+    /// Selects the versions that a principal registered, such as `User:alice`.
+    owner: Option<String>,
     offset: Option<usize>,
     /// A negative value means no limit.
     limit: Option<i64>,
@@ -115,12 +117,18 @@ impl ListQuery {
         self.deleted.0 || self.deleted_only.0
     }
 
-    fn selects(&self, version: &SubjectVersion) -> bool {
+    fn selects(&self, state: &State, version: &SubjectVersion) -> bool {
         // `:*:` is the prefix for all contexts. There is only the default context.
         let prefix = self.subject_prefix.as_deref().unwrap_or_default();
-        version
-            .subject
-            .starts_with(prefix.trim_start_matches(":*:"))
+        let is_owner = |name| {
+            state
+                .usage
+                .owns_version(name, &version.subject, version.version)
+        };
+        self.owner.as_deref().is_none_or(is_owner)
+            && version
+                .subject
+                .starts_with(prefix.trim_start_matches(":*:"))
             && if version.deleted {
                 self.with_deleted()
             } else {
@@ -140,18 +148,23 @@ async fn snapshot(caller: &Caller) -> Result<Arc<State>> {
 }
 
 /// Returns a copy of a stored version with its text in the requested format.
-fn formatted(
-    registry: &Registry,
-    state: &State,
+async fn formatted(
+    caller: &Caller,
+    state: &Arc<State>,
     stored: &SubjectVersion,
     query: &ReadQuery,
 ) -> Result<SubjectVersion> {
-    let mut version = stored.clone();
-    if query.format.as_deref() == Some("serialized")
-        && stored.definition.format == Format::Protobuf
-        && let Schema::Protobuf(schema) = &*registry.cache.get_or_parse(state, stored)?
+    if query.format.as_deref() != Some("serialized") || stored.definition.format != Format::Protobuf
     {
-        version.definition.text = schema.serialized();
+        return Ok(stored.clone());
     }
-    Ok(version)
+    let (subject, number) = (stored.subject.clone(), VersionRef::Number(stored.version));
+    let serialize = Registry::of(caller)?.analyze(caller, state.clone(), move |state, parser| {
+        let mut version = state.version(&subject, number, true)?.clone();
+        if let Schema::Protobuf(schema) = &*parser.get_or_parse(state, &version)? {
+            version.definition.text = schema.serialized();
+        }
+        Ok(version)
+    });
+    serialize.await
 }

@@ -6,9 +6,10 @@
 use super::{ListQuery, ReadQuery, SchemaText, V1, formatted, snapshot};
 use crate::auth::Caller;
 use crate::error::Result;
-use crate::http::{PathParams, Query, Routes};
+use crate::http::{Operation, Output, PathParams, Query, Routes};
 use crate::registry::model::{Definition, SubjectVersion};
 use crate::registry::{Registry, access};
+use axum::response::{IntoResponse, Response};
 use schemars::JsonSchema;
 use serde::Serialize;
 
@@ -40,6 +41,21 @@ struct VersionName {
     version: i32,
 }
 
+/// A list of versions that the work pool has serialized, because it can be the whole registry.
+struct VersionList(Response);
+
+impl IntoResponse for VersionList {
+    fn into_response(self) -> Response {
+        self.0
+    }
+}
+
+impl Output for VersionList {
+    fn describe(operation: &mut Operation) {
+        V1::<Vec<SubjectVersion>>::describe(operation);
+    }
+}
+
 async fn types(_: Caller) -> Result<V1<[&'static str; 3]>> {
     Ok(V1(["JSON", "PROTOBUF", "AVRO"]))
 }
@@ -48,9 +64,13 @@ async fn contexts(_: Caller) -> Result<V1<[&'static str; 1]>> {
     Ok(V1(["."]))
 }
 
-async fn list(caller: Caller, Query(query): Query<ListQuery>) -> Result<V1<Vec<SubjectVersion>>> {
+async fn list(caller: Caller, Query(query): Query<ListQuery>) -> Result<VersionList> {
     let state = snapshot(&caller).await?;
-    let mut versions = Vec::from_iter(state.all(true).filter(|version| query.selects(version)));
+    let mut versions = Vec::from_iter(
+        state
+            .all(true)
+            .filter(|version| query.selects(&state, version)),
+    );
     if query.latest_only.0 {
         let subjects = versions.chunk_by(|a, b| a.subject == b.subject);
         versions = subjects
@@ -58,7 +78,18 @@ async fn list(caller: Caller, Query(query): Query<ListQuery>) -> Result<V1<Vec<S
             .collect();
     }
     access::retain_readable(&caller, &mut versions, |version| &version.subject).await?;
-    Ok(query.page(versions.into_iter().cloned()))
+    let V1(page) = query.page(
+        versions
+            .into_iter()
+            .filter_map(|version| state.share(version)),
+    );
+    let serialize = move || {
+        V1(Vec::from_iter(
+            page.iter().map(AsRef::<SubjectVersion>::as_ref),
+        ))
+        .into_response()
+    };
+    Ok(VersionList(caller.work(serialize).await))
 }
 
 async fn get(
@@ -68,9 +99,9 @@ async fn get(
 ) -> Result<V1<Definition>> {
     let (registry, id) = (Registry::of(&caller)?, path.number("id")?);
     let state = registry.state_with(id).await?;
-    Ok(V1(
-        formatted(registry, &state, state.by_id(id)?, &query)?.definition
-    ))
+    Ok(V1(formatted(&caller, &state, state.by_id(id)?, &query)
+        .await?
+        .definition))
 }
 
 async fn get_text(caller: Caller, path: PathParams, query: Query<ReadQuery>) -> Result<SchemaText> {
@@ -87,7 +118,7 @@ async fn find_versions(
         state.by_id(id)?;
         let selected = state
             .versions_of_id(id)
-            .filter(|version| query.selects(version));
+            .filter(|version| query.selects(state, version));
         Ok(selected
             .map(|version| VersionName {
                 subject: version.subject.clone(),

@@ -124,7 +124,7 @@ async fn list_subjects(caller: Caller, Query(query): Query<ListQuery>) -> Result
     let mut subjects = Vec::from_iter(
         state
             .all(true)
-            .filter(|version| query.selects(version))
+            .filter(|version| query.selects(&state, version))
             .map(|version| &version.subject),
     );
     subjects.dedup();
@@ -143,7 +143,7 @@ async fn list_versions(
         state.require_subject(subject, query.with_deleted())?;
         let selected = state
             .versions(subject, true)
-            .filter(|version| query.selects(version));
+            .filter(|version| query.selects(state, version));
         Ok(query.page(selected.map(|stored| stored.version)))
     });
     versions.await
@@ -156,15 +156,15 @@ async fn get_version(
 ) -> Result<V1<SubjectVersion>> {
     let (registry, subject) = readable(&caller, &path).await?;
     let wanted = VersionRef::parse(path.text("version"))?;
-    let version = registry.read(|state| {
-        formatted(
-            registry,
-            state,
-            state.version(subject, wanted, query.deleted.0)?,
-            &query,
-        )
-    });
-    version.await.map(V1)
+    let state = registry
+        .read(|state| {
+            state
+                .version(subject, wanted, query.deleted.0)
+                .map(|_| state.clone())
+        })
+        .await?;
+    let stored = state.version(subject, wanted, query.deleted.0)?;
+    formatted(&caller, &state, stored, &query).await.map(V1)
 }
 
 async fn get_text(caller: Caller, path: PathParams, query: Query<ReadQuery>) -> Result<SchemaText> {
@@ -199,16 +199,16 @@ async fn look_up(
         Err(outage) => (registry.local_state()?, Some(outage)),
     };
     let missing = ApiError::SchemaNotFound(format!("subject {subject} does not have this schema"));
-    let found = registry.analyze(state.clone(), move |state, cache| {
+    let found = registry.analyze(&caller, state.clone(), move |state, parser| {
         state.require_subject(&registration.subject, with_deleted)?;
-        let candidate = registration.candidate(state)?;
-        registration
-            .find(state, cache, &candidate, with_deleted)
-            .cloned()
-            .ok_or(missing)
+        let candidate = registration.candidate(state, parser)?;
+        let found = registration.find(state, parser, &candidate, with_deleted);
+        // A search that ran out of budget may have missed the schema.
+        parser.budget.spend(1)?;
+        found.cloned().ok_or(missing)
     });
     let found = found.await.map_err(|error| outage.unwrap_or(error))?;
-    formatted(registry, &state, &found, &query).map(V1)
+    formatted(&caller, &state, &found, &query).await.map(V1)
 }
 
 async fn register(
@@ -235,21 +235,25 @@ async fn check(
         .transpose()?;
     let registration = request.registration(&path, &query)?;
     access::require_references(&caller, &registration).await?;
-    let messages = registry.analyze(registry.current_state().await?, move |state, cache| {
-        let subject = &registration.subject;
-        let only = match wanted.map(|wanted| state.version(subject, wanted, false)) {
-            // Build pipelines check against the latest version before there is one.
-            Some(Err(_)) if wanted == Some(VersionRef::Latest) => None,
-            found => found.transpose()?,
-        };
-        violations(
-            state,
-            cache,
-            subject,
-            &registration.candidate(state)?.schema,
-            only,
-        )
-    });
+    let messages = registry.analyze(
+        &caller,
+        registry.current_state().await?,
+        move |state, parser| {
+            let subject = &registration.subject;
+            let only = match wanted.map(|wanted| state.version(subject, wanted, false)) {
+                // Build pipelines check against the latest version before there is one.
+                Some(Err(_)) if wanted == Some(VersionRef::Latest) => None,
+                found => found.transpose()?,
+            };
+            violations(
+                state,
+                parser,
+                subject,
+                &registration.candidate(state, parser)?.schema,
+                only,
+            )
+        },
+    );
     let messages = messages.await?;
     Ok(V1(Verdict {
         is_compatible: messages.is_empty(),

@@ -1,123 +1,126 @@
-//! Parses schemas together with their references, and caches the stored ones.
+//! A bounded cache of parsed schemas and of parse errors.
 //!
-//! The state holds schemas only as text, so loading the topic parses none of them. To parse a
-//! schema, this module collects the texts of its direct and indirect references from the state, and
-//! passes them to `millrace_schema` in dependency order.
+//! An entry is charged to the principal whose request parsed it, and all principals may use it. A
+//! principal that needs room evicts only its own entries, or those of a principal that holds more.
+//! A tenant therefore cannot flush the few schemas of another.
 
-use super::{Definition, Reference, State, SubjectVersion, VersionRef};
-use crate::error::{ApiError, Result};
-use millrace_schema::{Dependency, MAX_DEPENDENCIES, MAX_DEPENDENCY_BYTES, Schema};
+use crate::error::Result;
+use millrace_limits::{Holder, Ledger, ShareRule};
+use millrace_schema::Schema;
 use parking_lot::Mutex;
-use std::collections::{HashMap, HashSet};
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
-
-/// The cache is cleared when its schemas' source reaches this size. A parsed schema takes some tens
-/// of times as much.
-const MAX_CACHED_BYTES: usize = 8 << 20;
 
 /// Fixed overhead charged for each cached schema, so that many tiny schemas also fill the cache.
 const ENTRY_OVERHEAD_BYTES: usize = 2048;
 
-/// Parses stored schemas with their references, and caches the results, including parse errors.
-#[derive(Default)]
+/// The topic id and offset of the record that stored a schema. The schema's id is no safe key,
+/// because an import can assign a removed id to another schema.
+pub type CacheKey = (u128, i64);
+
+/// The parsed schemas that the requests of one replica share.
 pub struct SchemaCache(Mutex<Entries>);
 
-#[derive(Default)]
 struct Entries {
-    /// The key is the topic id and offset of the record that stored the schema. The schema's id is
-    /// no safe key, because an import can assign a removed id to another schema.
-    schemas: HashMap<(u128, i64), Result<Arc<Schema>>>,
-    bytes: usize,
+    schemas: HashMap<CacheKey, Result<Arc<Schema>>>,
+    /// The keys and sizes of each holder's entries, oldest first. No queue is empty.
+    queues: HashMap<Arc<str>, VecDeque<(CacheKey, usize)>>,
+    ledger: Ledger,
 }
 
 impl SchemaCache {
-    pub fn get_or_parse(&self, state: &State, version: &SubjectVersion) -> Result<Arc<Schema>> {
-        let key = (state.topic_id, version.offset);
-        if let Some(schema) = self.0.lock().schemas.get(&key) {
-            return schema.clone();
+    pub fn new(capacity_bytes: usize, rule: ShareRule) -> SchemaCache {
+        SchemaCache(Mutex::new(Entries {
+            schemas: HashMap::new(),
+            queues: HashMap::new(),
+            ledger: Ledger::new(capacity_bytes, rule),
+        }))
+    }
+
+    pub fn ledger(&self) -> Ledger {
+        self.0.lock().ledger.clone()
+    }
+
+    pub fn get(&self, key: CacheKey) -> Option<Result<Arc<Schema>>> {
+        self.0.lock().schemas.get(&key).cloned()
+    }
+
+    /// Returns whether the schema is now cached.
+    pub fn insert(
+        &self,
+        holder: &Holder,
+        key: CacheKey,
+        schema: Result<Arc<Schema>>,
+        bytes: usize,
+    ) -> bool {
+        // Freeing a large schema is slow, so this list is dropped after the lock.
+        let mut evicted = Vec::new();
+        let (mut entries, bytes) = (self.0.lock(), bytes + ENTRY_OVERHEAD_BYTES);
+        if entries.schemas.contains_key(&key) {
+            return true;
         }
-        let (definition, dependencies) = (
-            &version.definition,
-            dependencies(state, &version.definition)?,
+        if bytes
+            > entries
+                .ledger
+                .rule()
+                .limit(holder, entries.ledger.capacity(), 0)
+        {
+            return false;
+        }
+        while entries.ledger.try_add(holder, bytes).is_err() {
+            let Some(schema) = entries.evict_for(holder, bytes) else {
+                return false;
+            };
+            evicted.push(schema);
+        }
+        entries
+            .queues
+            .entry(holder.name().clone())
+            .or_default()
+            .push_back((key, bytes));
+        entries.schemas.insert(key, schema);
+        true
+    }
+}
+
+impl Entries {
+    fn evict_for(&mut self, holder: &Holder, bytes: usize) -> Option<Result<Arc<Schema>>> {
+        let holdings = self.ledger.holdings();
+        let largest = holdings.iter().max_by_key(|(_, held)| *held);
+        let larger = largest.filter(|(_, held)| *held >= holdings.held_by(holder.name()) + bytes);
+        let name = larger.map_or(holder.name(), |(name, _)| name).clone();
+        let queue = self.queues.get_mut(&name)?;
+        let (key, freed_bytes) = queue.pop_front()?;
+        if queue.is_empty() {
+            self.queues.remove(&name);
+        }
+        self.ledger.subtract(&name, freed_bytes);
+        self.schemas.remove(&key)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tenant_evicts_its_own_schemas() {
+        let cache = SchemaCache::new(1_000_000, ShareRule::DEFAULT);
+        let insert = |name: &str, offset, bytes| {
+            cache.insert(
+                &Holder::tenant(name),
+                (0, offset),
+                Err(super::super::parser::invalid("")),
+                bytes,
+            )
+        };
+        assert!(insert("quiet", 0, 10_000));
+        assert!((1..=1000).all(|offset| insert("busy", offset, 10_000)));
+        assert!(!insert("busy", 1001, 600_000));
+        assert_eq!(
+            [0, 1, 1000].map(|offset| cache.get((0, offset)).is_some()),
+            [true, false, true]
         );
-        let schema = parse_with(definition, &dependencies).map(Arc::new);
-        let bytes = dependencies
-            .iter()
-            .map(|dependency| dependency.text.len())
-            .sum::<usize>()
-            + definition.text.len();
-        let mut cache = self.0.lock();
-        if cache.bytes > MAX_CACHED_BYTES {
-            *cache = Entries::default();
-        }
-        cache.bytes += bytes + ENTRY_OVERHEAD_BYTES;
-        cache.schemas.insert(key, schema.clone());
-        schema
+        assert!(cache.ledger().holdings().total() < 500_000);
     }
-}
-
-/// Parses a schema from a request, without caching it.
-pub fn parse(state: &State, definition: &Definition) -> Result<Schema> {
-    parse_with(definition, &dependencies(state, definition)?)
-}
-
-fn parse_with(definition: &Definition, dependencies: &[Dependency]) -> Result<Schema> {
-    Schema::parse(definition.format, &definition.text, dependencies).map_err(invalid)
-}
-
-pub fn invalid(problem: impl std::fmt::Display) -> ApiError {
-    ApiError::InvalidSchema(format!("invalid schema: {problem}"))
-}
-
-/// Returns the version that a reference points to.
-pub fn resolve<'a>(
-    state: &'a State,
-    reference: &Reference,
-    with_deleted: bool,
-) -> Result<&'a SubjectVersion> {
-    let wanted = match reference.version {
-        -1 => VersionRef::Latest,
-        number => VersionRef::Number(number),
-    };
-    let found = state.version(&reference.subject, wanted, with_deleted);
-    found.map_err(|error| invalid(format!("the reference {}: {error}", reference.name)))
-}
-
-/// Returns the direct and indirect references of `root`, each after the schemas that it depends on.
-/// If a name occurs with several versions, a direct reference wins, and otherwise the first found.
-fn dependencies(state: &State, root: &Definition) -> Result<Vec<Dependency>> {
-    let (mut ordered, mut seen, mut bytes) = (Vec::new(), HashSet::new(), 0);
-    // A reference is visited twice: to add its own references, and then to add itself.
-    let mut pending = Vec::from_iter(root.references.iter().rev().map(|direct| (direct, false)));
-    while let Some((reference, is_expanded)) = pending.pop() {
-        if !is_expanded && !seen.insert(&reference.name) {
-            continue;
-        }
-        let own = root
-            .references
-            .iter()
-            .find(|own| own.name == reference.name);
-        let target = &resolve(state, own.unwrap_or(reference), true)?.definition;
-        if is_expanded {
-            ordered.push(Dependency {
-                name: reference.name.clone(),
-                text: target.text.clone(),
-            });
-            continue;
-        }
-        bytes += target.text.len();
-        if seen.len() > MAX_DEPENDENCIES || bytes > MAX_DEPENDENCY_BYTES {
-            let limits = format!("{MAX_DEPENDENCIES} schemas or {MAX_DEPENDENCY_BYTES} bytes");
-            return Err(invalid(format!("its references exceed {limits}")));
-        }
-        if target.format != root.format {
-            return Err(invalid(format!(
-                "the reference {} has the type {}",
-                reference.name, target.format
-            )));
-        }
-        pending.push((reference, true));
-        pending.extend(target.references.iter().rev().map(|nested| (nested, false)));
-    }
-    Ok(ordered)
 }

@@ -3,7 +3,7 @@
 //! The subject's [`Level`] selects the versions to compare with, and which side must be able to
 //! read the other's records. `millrace_schema` compares each pair by the rules of its format.
 
-use super::{SchemaCache, State, SubjectVersion};
+use super::{SchemaParser, State, SubjectVersion};
 use crate::error::{ApiError, Result};
 use millrace_schema::Schema;
 use schemars::JsonSchema;
@@ -62,7 +62,7 @@ impl Level {
 /// Reports the violations for the newest version that has any.
 pub fn violations(
     state: &State,
-    cache: &SchemaCache,
+    parser: &SchemaParser,
     subject: &str,
     new: &Schema,
     only: Option<&SubjectVersion>,
@@ -75,7 +75,7 @@ pub fn violations(
         None => state.versions(subject, false).rev().take(count).collect(),
     };
     for version in versions {
-        let (old, mut found) = (cache.get_or_parse(state, version)?, Vec::new());
+        let (old, mut found) = (parser.get_or_parse(state, version)?, Vec::new());
         let old_name = format!("version {}", version.version);
         for (is_checked, reader, writer, reader_name, writer_name) in [
             (
@@ -88,7 +88,7 @@ pub fn violations(
             (level.is_forward(), &*old, new, &*old_name, "the new schema"),
         ] {
             let problems = if is_checked {
-                reader.check_reads(writer)
+                reader.check_reads(writer, &parser.budget)
             } else {
                 Vec::new()
             };

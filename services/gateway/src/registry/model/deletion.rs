@@ -15,21 +15,21 @@ pub fn plan(
     state.require_subject(subject, true)?;
     require_writable(state, Some(subject))?;
     let targets = select(state, subject, version, is_permanent)?;
-    let is_target = |stored: &SubjectVersion| {
-        stored.subject == subject && targets.iter().any(|other| other.version == stored.version)
+    let is_selected = |name: &str, version| {
+        name == subject
+            && targets
+                .binary_search_by_key(&version, |target| target.version)
+                .is_ok()
     };
-    for target in &targets {
-        // The id of a soft-deleted version must stay usable, and so must its references.
-        if let Some(other) = state
-            .referrers(target, is_permanent)
-            .find(|other| !is_target(other))
+    let is_target = |stored: &SubjectVersion| is_selected(&stored.subject, stored.version);
+    // The id of a soft-deleted version must stay usable, and so must its references.
+    for other in state.all(is_permanent).filter(|other| !is_target(other)) {
+        let mut references = other.definition.references.iter();
+        if let Some(target) = references.find(|target| is_selected(&target.subject, target.version))
         {
-            let (version, referrer) = (
-                target.version,
-                format!("{} of {}", other.version, other.subject),
-            );
             return Err(ApiError::VersionReferenced(format!(
-                "version {referrer} refers to version {version} of {subject}"
+                "version {} of {} refers to version {} of {subject}",
+                other.version, other.subject, target.version
             )));
         }
     }

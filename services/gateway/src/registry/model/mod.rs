@@ -7,17 +7,23 @@
 mod cache;
 mod compatibility;
 mod deletion;
+mod draft;
+mod parser;
 mod record;
 mod registration;
 mod state;
 #[cfg(test)]
 mod tests;
+mod usage;
 
 pub use cache::SchemaCache;
 pub use compatibility::{Level, violations};
+pub use draft::Draft;
+pub use parser::SchemaParser;
 pub use record::Change;
 pub use registration::Registration;
 pub use state::{State, VersionRef};
+pub use usage::{OWNER_HEADER, UNKNOWN_OWNER};
 
 use crate::error::{ApiError, Result};
 use millrace_schema::Format;
@@ -172,7 +178,7 @@ impl Command {
     }
 
     /// Validates the command against `state`, and returns the changes to store.
-    pub fn plan(&self, state: &State, cache: &SchemaCache) -> Result<Plan> {
+    pub fn plan(&self, state: &State, parser: &SchemaParser) -> Result<Plan> {
         if let Some(subject) = self.subject()
             && (subject.len() > MAX_SUBJECT_BYTES || subject.contains(char::is_control))
         {
@@ -182,7 +188,7 @@ impl Command {
             )));
         }
         let change = match self {
-            Command::Register(registration) => return registration.plan(state, cache),
+            Command::Register(registration) => return registration.plan(state, parser),
             Command::Delete {
                 subject,
                 version,

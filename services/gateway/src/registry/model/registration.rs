@@ -6,9 +6,9 @@
 //! schema in any subject, or else the next unused id. In the mode IMPORT, the client chooses the id
 //! and compatibility is not checked.
 
-use super::cache::{self, invalid};
+use super::parser::{self, invalid};
 use super::{
-    Change, Definition, Mode, Outcome, Plan, SchemaCache, State, SubjectVersion, not_permitted,
+    Change, Definition, Mode, Outcome, Plan, SchemaParser, State, SubjectVersion, not_permitted,
     require_writable, violations,
 };
 use crate::error::{ApiError, Result};
@@ -49,7 +49,7 @@ impl Registration {
     }
 
     /// Parses the schema, and pins each reference to a latest version to that version's number.
-    pub fn candidate(&self, state: &State) -> Result<Candidate> {
+    pub fn candidate(&self, state: &State, parser: &SchemaParser) -> Result<Candidate> {
         if [self.id, self.version]
             .into_iter()
             .flatten()
@@ -66,9 +66,9 @@ impl Registration {
         for reference in &mut definition.references {
             // An import includes soft-deleted versions, which other ones may refer to.
             let with_deleted = self.id.is_some() && reference.version > 0;
-            reference.version = cache::resolve(state, reference, with_deleted)?.version;
+            reference.version = parser::resolve(state, reference, with_deleted)?.version;
         }
-        let schema = cache::parse(state, &definition)?;
+        let schema = parser.parse(state, &definition)?;
         let is_normalized = self
             .normalize
             .or(state.config(Some(&self.subject)).normalize)
@@ -88,14 +88,14 @@ impl Registration {
     pub fn find<'a>(
         &self,
         state: &'a State,
-        cache: &SchemaCache,
+        parser: &SchemaParser,
         candidate: &Candidate,
         with_deleted: bool,
     ) -> Option<&'a SubjectVersion> {
         let versions = || state.versions(&self.subject, with_deleted).rev();
         let identical = versions().find(|stored| stored.definition == candidate.definition);
         let is_equivalent =
-            |stored: &&SubjectVersion| candidate.is_equivalent(state, cache, stored);
+            |stored: &&SubjectVersion| candidate.is_equivalent(state, parser, stored);
         identical.or_else(|| versions().take(MAX_PARSED_VERSIONS).find(is_equivalent))
     }
 
@@ -103,10 +103,10 @@ impl Registration {
     pub fn existing(
         &self,
         state: &State,
-        cache: &SchemaCache,
+        parser: &SchemaParser,
         candidate: &Candidate,
     ) -> Option<Outcome> {
-        let known = self.find(state, cache, candidate, false)?;
+        let known = self.find(state, parser, candidate, false)?;
         let is_same = self.id.is_none_or(|id| id == known.id)
             && self.version.is_none_or(|version| version == known.version);
         is_same.then(|| Outcome {
@@ -115,14 +115,16 @@ impl Registration {
         })
     }
 
-    pub fn plan(&self, state: &State, cache: &SchemaCache) -> Result<Plan> {
-        let (subject, candidate) = (&self.subject, self.candidate(state)?);
-        if let Some(outcome) = self.existing(state, cache, &candidate) {
+    pub fn plan(&self, state: &State, parser: &SchemaParser) -> Result<Plan> {
+        let (subject, candidate) = (&self.subject, self.candidate(state, parser)?);
+        if let Some(outcome) = self.existing(state, parser, &candidate) {
             return Ok(Plan {
                 changes: Vec::new(),
                 outcome,
             });
         }
+        // A search for an existing version that ran out of budget may have missed it.
+        parser.budget.spend(1)?;
         require_writable(state, Some(subject))?;
         let last = state
             .versions(subject, true)
@@ -132,7 +134,7 @@ impl Registration {
         let version = self.version.or(last.checked_add(1)).ok_or_else(exhausted)?;
         let id = match (state.mode(Some(subject)), self.id) {
             (Mode::Import, Some(id)) => self
-                .check_import(state, cache, &candidate, id)
+                .check_import(state, parser, &candidate, id)
                 .map(|()| id)?,
             (Mode::Import, None) => return Err(not_permitted("id: required in the mode IMPORT")),
             (_, Some(_)) => return Err(not_permitted("id: allowed only in the mode IMPORT")),
@@ -140,7 +142,7 @@ impl Registration {
                 return Err(invalid(format!("its version must follow version {last}")));
             }
             (_, None) => {
-                let violations = violations(state, cache, subject, &candidate.schema, None)?;
+                let violations = violations(state, parser, subject, &candidate.schema, None)?;
                 if !violations.is_empty() {
                     let message = format!("the schema is incompatible with subject {subject}");
                     return Err(ApiError::IncompatibleSchema(format!(
@@ -148,12 +150,7 @@ impl Registration {
                         violations.join("; ")
                     )));
                 }
-                let same = state
-                    .all(true)
-                    .find(|stored| stored.definition == candidate.definition);
-                same.map(|stored| stored.id)
-                    .or(state.max_id.checked_add(1))
-                    .ok_or_else(exhausted)?
+                state.id_for(&candidate.definition)?
             }
         };
         let change = Change::Version(SubjectVersion {
@@ -177,13 +174,13 @@ impl Registration {
     fn check_import(
         &self,
         state: &State,
-        cache: &SchemaCache,
+        parser: &SchemaParser,
         candidate: &Candidate,
         id: i32,
     ) -> Result<()> {
         if state
             .by_id(id)
-            .is_ok_and(|stored| !candidate.is_equivalent(state, cache, stored))
+            .is_ok_and(|stored| !candidate.is_equivalent(state, parser, stored))
         {
             return Err(not_permitted(format!("id: {id} belongs to another schema")));
         }
@@ -199,7 +196,7 @@ impl Registration {
 }
 
 impl Candidate {
-    fn is_equivalent(&self, state: &State, cache: &SchemaCache, stored: &SubjectVersion) -> bool {
+    fn is_equivalent(&self, state: &State, parser: &SchemaParser, stored: &SubjectVersion) -> bool {
         let mut references = stored.definition.references.clone();
         if self.is_normalized {
             references.sort();
@@ -209,7 +206,7 @@ impl Candidate {
         };
         stored.definition.format == self.definition.format
             && references == self.definition.references
-            && cache.get_or_parse(state, stored).is_ok_and(is_same)
+            && parser.get_or_parse(state, stored).is_ok_and(is_same)
     }
 }
 

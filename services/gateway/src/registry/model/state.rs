@@ -3,7 +3,8 @@
 //! The maps are persistent data structures: a clone shares their nodes, and is therefore cheap.
 //! Each request works on an immutable snapshot, while the store goes on applying records.
 
-use super::{Change, Level, Mode, SubjectConfig, SubjectVersion};
+use super::usage::Usage;
+use super::{Change, Definition, Level, Mode, SubjectConfig, SubjectVersion};
 use crate::error::{ApiError, Result};
 use rpds::RedBlackTreeMapSync as Map;
 use serde::{Deserialize, Serialize};
@@ -41,6 +42,7 @@ pub struct State {
     pub max_id: i32,
     /// The id of the topic from which this state was read.
     pub topic_id: u128,
+    pub usage: Usage,
 }
 
 impl State {
@@ -53,10 +55,16 @@ impl State {
             default_level,
             max_id: 0,
             topic_id: 0,
+            usage: Usage::default(),
         }
     }
 
-    pub fn apply(&mut self, change: Change, offset: i64) {
+    pub fn apply(&mut self, change: Change, offset: i64, owner: Arc<str>) {
+        self.usage.apply(&change, owner);
+        self.update(change, offset);
+    }
+
+    fn update(&mut self, change: Change, offset: i64) {
         match change {
             Change::Version(mut version) => {
                 version.offset = offset;
@@ -75,7 +83,7 @@ impl State {
                     .filter(|stored| stored.version <= last);
                 for version in Vec::from_iter(deleted.cloned()) {
                     let offset = version.offset;
-                    self.apply(
+                    self.update(
                         Change::Version(SubjectVersion {
                             deleted: true,
                             ..version
@@ -123,6 +131,13 @@ impl State {
         versions.filter(move |version| with_deleted || !version.deleted)
     }
 
+    /// Returns a handle to a stored version that does not borrow the state.
+    pub fn share(&self, stored: &SubjectVersion) -> Option<Arc<SubjectVersion>> {
+        self.by_subject
+            .get(&(stored.subject.clone(), stored.version))
+            .cloned()
+    }
+
     pub fn require_subject(&self, subject: &str, with_deleted: bool) -> Result<()> {
         let missing = || ApiError::SubjectNotFound(format!("subject {subject} does not exist"));
         self.versions(subject, with_deleted)
@@ -164,6 +179,15 @@ impl State {
     pub fn by_id(&self, id: i32) -> Result<&SubjectVersion> {
         let missing = || ApiError::SchemaNotFound(format!("schema {id} does not exist"));
         self.versions_of_id(id).next().ok_or_else(missing)
+    }
+
+    /// Returns the id of an identical schema in any subject, or else the next unused id.
+    pub fn id_for(&self, definition: &Definition) -> Result<i32> {
+        let same = self
+            .all(true)
+            .find(|stored| stored.definition == *definition);
+        let id = same.map(|stored| stored.id).or(self.max_id.checked_add(1));
+        id.ok_or_else(|| super::not_permitted("no higher id is available"))
     }
 
     /// Returns the versions that refer to `target`.

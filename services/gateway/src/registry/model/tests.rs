@@ -1,7 +1,9 @@
 //! Tests the rules of the registry by planning commands and replaying their encoded records.
 
 use super::*;
+use millrace_limits::{Holder, ShareRule};
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 /// A registry whose topic is a list.
 #[derive(Default)]
@@ -16,13 +18,13 @@ impl Fixture {
             let change = Change::decode(key, value.as_deref()).expect("a valid record");
             change
                 .into_iter()
-                .for_each(|change| state.apply(change, offset as i64));
+                .for_each(|change| state.apply(change, offset as i64, "alice".into()));
         }
         state
     }
 
     fn run(&mut self, command: Command) -> Result<Outcome, u32> {
-        let plan = command.plan(&self.state(), &SchemaCache::default());
+        let plan = command.plan(&self.state(), &parser());
         let plan = plan.map_err(|error| error.code())?;
         self.log.extend(
             plan.changes
@@ -65,6 +67,22 @@ impl Fixture {
         self.log
             .extend(latest.into_iter().filter(|(_, value)| value.is_some()));
     }
+}
+
+fn parser() -> SchemaParser {
+    let cache = Arc::new(SchemaCache::new(1 << 20, ShareRule::DEFAULT));
+    SchemaParser::new(
+        cache,
+        Holder::tenant("alice"),
+        millrace_schema::cost::unlimited(),
+    )
+}
+
+fn registration(subject: &str, text: &str) -> Arc<Command> {
+    Arc::new(Command::Register(Registration::new(
+        subject,
+        Definition::new(Format::Avro, text),
+    )))
 }
 
 const INT: &str = r#""int""#;
@@ -210,4 +228,40 @@ fn records_of_other_registries_are_understood() {
     let mut registry = Fixture { log: log.to_vec() };
     assert_eq!(registry.delete("a", true), Ok(vec![1]));
     assert_eq!(registry.log[4], (log[2].0.clone(), None));
+}
+
+#[test]
+fn draft_survives_only_changes_to_other_subjects() -> Result<()> {
+    let mut registry = Fixture::default();
+    let drafts = [("a", LONG), ("b", LONG), ("b", INT)].map(|(subject, text)| {
+        Draft::new(registration(subject, text), &registry.state(), &parser())
+    });
+    registry.register("a", INT).expect("valid");
+    for (draft, id) in drafts.into_iter().zip([None, Some(2), Some(1)]) {
+        let plan = draft.confirm(&registry.state(), &parser())?;
+        assert_eq!(plan.map(|plan| plan.outcome.id), id);
+    }
+    Ok(())
+}
+
+#[test]
+fn tenant_fills_only_its_share_until_it_deletes_permanently() -> Result<()> {
+    let mut registry = Fixture::default();
+    registry.register("a", INT).expect("valid");
+    let changes = registration("b", INT)
+        .plan(&registry.state(), &parser())?
+        .changes;
+    let fits = |registry: &Fixture, name: &str| {
+        registry
+            .state()
+            .usage
+            .check(&changes, &Holder::tenant(name), 3200, ShareRule::DEFAULT)
+            .is_ok()
+    };
+    assert!(!fits(&registry, "alice") && fits(&registry, "bob"));
+    for is_permanent in [false, true] {
+        registry.delete("a", is_permanent).expect("exists");
+        assert_eq!(fits(&registry, "alice"), is_permanent);
+    }
+    Ok(())
 }

@@ -166,6 +166,7 @@ pub async fn create(
     let properties = request.properties();
     let invalid = |error| ApiError::InvalidConsumerConfig(format!("{error}"));
     let (mut config, mut group) = (consumer_config(), GroupConfig::new(path.text("group")));
+    config.shared_pools = Some(caller.consumer_pools());
     config.apply(&properties).map_err(invalid)?;
     group.session_timeout = SESSION_TIMEOUT;
     group.heartbeat_interval = SESSION_TIMEOUT / 5;

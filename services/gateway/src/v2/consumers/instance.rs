@@ -214,6 +214,14 @@ impl Instance {
         }
     }
 
+    pub fn release_buffer(&mut self) {
+        match &mut self.mode {
+            Mode::Idle => {}
+            Mode::Subscribed(consumer) => consumer.release_buffer(),
+            Mode::Assigned(consumer) => consumer.release_buffer(),
+        }
+    }
+
     /// Commits the given offsets or, if there are none, the current positions.
     pub async fn commit(
         &mut self,

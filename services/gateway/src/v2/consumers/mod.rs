@@ -16,7 +16,7 @@ use crate::error::{ApiError, Result};
 use crate::http::Routes;
 use crate::pools;
 use instance::Instance;
-use millrace_limits::{Holder, Reservation};
+use millrace_limits::{Holder, Pool, Reservation};
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -67,6 +67,8 @@ pub fn add_routes(routes: &mut Routes) {
     );
     routes.get("/records", records::fetch, "Fetch records");
 }
+
+const BUFFER_IDLE_TIME: Duration = Duration::from_secs(2);
 
 type SharedInstance = Arc<tokio::sync::Mutex<Instance>>;
 
@@ -121,6 +123,21 @@ impl ConsumerInstances {
 
     fn remove(&self, key: &str) {
         self.0.lock().remove(key);
+    }
+
+    /// Frees the records that idle instances have fetched ahead, if their principal lacks memory.
+    /// Otherwise a few abandoned instances would block its other consumers.
+    pub fn release_idle_buffers(&self, fetched_records: &Pool) {
+        let instances = self.0.lock();
+        let idle = instances
+            .values()
+            .filter(|entry| entry.used_at.elapsed() >= BUFFER_IDLE_TIME);
+        let idle = idle.filter(|entry| !fetched_records.is_available(&entry.holder, 1));
+        let idle = Vec::from_iter(idle.flat_map(|entry| entry.instance.clone().try_lock_owned()));
+        drop(instances);
+        for mut instance in idle {
+            instance.release_buffer();
+        }
     }
 
     /// Closes the instances that have been idle for `timeout`.

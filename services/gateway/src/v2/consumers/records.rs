@@ -4,20 +4,24 @@
 //! response ends at its size limit, or before a record that cannot be converted. Such a record
 //! makes the next fetch fail, so that it is never skipped silently.
 //!
-//! **Invariant:** a polled record is either in the response or put back, before the next `await`.
+//! **Invariant:** a polled record is either in the response or put back, also on cancellation.
 //! A client that disconnects during a long poll therefore loses no record.
 
+use super::instance::Instance;
 use super::routing::InstanceRequest;
+use crate::auth::Caller;
 use crate::error::{ApiError, Result};
-use crate::http::{Operation, Output, Query};
-use crate::registry::Registry;
+use crate::http::{Operation, Output, Query, ResponseMemory};
+use crate::registry::RecordSchemas;
 use crate::v2::EmbeddedFormat;
-use axum::Json;
+use axum::Extension;
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use millrace_client::consumer::ConsumerRecord;
+use millrace_limits::WorkBudget;
+use millrace_schema::cost::MAX_OPERATION_UNITS;
 use millrace_schema::framing;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
@@ -52,12 +56,17 @@ struct FetchedRecord {
     offset: i64,
 }
 
-/// The fetched records, and their format, which determines the response's media type.
-pub struct FetchResponse(EmbeddedFormat, Vec<FetchedRecord>);
+/// The format, which determines the media type, the records in JSON, and their reservation.
+pub struct FetchResponse(EmbeddedFormat, Vec<u8>, ResponseMemory);
 
 impl IntoResponse for FetchResponse {
     fn into_response(self) -> Response {
-        ([(CONTENT_TYPE, self.0.media_type())], Json(self.1)).into_response()
+        (
+            [(CONTENT_TYPE, self.0.media_type())],
+            Extension(self.2),
+            self.1,
+        )
+            .into_response()
     }
 }
 
@@ -95,39 +104,73 @@ pub async fn fetch(
     loop {
         let wait = deadline.saturating_duration_since(Instant::now());
         let Some(polled) = gateway.stop.run_until_cancelled(instance.poll(wait)).await else {
-            return Ok(FetchResponse(format, Vec::new()));
+            return Ok(FetchResponse(
+                format,
+                "[]".into(),
+                ResponseMemory::default(),
+            ));
         };
-        let mut polled = polled?;
-        let (records, failure) = convert_some(&polled, format, schemas, max_bytes);
-        instance.unread(polled.split_off(records.len()));
-        match (failure.filter(|_| records.is_empty()), schemas) {
+        let mut polled = UndeliveredRecords {
+            records: polled?,
+            instance,
+        };
+        let (caller, copies) = (request.caller.clone(), polled.records.clone());
+        let convert = move || {
+            let (records, failure) = convert_some(&caller, &copies, format, max_bytes);
+            (records.len(), serde_json::to_vec(&records), failure)
+        };
+        let (count, json, failure) = request.caller.work(convert).await;
+        let json = json.map_err(|error| ApiError::Internal(error.to_string()))?;
+        // The records count as consumed only once the response is certain to have its memory.
+        let memory = ResponseMemory::reserve(gateway, &request.caller.context, json.len()).await?;
+        polled.records.drain(..count);
+        drop(polled);
+        match (failure.filter(|_| count == 0), schemas) {
             // The schema may have been registered a moment ago, on another replica.
             (Some(_), Some(schemas)) if format.schema_format().is_some() && !has_caught_up => {
                 schemas.current_state().await?;
                 has_caught_up = true;
             }
             (Some(error), _) => return Err(error),
-            (None, _) if records.is_empty() && Instant::now() < deadline => {}
-            (None, _) => return Ok(FetchResponse(format, records)),
+            (None, _) if count == 0 && Instant::now() < deadline => {}
+            (None, _) => return Ok(FetchResponse(format, json, memory)),
         }
     }
 }
 
-/// Converts the records up to the size limit, or up to the first one that has another format.
+/// Polled records that return to their instance when this is dropped.
+struct UndeliveredRecords<'a> {
+    records: Vec<ConsumerRecord>,
+    instance: &'a mut Instance,
+}
+
+impl Drop for UndeliveredRecords<'_> {
+    fn drop(&mut self) {
+        self.instance.unread(std::mem::take(&mut self.records));
+    }
+}
+
+/// Converts the records up to the size limit, or up to the first one that cannot be converted.
 fn convert_some(
+    caller: &Caller,
     polled: &[ConsumerRecord],
     format: EmbeddedFormat,
-    schemas: Option<&Registry>,
     max_bytes: usize,
 ) -> (Vec<FetchedRecord>, Option<ApiError>) {
     let (mut records, mut total_bytes, mut json_bytes) = (Vec::new(), 0, 0);
+    // A record that finds the budget used up is the first of the next fetch.
+    let budget = WorkBudget::new(2 * MAX_OPERATION_UNITS);
+    let schemas = RecordSchemas::new(caller, &budget);
     for record in polled {
         total_bytes += record.payload_bytes();
         if (total_bytes > max_bytes || json_bytes > MAX_RESPONSE_BYTES) && !records.is_empty() {
             break;
         }
-        let embed =
-            |bytes: Option<&[u8]>| bytes.map(|bytes| embed(bytes, format, schemas)).transpose();
+        let embed = |bytes: Option<&[u8]>| {
+            bytes
+                .map(|bytes| embed(bytes, format, &schemas, &budget))
+                .transpose()
+        };
         let (topic, partition, offset) = (record.topic.clone(), record.partition, record.offset);
         match (embed(record.key.as_deref()), embed(record.value.as_deref())) {
             (Ok(key), Ok(value)) => {
@@ -163,16 +206,24 @@ fn convert_some(
 fn embed(
     bytes: &[u8],
     format: EmbeddedFormat,
-    schemas: Option<&Registry>,
+    schemas: &RecordSchemas,
+    budget: &WorkBudget,
 ) -> Result<Box<RawValue>, String> {
     let json = match format {
-        EmbeddedFormat::Binary => serde_json::value::to_raw_value(&STANDARD.encode(bytes)),
+        EmbeddedFormat::Binary => {
+            let mut json = String::with_capacity(bytes.len().div_ceil(3) * 4 + 2);
+            json.push('"');
+            STANDARD.encode_string(bytes, &mut json);
+            RawValue::from_string(json + "\"")
+        }
         EmbeddedFormat::Json => serde_json::from_slice(bytes),
         _ => {
             let (id, payload) = framing::split(bytes).ok_or("it has no schema id")?;
-            let schema = schemas.and_then(|schemas| schemas.local_schema(id));
+            let schema = schemas.get(id);
             let schema = schema.ok_or_else(|| format!("schema {id} does not exist"))?;
-            let decoded = schema.map_err(|error| error.to_string())?.decode(payload);
+            let decoded = schema
+                .map_err(|error| error.to_string())?
+                .decode(payload, budget);
             RawValue::from_string(decoded.map_err(|error| error.0)?)
         }
     };

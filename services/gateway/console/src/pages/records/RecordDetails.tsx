@@ -32,10 +32,11 @@ export function RecordDetails({ topic, record }: { topic: string; record: Record
     <div className="record-details">
       <PayloadView label="Value" payload={record.value} />
       <div className="stack">
+        {record.error && <Notice tone="warn">{record.error}</Notice>}
         <PayloadView label="Key" payload={record.key} />
         <section>
           <h3>Headers</h3>
-          {headers.length === 0 && <em className="muted">none</em>}
+          {headers.length === 0 && !record.error && <em className="muted">none</em>}
           <dl>
             {headers.map(({ name, value }, index) => (
               <Fragment key={index}>

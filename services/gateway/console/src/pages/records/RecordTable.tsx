@@ -3,6 +3,7 @@ import type { ReactNode } from "react";
 import type { Payload, RecordView } from "../../api/generated";
 import { isJson, recordId } from "../../api/records";
 import { highlight } from "../../components/Code";
+import { Badge } from "../../components/indicators";
 import { numberColumn, Table } from "../../components/Table";
 import { timestamp } from "../../lib/format";
 import { useParameter } from "../../lib/url";
@@ -53,14 +54,20 @@ export function RecordTable({ topic, records, isNewestFirst, empty }: Props) {
         {
           title: "Format",
           kind: "nowrap",
-          render: (record) => record.value && <EncodingBadge payload={record.value} />,
+          render: (record) => <FormatBadge record={record} />,
         },
       ]}
     />
   );
 }
 
+function FormatBadge({ record }: { record: RecordView }) {
+  if (record.error) return <Badge tone="warn">Too large</Badge>;
+  return record.value && <EncodingBadge payload={record.value} />;
+}
+
 function Preview({ payload }: { payload: Payload | null }) {
+  if (payload?.error && !payload.data) return <em className="muted">not shown</em>;
   if (!payload?.data) return <em className="muted">{payload ? "empty" : "null"}</em>;
   return highlight(payload.data.slice(0, PREVIEW_LENGTH), isJson(payload) ? "json" : undefined);
 }

@@ -43,17 +43,21 @@ export function toJsonLines(records: RecordView[]) {
       headers: headersJson(record),
       key_encoding: JSON.stringify(record.key?.encoding ?? null),
       value_encoding: JSON.stringify(record.value?.encoding ?? null),
+      ...(record.error ? { error: JSON.stringify(record.error) } : {}),
     });
   return records.map((record) => `${line(record)}\n`);
 }
 
 export function toCsv(records: RecordView[]) {
+  const hasErrors = records.some((record) => record.error);
   const rows = records.map((record) => {
     const { partition, offset, timestamp_ms, key, value } = record;
     const texts = [key?.data, value?.data, headersJson(record), key?.encoding, value?.encoding];
+    if (hasErrors) texts.push(record.error ?? undefined);
     return [partition, offset, timestamp_ms, ...texts.map(csvCell)];
   });
-  return [CSV_COLUMNS, ...rows].map((row) => `${row.join(",")}\r\n`);
+  const columns = hasErrors ? [...CSV_COLUMNS, "error"] : CSV_COLUMNS;
+  return [columns, ...rows].map((row) => `${row.join(",")}\r\n`);
 }
 
 /** A spreadsheet runs a cell that starts like a formula. A leading apostrophe makes it text. */

@@ -1,0 +1,189 @@
+//! Tests that small inputs cannot exceed a request's budget, and that large ordinary ones fit.
+
+use crate::{Dependency, Error, Format, Schema, cost};
+use millrace_limits::WorkBudget;
+use serde_json::json;
+
+const TREE: &str = "syntax = 'proto3'; import 'google/protobuf/any.proto';
+    message M { repeated M m = 1; google.protobuf.Any a = 2; repeated bool b = 3; string s = 4; }";
+
+fn parse(format: Format, text: impl ToString) -> Schema {
+    Schema::parse_within(format, &text.to_string(), &[], &cost::unlimited()).expect("valid")
+}
+
+#[track_caller]
+fn assert_too_expensive<T>(operation: impl FnOnce(&WorkBudget) -> Result<T, Error>) {
+    let budget = cost::unlimited();
+    let error = operation(&budget).err().expect("an error").0;
+    assert_eq!(budget.remaining(), 0, "{error:.300}");
+}
+
+fn protobuf_field(number: u32, content: &[u8]) -> Vec<u8> {
+    let mut bytes = Vec::new();
+    prost::encoding::bytes::encode(number, &content.to_vec(), &mut bytes);
+    bytes
+}
+
+fn small_objects(count: usize) -> String {
+    format!("[{}0]", r#"{"":0},"#.repeat(count))
+}
+
+#[test]
+fn avro_expansion_has_an_absolute_limit() {
+    let item = json!({"type": "enum", "name": "E", "symbols": ["x".repeat(100)]});
+    let schema = parse(Format::Avro, json!({"type": "array", "items": item}));
+    let mut payload = Vec::new();
+    prost::encoding::encode_varint(2 * 200_000, &mut payload);
+    payload.extend([0; 200_001]);
+    assert_too_expensive(|budget| schema.display(&payload, budget));
+    // A connector has no request budget, and must still deliver the record.
+    assert!(matches!(schema, Schema::Avro(schema) if schema.decode(&payload).is_ok()));
+}
+
+#[test]
+fn records_share_the_budget_of_their_request() {
+    let field =
+        json!({"name": "f", "type": {"type": "array", "items": "null"}, "default": vec![(); 1000]});
+    for schema in [
+        parse(
+            Format::Avro,
+            json!({"type": "record", "name": "R", "fields": [field]}),
+        ),
+        parse(Format::Json, json!({"allOf": vec![true; 1000]})),
+    ] {
+        let budget = WorkBudget::new(500_000);
+        let encoded = (0..100)
+            .filter(|_| schema.encode("{}", &budget).is_ok())
+            .count();
+        assert!((1..100).contains(&encoded), "{encoded}");
+    }
+}
+
+#[test]
+fn json_is_priced_before_it_is_parsed() {
+    let record = small_objects(200_000);
+    for (format, text) in [
+        (Format::Avro, r#""int""#),
+        (Format::Json, "{}"),
+        (Format::Protobuf, TREE),
+    ] {
+        assert_too_expensive(|budget| parse(format, text).encode(&record, budget));
+    }
+}
+
+#[test]
+fn references_count_toward_the_price_of_a_schema() {
+    let text = format!(r#"{{"type":"string","x":{}}}"#, small_objects(60_000));
+    let references = [Dependency {
+        name: "a".to_owned(),
+        text: text.clone(),
+    }];
+    for format in [Format::Avro, Format::Json] {
+        assert_too_expensive(|budget| Schema::parse_within(format, &text, &references, budget));
+    }
+}
+
+#[test]
+fn protobuf_is_priced_before_it_is_decoded() {
+    let schema = parse(Format::Protobuf, TREE);
+    let packed = protobuf_field(3, &vec![1; 1 << 20]);
+    let (url, value) = (
+        protobuf_field(1, b"type.googleapis.com/M"),
+        protobuf_field(2, &packed),
+    );
+    for message in [
+        protobuf_field(1, &[3 << 3, 1]).repeat(100_000),
+        protobuf_field(2, &[&url[..], &value].concat()),
+        [protobuf_field(2, &value), protobuf_field(2, &url)].concat(),
+        // The list overruns a nested message of one byte.
+        [&[1 << 3 | 2, 1], &packed[..]].concat(),
+        packed,
+    ] {
+        assert_too_expensive(|budget| schema.decode(&[&[0], &message[..]].concat(), budget));
+    }
+}
+
+#[test]
+fn large_ordinary_records_are_converted() -> Result<(), Error> {
+    let (text, budget) = ("x".repeat(4 << 20), &cost::unlimited());
+    let record = json!({ "s": text }).to_string();
+    for (format, schema) in [
+        (Format::Avro, r#"{"type":"map","values":"string"}"#),
+        (Format::Json, "{}"),
+        (Format::Protobuf, TREE),
+    ] {
+        let schema = parse(format, schema);
+        assert!(
+            schema
+                .decode(&schema.encode(&record, budget)?, budget)?
+                .len()
+                >= record.len()
+        );
+    }
+    Ok(())
+}
+
+#[test]
+fn comparisons_are_charged_to_the_request() {
+    for (format, text) in [
+        (Format::Avro, r#"["int"]"#),
+        (Format::Json, "{}"),
+        (Format::Protobuf, TREE),
+    ] {
+        let schema = parse(format, text);
+        assert_eq!(schema.check_reads(&schema, &cost::unlimited()), []);
+        assert_eq!(
+            schema.check_reads(&schema, &WorkBudget::new(1))[0].rule,
+            "SCHEMA_TOO_COMPLEX"
+        );
+    }
+}
+
+#[test]
+fn mistakes_below_a_long_name_are_not_all_collected() {
+    let text = json!({"items": {"properties": {"n".repeat(20_000): {"allOf": vec![0; 2000]}}}});
+    let error = Schema::parse(Format::Json, &text.to_string(), &[])
+        .err()
+        .expect("an error");
+    assert!(error.0.contains("too large to locate"));
+}
+
+#[test]
+fn patterns_are_priced_before_they_are_compiled() {
+    for prefix in ["(?i)", "(?i)(?=a)"] {
+        let text = json!({"pattern": prefix.to_owned() + &r"[\s\S]{0}".repeat(400)}).to_string();
+        let error = Schema::parse(Format::Json, &text, &[])
+            .err()
+            .expect("an error");
+        assert!(error.0.contains("too complex"), "{error}");
+    }
+}
+
+#[test]
+fn backtracking_is_charged_for_each_match() {
+    let schema = parse(
+        Format::Json,
+        json!({"items": {"not": {"pattern": r"^((?=a)a+|a)+\1$"}}}),
+    );
+    let record = |count| json!(vec!["aaaaaaaa!"; count]).to_string();
+    assert!(schema.encode(&record(1), &cost::unlimited()).is_ok());
+    assert_too_expensive(|budget| schema.encode(&record(2000), budget));
+}
+
+#[test]
+fn ordinary_patterns_keep_their_meaning() {
+    for (pattern, valid, invalid) in [
+        (r"^[\w-]{1,255}$", "a-b", "é"),
+        (r"^\p{L}+$", "é", "1"),
+        (r"^(?=.*\d)(?!.*[\s_])[\w.]{3,}$", "a.1", "a_1"),
+        (r"^(\w)\1$", "aa", "ab"),
+    ] {
+        let schema = parse(Format::Json, json!({ "pattern": pattern }));
+        let is_valid = |text| {
+            schema
+                .encode(&json!(text).to_string(), &cost::unlimited())
+                .is_ok()
+        };
+        assert_eq!([valid, invalid].map(is_valid), [true, false], "{pattern}");
+    }
+}

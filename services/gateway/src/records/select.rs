@@ -1,0 +1,76 @@
+//! Filters and renders polled records, as one job of the work pool.
+//!
+//! A record that is too expensive to filter is returned with an error, because it may be a match.
+
+use super::filter::Filter;
+use super::payload::Decoder;
+use super::{Encoding, RecordView};
+use crate::auth::Caller;
+use crate::registry::RecordSchemas;
+use crate::work::JOB_UNITS;
+use millrace_client::consumer::ConsumerRecord;
+use millrace_limits::WorkBudget;
+use millrace_schema::cost::MAX_OPERATION_UNITS;
+use std::sync::Arc;
+
+/// Lets a job's last record parse two schemas, and decode its key and its value.
+pub const MAX_JOB_UNITS: usize = JOB_UNITS + 4 * MAX_OPERATION_UNITS;
+
+/// A record's timestamp, partition and offset, by which the newest records are chosen.
+pub type Order = (i64, i32, i64);
+
+pub fn order(record: &ConsumerRecord) -> Order {
+    (record.timestamp_ms, record.partition, record.offset)
+}
+
+/// The conditions of a scan, and the room that it has left for matches.
+pub struct Selection {
+    pub filter: Arc<Filter>,
+    pub encoding: Encoding,
+    pub max_matches: usize,
+    pub max_bytes: usize,
+    /// Records up to this one are too old for the result.
+    pub newer_than: Option<Order>,
+}
+
+impl Selection {
+    /// Examines records from the start until a limit is reached. Returns a view or `None` for each
+    /// examined record, and the work done.
+    pub fn run(
+        &self,
+        caller: &Caller,
+        records: &[ConsumerRecord],
+    ) -> (Vec<Option<RecordView>>, usize) {
+        let budget = WorkBudget::new(MAX_JOB_UNITS);
+        let decoder = Decoder {
+            schemas: RecordSchemas::new(caller, &budget),
+            budget,
+        };
+        let (mut views, mut matches, mut bytes, mut units) = (Vec::new(), 0, 0, 0);
+        for record in records {
+            let view = self.select(record, &decoder);
+            matches += usize::from(view.is_some());
+            bytes += view.as_ref().map_or(0, RecordView::size_bytes);
+            views.push(view);
+            let _ = decoder.budget.spend(record.size_bytes());
+            units = MAX_JOB_UNITS - decoder.budget.remaining();
+            if matches >= self.max_matches || bytes >= self.max_bytes || units >= JOB_UNITS {
+                break;
+            }
+        }
+        (views, units)
+    }
+
+    fn select(&self, record: &ConsumerRecord, decoder: &Decoder) -> Option<RecordView> {
+        if Some(order(record)) <= self.newer_than {
+            return None;
+        }
+        let is_match = self.filter.matches(record, decoder);
+        let mut view =
+            (is_match != Ok(false)).then(|| RecordView::new(record, self.encoding, decoder))?;
+        if is_match.is_err() {
+            view.report("the record is too expensive to search, and may not match");
+        }
+        Some(view)
+    }
+}
