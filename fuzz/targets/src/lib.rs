@@ -23,6 +23,8 @@ pub mod request_decoder;
 pub mod response_decoder;
 pub mod rows;
 pub mod sasl_message;
+pub mod schema_text;
+pub mod schema_value;
 pub mod telemetry_push;
 pub mod wire_batch;
 

@@ -123,6 +123,8 @@ targets! {
     response_decoder: 1,
     rows: 1,
     sasl_message: COST_OF_CRYPTOGRAPHY,
+    schema_text: COST_OF_REQUEST,
+    schema_value: COST_OF_REQUEST,
     telemetry_push: COST_OF_REQUEST,
     wire_batch: 1,
 }
