@@ -113,7 +113,7 @@ impl Table {
             self.holdings.held_by(holder.name()),
         );
         if let Some(rule) = self.rule.filter(|_| !holder.is_administrator()) {
-            // A flood without a login must not shrink a tenant's share and so evict its connections.
+            // The share is fixed, or a flood without a login could shrink it and cause evictions.
             if held >= rule.tenant_limit(self.capacity, 0).max(room) {
                 return self
                     .held_by(holder.name())

@@ -139,6 +139,10 @@ impl ConnectCluster {
         let listed = tokio::time::timeout(LIST_TIMEOUT, listed).await;
         let listed = listed
             .unwrap_or_else(|_| Err(ApiError::UpstreamTimeout("Connect does not respond".into())));
+        caller.work(move || self.summarize(listed)).await
+    }
+
+    fn summarize(self, listed: Result<Value>) -> ClusterStatus {
         let connectors = listed.iter().filter_map(Value::as_object).flatten();
         let connectors = connectors.map(|(name, connector)| {
             let text = |pointer| connector.pointer(pointer)?.as_str().map(str::to_owned);

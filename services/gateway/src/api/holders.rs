@@ -1,7 +1,7 @@
 //! Lets an administrator release what one principal or address holds of the gateway's pools.
 //!
-//! Closing a principal's connections also ends its uploads, responses, scans and streams. This is no
-//! ban: the principal can log in again for as long as the brokers accept its credentials.
+//! Closing a principal's connections also ends its uploads, responses, scans and streams. This is
+//! no ban: the principal can log in again for as long as the brokers accept its credentials.
 
 use crate::auth::{Caller, ReadOnlyCaller};
 use crate::error::{ApiError, Result};

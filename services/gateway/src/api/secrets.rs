@@ -1,6 +1,6 @@
 //! Hides secrets in connectors' settings, and in the traces and error messages that may quote them.
 //!
-//! Connect does not say which settings are secret, so they are recognized by their names and values.
+//! Connect does not say which settings are secret, so they are recognized by name and value.
 //! In a message, the values of those settings are masked. So is any text that has the form of a
 //! credential, because a value from a config provider does not appear in the settings.
 

@@ -53,8 +53,8 @@ impl RequestContext {
         self.principal.get().unwrap_or(&self.connection.address)
     }
 
-    /// Charges the request and its connection to `principal`. Without authentication, the connection
-    /// stays with its address, which still tells some callers apart.
+    /// Charges the request and its connection to `principal`. Without authentication, the
+    /// connection stays with its address, which still tells some callers apart.
     pub fn set_principal(&self, principal: &Holder, config: &Config) {
         let _ = self.principal.set(principal.clone());
         let ClientConnection { address, lease } = &*self.connection;

@@ -1,4 +1,4 @@
-//! Charges the memory of a response to its caller until the response has been written to the socket.
+//! Charges the memory of a response to its caller until it has been written to the socket.
 //!
 //! A response already occupies memory while it waits for room, so the waiting ones have a pool of
 //! their own, and a response that fits into neither pool is dropped. A client that reads slowly is
@@ -17,8 +17,10 @@ use millrace_limits::Reservation;
 use std::sync::Arc;
 use std::time::Duration;
 
-/// How long a response may keep its memory while other responses wait for it.
+/// How long a response may keep its memory while other responses wait for it, in addition to
+/// the time for sending it at the minimum rate.
 const SEND_GRACE_PERIOD: Duration = Duration::from_secs(3);
+const MIN_BYTES_PER_SECOND: usize = 2 << 20;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// A response extension for a body that the middleware must not charge, because it is static or
@@ -70,6 +72,7 @@ impl ResponseMemory {
             context.connection.lease.closed.clone(),
         );
         tokio::spawn(async move {
+            tokio::time::sleep(Duration::from_secs((bytes / MIN_BYTES_PER_SECOND) as u64)).await;
             while watched.strong_count() > 0 {
                 tokio::time::sleep(SEND_GRACE_PERIOD).await;
                 if watched.upgrade().is_some_and(|memory| memory.has_waiters()) {
