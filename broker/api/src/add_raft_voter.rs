@@ -14,9 +14,10 @@ pub async fn handle(
     request: AddRaftVoterRequest,
 ) -> Reply<AddRaftVoterResponse> {
     let mut response = AddRaftVoterResponse::default();
-    let result = add(ctx, &request).await;
     let change = format!("add metadata voter {}", request.voter_id);
-    ctx.audit_cluster(&change, result.as_ref().err().map(|error| error.code));
+    let started = ctx.start_cluster_change(&change);
+    let result = add(ctx, &request).await;
+    started.finish(result.as_ref().err().map(|error| error.code));
     (response.error_code, response.error_message) = voters::error_fields(result);
     Reply::Response(response)
 }

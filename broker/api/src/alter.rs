@@ -7,16 +7,14 @@ use super::work::Executor;
 use super::{RequestContext, loggers};
 use millrace_config::{
     ClientMetricsError, ClientMetricsSettings, ConfigChange, DynamicConfigError, DynamicLevel,
-    DynamicSettings, GroupSettings, TopicConfigError, TopicSettings, table, topic_name,
+    DynamicSettings, GroupSettings, TopicConfigError, TopicSettings, name_limits, table,
+    topic_name,
 };
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{ConfigResource, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
-
-/// The longest string in Kafka's protocol. Clients could not describe a longer config value.
-const MAX_VALUE_BYTES: usize = i16::MAX as usize;
 
 /// `ConfigResource.Type`
 pub mod resource {
@@ -91,10 +89,7 @@ pub async fn alter(
         }
     }
     let has_changes = requested.iter().any(|(.., alteration)| alteration.is_ok());
-    // A config change is a read-modify-write, so changes are serialized.
-    let mut guard = None;
     if has_changes {
-        guard = Some(ctx.broker.config_lock.lock().await);
         ctx.broker.metadata_barrier().await;
     }
     let mut results = Vec::with_capacity(requested.len());
@@ -109,7 +104,6 @@ pub async fn alter(
         };
         results.push((kind, name, result));
     }
-    drop(guard);
     if has_changes && !validate_only {
         ctx.broker.await_replicas().await;
     }
@@ -129,6 +123,8 @@ async fn alter_resource(
             "The request repeats a config key for this resource; list each key only once.",
         ));
     }
+    let locks = &ctx.broker.config_locks;
+    let _guard = locks.lock(alteration.kind, &alteration.name).await;
     let (resource, before, after) = match alteration.kind {
         resource::TOPIC => plan_topic(ctx, alteration)?,
         resource::BROKER => {
@@ -160,11 +156,11 @@ async fn alter_resource(
     if changes.is_empty() {
         return Ok(());
     }
-    check_value_lengths(&before, &changes)?;
+    check_lengths(&resource, &before, &changes)?;
     if validate_only {
         let command = MetadataCommand::ChangeConfigs { resource, changes };
         let image = ctx.broker.metadata.image();
-        return ctx.broker.preview_metadata(&image, command).map(drop);
+        return ctx.preview_metadata(&image, command).map(drop);
     }
     let stored: Vec<_> = changes
         .iter()
@@ -210,30 +206,37 @@ impl RequestContext {
                 "reload the certificates of listener {}",
                 certificates.listener()
             );
+            let started = self.start_cluster_change(&change);
             let reload = tokio::task::spawn_blocking(move || {
                 certificates.refresh().map_err(|error| error.to_string())
             });
             let result = reload.await.unwrap_or_else(|error| Err(error.to_string()));
-            self.audit_cluster(
-                &change,
-                result.is_err().then_some(ErrorCode::InvalidRequest),
-            );
+            started.finish(result.is_err().then_some(ErrorCode::InvalidRequest));
             result.map_err(|reason| invalid_request(&format!("Cannot {change}: {reason}")))?;
         }
         Ok(())
     }
 }
 
-/// Rejects a value that grows beyond [`MAX_VALUE_BYTES`], as repeated APPEND operations could.
-fn check_value_lengths(
+/// Rejects a new resource whose name is too long, and a value that grows beyond its limit, as
+/// repeated APPEND operations could.
+fn check_lengths(
+    resource: &ConfigResource,
     before: &ConfigMap,
     changes: &BTreeMap<String, Option<String>>,
 ) -> Result<(), ApiError> {
+    match resource {
+        _ if !before.is_empty() => {}
+        ConfigResource::Group(id) => name_limits::GROUP_ID.check(id)?,
+        ConfigResource::ClientMetrics(name) => name_limits::METRICS_SUBSCRIPTION.check(name)?,
+        _ => {}
+    }
+    let max_bytes = name_limits::CONFIG_VALUE.max_bytes;
     for (name, value) in changes {
         let bytes = value.as_ref().map_or(0, String::len);
-        if bytes > MAX_VALUE_BYTES.max(before.get(name).map_or(0, String::len)) {
+        if bytes > max_bytes.max(before.get(name).map_or(0, String::len)) {
             let reason = format!(
-                "The value of {name} would have {bytes} bytes; the maximum is {MAX_VALUE_BYTES}."
+                "The value of {name} would have {bytes} bytes; the maximum is {max_bytes}."
             );
             return Err(ApiError::new(ErrorCode::InvalidConfig, reason));
         }

@@ -2,9 +2,7 @@
 
 use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, text};
-use millrace_metadata::acls::ResourceType;
 use millrace_metadata::{BrokerState, MetadataCommand};
-use millrace_security::CLUSTER_NAME;
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::{AlterBrokerStatesRequest, AlterBrokerStatesResponse};
 use std::collections::BTreeSet;
@@ -35,22 +33,18 @@ async fn alter(ctx: &RequestContext, request: &AlterBrokerStatesRequest) -> Resu
         brokers: brokers.clone(),
         state,
     };
-    broker.preview_metadata(&broker.metadata.image(), command.clone())?;
+    ctx.preview_metadata(&broker.metadata.image(), command.clone())?;
     match (state, request.validate_only) {
         (BrokerState::Draining, validate_only) => {
             let change = format!("set brokers {brokers:?} to {state:?}");
+            let started = (!validate_only).then(|| ctx.start_cluster_change(&change));
             let balancer = broker.replicas.cluster().balancer();
             let result = balancer
                 .drain(brokers, validate_only, ctx.deadline(0))
                 .await
                 .map_err(ApiError::from);
-            if !validate_only {
-                ctx.audit(
-                    ResourceType::Cluster,
-                    CLUSTER_NAME,
-                    &change,
-                    result.as_ref().err().map(|error| error.code),
-                );
+            if let Some(started) = started {
+                started.finish(result.as_ref().err().map(|error| error.code));
             }
             result.map(drop)
         }

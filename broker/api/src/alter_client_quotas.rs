@@ -23,7 +23,7 @@ pub async fn handle(
         let change = MetadataCommand::ChangeQuotas(alterations);
         let broker = &ctx.broker;
         let changed = if request.validate_only {
-            broker.preview_metadata(&broker.metadata.image(), change)
+            ctx.preview_metadata(&broker.metadata.image(), change)
         } else {
             ctx.change_metadata(change, ctx.deadline(0)).await
         };

@@ -3,9 +3,11 @@
 //! The response reports whether the move was accepted. The move runs in the background, and
 //! DescribeLogDirs shows its progress. Naming the replica's current directory cancels a move.
 
-use super::{Broker, Reply, RequestContext, code, error_of, text};
+use super::{Broker, Reply, RequestContext, code, text};
 use millrace_cluster::reconcile::HostedTopics;
+use millrace_metadata::Requester;
 use millrace_metadata::acls::ResourceType;
+use millrace_security::{AuditLog, AuditedChange, StartedChange};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::alter_replica_log_dirs_response::{
     AlterReplicaLogDirPartitionResult, AlterReplicaLogDirTopicResult,
@@ -27,31 +29,23 @@ pub async fn handle(
             topic_targets.extend(partitions.map(|index| (*index, directory.path.to_string())));
         }
     }
-    let broker = ctx.broker.clone();
+    let (broker, requester) = (ctx.broker.clone(), ctx.requester());
+    let audit = ctx.caller.audit.clone();
     // Canceling a move blocks until the move has stopped.
-    let moves = target.clone();
-    let work = tokio::task::spawn_blocking(move || move_replicas(&broker, moves));
+    let work =
+        tokio::task::spawn_blocking(move || move_replicas(&broker, &audit, &requester, target));
     let mut response = AlterReplicaLogDirsResponse::default();
     match work.await {
         Ok(results) => response.results = results,
         Err(error) => tracing::error!(%error, "failed to move replicas between log directories"),
-    }
-    for (result, paths) in response.results.iter().zip(target.values()) {
-        for (partition, path) in result.partitions.iter().zip(paths.values()) {
-            let change = format!("move partition {} to {path}", partition.partition_index);
-            ctx.audit(
-                ResourceType::Topic,
-                &result.topic_name,
-                &change,
-                error_of(partition.error_code),
-            );
-        }
     }
     Reply::Response(response)
 }
 
 fn move_replicas(
     broker: &Broker,
+    audit: &AuditLog,
+    requester: &Requester,
     target: BTreeMap<String, BTreeMap<i32, String>>,
 ) -> Vec<AlterReplicaLogDirTopicResult> {
     let log_dirs = LogDirPaths::snapshot(broker);
@@ -60,7 +54,12 @@ fn move_replicas(
         let move_partition = |(index, path): (i32, String)| {
             let mut result = AlterReplicaLogDirPartitionResult::default();
             result.partition_index = index;
-            if let Err(error) = move_replica(broker, &hosting, &log_dirs, &topic, index, &path) {
+            let change = format!("move partition {index} to {path}");
+            let change = AuditedChange::new(ResourceType::Topic, &topic, change);
+            let start = || StartedChange::new(requester.clone(), change.clone());
+            let moved = move_replica(broker, &hosting, &log_dirs, &topic, index, &path, start);
+            if let Err(error) = moved {
+                audit.rejected(requester, &change, error);
                 tracing::info!(
                     topic,
                     index,
@@ -117,6 +116,7 @@ fn move_replica(
     topic: &str,
     index: i32,
     path: &str,
+    start: impl FnOnce() -> StartedChange,
 ) -> Result<(), ErrorCode> {
     let target = log_dirs.find(path)?;
     let topic = hosting
@@ -135,8 +135,11 @@ fn move_replica(
         return Err(ErrorCode::InvalidReplicaAssignment);
     }
     let engine = broker.replicas.engine();
-    engine.move_to(replica.group(), target).map_err(|error| {
+    let started = start();
+    let moved = engine.move_to(replica.group(), target).map_err(|error| {
         tracing::info!(%error, "failed to start replica move");
         ErrorCode::ReplicaNotAvailable
-    })
+    });
+    started.finish(moved.err());
+    moved
 }

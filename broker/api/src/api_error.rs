@@ -3,6 +3,7 @@
 
 use millrace_cluster::VoterChangeError;
 use millrace_cluster::balancing::BalancerError;
+use millrace_config::name_limits::{self, NameTooLong};
 use millrace_metadata as metadata;
 use millrace_partition::{PartitionRejection, ProducerRejection};
 use millrace_raft::RaftError;
@@ -38,6 +39,16 @@ impl ApiError {
 impl From<ErrorCode> for ApiError {
     fn from(code: ErrorCode) -> ApiError {
         ApiError::new(code, code.message())
+    }
+}
+
+impl From<NameTooLong> for ApiError {
+    fn from(error: NameTooLong) -> ApiError {
+        let code = match error.limit {
+            name_limits::GROUP_ID => ErrorCode::InvalidGroupId,
+            _ => ErrorCode::InvalidRequest,
+        };
+        ApiError::new(code, error.to_string())
     }
 }
 

@@ -1,6 +1,7 @@
 //! ApiVersions: reports the supported APIs and versions, derived from [`SERVED`].
 
 use super::{Broker, Reply, RequestContext, SERVED, code, text};
+use millrace_config::name_limits;
 use millrace_metadata::MetadataImage;
 use millrace_metadata::features::{Feature, SUPPORTED};
 use millrace_wire::messages::ApiVersionsRequest;
@@ -134,12 +135,16 @@ fn entry(api: ApiKey) -> ApiVersion {
     entry
 }
 
-/// Returns whether `name` matches `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`.
+/// Returns whether `name` is short enough, and matches
+/// `[a-zA-Z0-9](?:[a-zA-Z0-9\-.]*[a-zA-Z0-9])?`.
 fn is_valid_software_name(name: &str) -> bool {
     let is_inner = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-' || byte == b'.';
     let is_outer = |byte: Option<&u8>| byte.is_some_and(u8::is_ascii_alphanumeric);
     let bytes = name.as_bytes();
-    is_outer(bytes.first()) && is_outer(bytes.last()) && bytes.iter().all(|byte| is_inner(*byte))
+    name_limits::SOFTWARE.check(name).is_ok()
+        && is_outer(bytes.first())
+        && is_outer(bytes.last())
+        && bytes.iter().all(|byte| is_inner(*byte))
 }
 
 #[cfg(test)]
@@ -151,7 +156,7 @@ mod tests {
         for good in ["a", "apache-kafka-java", "4.3.1", "x.y-z"] {
             assert!(is_valid_software_name(good), "{good}");
         }
-        for bad in ["", "-a", "a.", "a b", "a\u{e9}", "a/b"] {
+        for bad in ["", "-a", "a.", "a b", "a\u{e9}", "a/b", &"a".repeat(256)] {
             assert!(!is_valid_software_name(bad), "{bad}");
         }
     }

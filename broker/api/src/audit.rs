@@ -1,167 +1,118 @@
-//! Writes the administrative changes of requests to the audit log.
+//! Writes the changes that requests make outside the metadata to the audit log. See
+//! `metadata_changes.rs` for the others.
 
 use super::RequestContext;
-use super::api_error::ApiError;
-use millrace_metadata::acls::{Acl, ResourceType};
-use millrace_metadata::{
-    ConfigResource, MetadataCommand, MetadataImage, MetadataOutput, ScramRecord,
-};
-use millrace_sasl::scram::ScramMechanism;
-use millrace_security::CLUSTER_NAME;
+use millrace_group::effects::Effects;
+use millrace_group::state_machine::GroupStateMachine;
+use millrace_metadata::Requester;
+use millrace_metadata::acls::ResourceType;
+use millrace_security::{AuditedChange, CLUSTER_NAME, StartedChange};
 use millrace_wire::ErrorCode;
-use millrace_wire::messages::Uuid;
-use tokio::time::Instant;
-
-/// A resource and a description of its change.
-type AuditEntry = (ResourceType, String, String);
+use std::pin::Pin;
+use std::task::{Context, Poll, ready};
 
 impl RequestContext {
-    pub(super) fn audit(
+    pub(super) fn requester(&self) -> Requester {
+        Requester {
+            principal: self.caller.access.principal().as_str().to_owned(),
+            is_administrator: self.holder().is_administrator(),
+            address: self.caller.address.to_string(),
+            listener: self.caller.listener.to_string(),
+            api: self.api.name().to_owned(),
+        }
+    }
+
+    /// Audits a change before it can take effect. These lines have no rate limit, so first rule out
+    /// the failures that a tenant can repeat at no cost.
+    pub(super) fn start_change(
         &self,
         kind: ResourceType,
         name: &str,
-        change: &str,
-        error: Option<ErrorCode>,
+        description: &str,
+    ) -> StartedChange {
+        StartedChange::new(
+            self.requester(),
+            AuditedChange::new(kind, name, description),
+        )
+    }
+
+    pub(super) fn start_cluster_change(&self, description: &str) -> StartedChange {
+        self.start_change(ResourceType::Cluster, CLUSTER_NAME, description)
+    }
+
+    /// Audits a change that certainly had no effect.
+    pub(super) fn audit_rejection(
+        &self,
+        kind: ResourceType,
+        name: &str,
+        description: &str,
+        error: ErrorCode,
     ) {
-        let principal = self.caller.access.principal();
+        let change = AuditedChange::new(kind, name, description);
         self.caller
             .audit
-            .change(principal, self.api, (kind, name), change, error);
+            .rejected(&self.requester(), &change, error);
     }
 
-    pub(super) fn audit_cluster(&self, change: &str, error: Option<ErrorCode>) {
-        self.audit(ResourceType::Cluster, CLUSTER_NAME, change, error);
-    }
-
-    /// Changes the metadata on behalf of the caller, and audits the change.
-    pub(super) async fn change_metadata(
+    /// Runs a step of a group's coordinator. If the step produces records, it is audited before
+    /// they are appended. `describe` receives the step's output, unless the step failed.
+    pub(super) async fn change_group<T>(
         &self,
-        command: MetadataCommand,
-        deadline: Instant,
-    ) -> Result<MetadataOutput, ApiError> {
-        let mut entries = describe(&command, &self.broker.metadata.image());
-        let result = self.broker.change_metadata(command, deadline).await;
-        if let Ok(MetadataOutput::DeletedAcls(matches)) = &result {
-            entries = matches
-                .iter()
-                .flatten()
-                .map(|acl| acl_entry("delete", acl))
-                .collect();
-        }
-        let error = result.as_ref().err().map(|error| error.code);
-        for (kind, name, change) in entries {
-            self.audit(kind, &name, &change, error);
+        group: &str,
+        step: impl FnOnce(&mut GroupStateMachine, &mut Effects) -> Result<T, ErrorCode>,
+        describe: impl Fn(Option<&T>) -> String,
+    ) -> Result<T, ErrorCode> {
+        let coordinator = self.broker.groups.coordinator_for(group).await?;
+        let mut started = None;
+        let result = coordinator.step(|groups, _, effects| {
+            let output = step(groups, effects)?;
+            if !effects.records.is_empty() {
+                let description = describe(Some(&output));
+                started = Some(self.start_change(ResourceType::Group, group, &description));
+            }
+            Ok(output)
+        });
+        let result = result.await.flatten();
+        match (started, result.as_ref().err().copied()) {
+            (Some(started), error) => started.finish(error),
+            (None, Some(error)) => {
+                self.audit_rejection(ResourceType::Group, group, &describe(None), error)
+            }
+            (None, None) => {}
         }
         result
     }
 }
 
-fn describe(command: &MetadataCommand, image: &MetadataImage) -> Vec<AuditEntry> {
-    let cluster = |change| (ResourceType::Cluster, CLUSTER_NAME.to_owned(), change);
-    let topic = |id: &Uuid, change| {
-        (
-            ResourceType::Topic,
-            image.topic_name(id).unwrap_or_default().to_owned(),
-            change,
-        )
-    };
-    let entry = match command {
-        MetadataCommand::CreateTopic(new) => {
-            let change = format!(
-                "create with {} partitions and configs {:?}",
-                new.partitions, new.configs
-            );
-            (ResourceType::Topic, new.name.clone(), change)
-        }
-        MetadataCommand::DeleteTopic(id) => topic(id, "delete".to_owned()),
-        MetadataCommand::AddPartitions { id, total, .. } => {
-            topic(id, format!("grow to {total} partitions"))
-        }
-        MetadataCommand::Reassign {
-            id,
-            partition,
-            replicas,
-        } => topic(
-            id,
-            match replicas {
-                Some(replicas) => format!("reassign partition {partition} to brokers {replicas:?}"),
-                None => format!("cancel the reassignment of partition {partition}"),
-            },
-        ),
-        // No setting that holds a secret can be changed at runtime.
-        MetadataCommand::ChangeConfigs { resource, changes } => {
-            let changes = changes.iter().map(|(name, value)| match value {
-                Some(value) => format!("set {name}={value}"),
-                None => format!("unset {name}"),
-            });
-            let changes = changes.collect::<Vec<_>>().join(", ");
-            match resource {
-                ConfigResource::Topic(id) => topic(id, changes),
-                ConfigResource::Group(group) => (ResourceType::Group, group.clone(), changes),
-                other => cluster(format!("{other:?}: {changes}")),
-            }
-        }
-        MetadataCommand::ChangeQuotas(alterations) => {
-            let entries = alterations.iter();
-            return entries
-                .map(|it| cluster(format!("set quotas {:?} for {:?}", it.changes, it.entity)))
-                .collect();
-        }
-        MetadataCommand::CreateAcls(acls) => {
-            return acls.iter().map(|acl| acl_entry("create", acl)).collect();
-        }
-        MetadataCommand::DeleteAcls(filters) => {
-            cluster(format!("delete the ACLs that match {filters:?}"))
-        }
-        MetadataCommand::ChangeScram(changed) => {
-            let upserted = changed
-                .upserted
-                .iter()
-                .map(|record| scram_entry("set", record));
-            return upserted
-                .chain(
-                    changed
-                        .deleted
-                        .iter()
-                        .map(|record| scram_entry("delete", record)),
-                )
-                .collect();
-        }
-        MetadataCommand::UpdateFeatures { updates, .. } => {
-            let entries = updates.iter();
-            return entries
-                .map(|it| cluster(format!("set feature {} to level {}", it.feature, it.level)))
-                .collect();
-        }
-        MetadataCommand::SetBrokerStates { brokers, state } => {
-            cluster(format!("set brokers {brokers:?} to {state:?}"))
-        }
-        MetadataCommand::SetTopicPin { id, is_pinned } => {
-            topic(id, format!("set pinned={is_pinned}"))
-        }
-        MetadataCommand::UnregisterBroker(id) => cluster(format!("unregister broker {id}")),
-        MetadataCommand::RegisterBroker(broker) => {
-            cluster(format!("move broker {} to {:?}", broker.id, broker.peer))
-        }
-        other => cluster(format!("{other:?}")),
-    };
-    vec![entry]
+/// A future that continues in its own task if it is dropped, so that a change's real outcome is
+/// audited after a timeout or a disconnect. Unlike spawned tasks, such futures start in the order in
+/// which they are polled.
+pub(super) struct Uncancellable<T: Send + 'static>(Option<Pin<Box<dyn Future<Output = T> + Send>>>);
+
+impl<T: Send> Uncancellable<T> {
+    pub(super) fn new(future: impl Future<Output = T> + Send + 'static) -> Uncancellable<T> {
+        Uncancellable(Some(Box::pin(future)))
+    }
 }
 
-fn acl_entry(verb: &str, acl: &Acl) -> AuditEntry {
-    (
-        acl.resource_type,
-        acl.name.clone(),
-        format!("{verb} ACL: {acl}"),
-    )
+impl<T: Send> Future for Uncancellable<T> {
+    type Output = T;
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
+        let Some(future) = &mut self.0 else {
+            return Poll::Pending;
+        };
+        let output = ready!(future.as_mut().poll(context));
+        self.0 = None;
+        Poll::Ready(output)
+    }
 }
 
-fn scram_entry(verb: &str, record: &ScramRecord) -> AuditEntry {
-    let mechanism =
-        ScramMechanism::from_code(record.mechanism as i8).map_or("SCRAM", |it| it.name());
-    (
-        ResourceType::User,
-        record.user.clone(),
-        format!("{verb} the {mechanism} credential"),
-    )
+impl<T: Send> Drop for Uncancellable<T> {
+    fn drop(&mut self) {
+        if let (Some(future), Ok(runtime)) = (self.0.take(), tokio::runtime::Handle::try_current())
+        {
+            runtime.spawn(future);
+        }
+    }
 }

@@ -1,9 +1,11 @@
 //! Broker state shared by all request handlers.
 
 use super::api_error::ApiError;
+use super::config_locks::ConfigLocks;
 use super::fetch::FetchSessions;
 use super::init_producer_id::ProducerIds;
 use super::memory::MemoryPools;
+use super::metadata_changes;
 use super::net::ConnectionLimits;
 use super::pools;
 use super::throttle::Quotas;
@@ -15,7 +17,7 @@ use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
 use millrace_limits::{Pool, ShareRule};
-use millrace_metadata::{self as metadata, MetadataCommand, MetadataOutput, NewTopic, Placement};
+use millrace_metadata as metadata;
 use millrace_process::log_filter::LogFilter;
 use millrace_quota::telemetry::Telemetry;
 use millrace_quota::{QuotaLimiter, QuotaWindows};
@@ -25,7 +27,6 @@ use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 /// Maximum time that a request waits for the metadata read barrier.
@@ -74,8 +75,9 @@ pub struct Broker {
     /// Metrics pushed by clients (KIP-714).
     pub telemetry: Telemetry,
     pub work: WorkPools,
-    /// Serializes config changes, which are read-modify-write.
-    pub(super) config_lock: tokio::sync::Mutex<()>,
+    pub(super) config_locks: ConfigLocks,
+    /// The metadata commands of clients that have been submitted and have not completed.
+    pub(super) metadata_commands: Pool,
     pub stopping: CancellationToken,
 }
 
@@ -91,6 +93,7 @@ impl Broker {
         let rule = ShareRule::new(config.principal_share_percent);
         Broker {
             quotas: Quotas::new(QuotaLimiter::new(windows, controller_windows, rule)),
+            metadata_commands: Pool::new(metadata_changes::COMMAND_POOL_BYTES, rule),
             effective: Mutex::new(EffectiveConfig::new(parts.config.clone())),
             static_config: parts.config,
             log_filter: parts.log_filter,
@@ -111,7 +114,7 @@ impl Broker {
             producer_ids: ProducerIds::default(),
             telemetry: Telemetry::new(rule),
             work: WorkPools::default(),
-            config_lock: tokio::sync::Mutex::default(),
+            config_locks: ConfigLocks::default(),
             memory: parts.memory,
             connections: parts.connections,
             disk_reads: Pool::new(pools::MAX_DISK_READS, rule),
@@ -129,37 +132,6 @@ impl Broker {
             .iter()
             .filter_map(|listener| listener.certificates.clone());
         clients.chain(self.replicas.cluster().peers().certificates().cloned())
-    }
-
-    /// Submits a metadata command and waits for it until `deadline`. A command that times out may
-    /// still take effect.
-    pub async fn change_metadata(
-        &self,
-        mut command: MetadataCommand,
-        deadline: Instant,
-    ) -> Result<MetadataOutput, ApiError> {
-        match &mut command {
-            MetadataCommand::CreateTopic(NewTopic { placement, .. })
-            | MetadataCommand::AddPartitions { placement, .. } => {
-                self.check_placement(placement)?;
-                self.exclude_down_brokers(placement);
-            }
-            _ => {}
-        }
-        match tokio::time::timeout_at(deadline, self.metadata.submit(command)).await {
-            Ok(result) => Ok(result?),
-            Err(_) => Err(ErrorCode::RequestTimedOut.into()),
-        }
-    }
-
-    /// Returns the result that `command` would have against `image`, without changing anything.
-    pub fn preview_metadata(
-        &self,
-        image: &metadata::MetadataImage,
-        command: MetadataCommand,
-    ) -> Result<MetadataOutput, ApiError> {
-        let limits = metadata::MetadataLimits::from_config(&self.static_config);
-        Ok(metadata::preview(image, command, limits)?)
     }
 
     /// Runs [`metadata::MetadataHandle::read_barrier`] with a timeout.
@@ -181,37 +153,6 @@ impl Broker {
         tokio::time::timeout(METADATA_BARRIER_TIMEOUT, self.replicas.as_of(version))
             .await
             .is_ok()
-    }
-
-    /// Checks that each manually assigned partition has at least one live broker to create it.
-    fn check_placement(&self, placement: &Placement) -> Result<(), ApiError> {
-        let Placement::Manual(assignment) = placement else {
-            return Ok(());
-        };
-        let cluster = self.replicas.cluster();
-        let image = self.metadata.image();
-        let is_down = |id: &i32| image.brokers.contains_key(id) && !cluster.may_be_up(*id);
-        let all_down = |brokers: &Vec<i32>| !brokers.is_empty() && brokers.iter().all(is_down);
-        match assignment.iter().position(all_down) {
-            None => Ok(()),
-            Some(partition) => Err(ApiError::new(
-                ErrorCode::InvalidReplicaAssignment,
-                format!(
-                    "Every broker assigned to partition {partition} is down; assign at least one \
-                     running broker."
-                ),
-            )),
-        }
-    }
-
-    /// Excludes brokers that appear to be down from automatic replica placement.
-    fn exclude_down_brokers(&self, placement: &mut Placement) {
-        if let Placement::Automatic { down: away, .. } = placement {
-            let cluster = self.replicas.cluster();
-            let image = self.metadata.image();
-            let brokers = image.brokers.keys().copied();
-            *away = brokers.filter(|id| !cluster.may_be_up(*id)).collect();
-        }
     }
 
     /// Checks that the cluster's feature level enables the consumer group protocol (KIP-848).

@@ -116,14 +116,14 @@ async fn add(
     };
     if ctx.has_quota(QuotaKind::ControllerMutation) {
         // Validate first, so that only valid changes count against the quota.
-        ctx.broker.preview_metadata(image, command.clone())?;
+        ctx.preview_metadata(image, command.clone())?;
         ctx.charge_mutations(
             (total as usize).saturating_sub(current),
             FIRST_STRICT_QUOTA_VERSION,
         )?;
     }
     if validate_only {
-        ctx.broker.preview_metadata(image, command).map(drop)
+        ctx.preview_metadata(image, command).map(drop)
     } else {
         ctx.change_metadata(command, deadline).await.map(drop)
     }

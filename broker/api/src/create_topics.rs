@@ -132,11 +132,11 @@ async fn create(
     let command = MetadataCommand::CreateTopic(new);
     if ctx.has_quota(QuotaKind::ControllerMutation) {
         // Validate first, so that only valid changes count against the quota.
-        ctx.broker.preview_metadata(image, command.clone())?;
+        ctx.preview_metadata(image, command.clone())?;
         ctx.charge_mutations(partitions, FIRST_STRICT_QUOTA_VERSION)?;
     }
     let output = if validate_only {
-        ctx.broker.preview_metadata(image, command)?
+        ctx.preview_metadata(image, command)?
     } else {
         ctx.change_metadata(command, deadline).await?
     };

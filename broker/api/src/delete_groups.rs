@@ -30,9 +30,10 @@ pub async fn handle(
 
 async fn delete(ctx: &RequestContext, id: &GroupId) -> Result<(), ErrorCode> {
     ctx.authorize(Operation::Delete, ResourceType::Group, id)?;
-    let coordinator = ctx.broker.groups.coordinator_for(id).await?;
-    let deleted = coordinator.step(|state_machine, _, effects| state_machine.delete(effects, id));
-    let deleted = deleted.await.flatten();
-    ctx.audit(ResourceType::Group, id, "delete", deleted.err());
-    deleted
+    ctx.change_group(
+        id,
+        |groups, effects| groups.delete(effects, id),
+        |_| "delete".to_owned(),
+    )
+    .await
 }

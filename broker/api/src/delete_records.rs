@@ -1,6 +1,7 @@
 //! DeleteRecords: advances a partition's log start offset, deleting the records below it.
 
 use super::api_error::ApiError;
+use super::audit::Uncancellable;
 use super::topics::{self, LocalReplica};
 use super::{Reply, RequestContext, code};
 use futures_util::future::join_all;
@@ -13,6 +14,7 @@ use millrace_wire::messages::delete_records_response::{
     DeleteRecordsPartitionResult, DeleteRecordsTopicResult,
 };
 use millrace_wire::messages::{DeleteRecordsRequest, DeleteRecordsResponse};
+use std::collections::BTreeMap;
 use tokio::time::Instant;
 
 /// The offset that requests deletion up to the high watermark.
@@ -26,21 +28,35 @@ pub async fn handle(
 ) -> Reply<DeleteRecordsResponse> {
     let deadline = ctx.deadline(request.timeout_ms);
     let hosting = ctx.broker.replicas.hosted();
-    let mut response = DeleteRecordsResponse::default();
-    for topic in request.topics {
-        let found = ctx.find_topic(Operation::Delete, &hosting, &topic.name);
-        let work = topic.partitions.iter().map(|partition| {
+    // As in Kafka, the last offset of a repeated partition applies.
+    let mut unique: BTreeMap<_, BTreeMap<_, _>> = BTreeMap::new();
+    for topic in &request.topics {
+        let partitions = topic.partitions.iter();
+        let partitions = partitions.map(|partition| (partition.partition_index, partition));
+        unique.entry(&topic.name).or_default().extend(partitions);
+    }
+    let mut results = BTreeMap::new();
+    for (name, partitions) in unique {
+        let found = ctx.find_topic(Operation::Delete, &hosting, name);
+        let work = partitions.values().map(|partition| {
             let leader = found
                 .and_then(|topic| topics::leader_replica(topic, partition.partition_index, -1));
             delete(ctx, leader, partition, deadline)
         });
-        let results = join_all(work).await;
-        let outcomes = topic.partitions.iter().zip(results);
+        let outcomes = join_all(work).await;
+        results.insert(
+            name,
+            BTreeMap::from_iter(partitions.into_keys().zip(outcomes)),
+        );
+    }
+    let mut response = DeleteRecordsResponse::default();
+    for topic in &request.topics {
+        let (partitions, outcomes) = (topic.partitions.iter(), &results[&topic.name]);
         let mut topic_result = DeleteRecordsTopicResult::default();
-        topic_result.partitions = outcomes
-            .map(|(requested, result)| entry(requested, result))
+        topic_result.partitions = partitions
+            .map(|requested| entry(requested, &outcomes[&requested.partition_index]))
             .collect();
-        topic_result.name = topic.name;
+        topic_result.name = topic.name.clone();
         response.topics.push(topic_result);
     }
     Reply::Response(response)
@@ -63,24 +79,22 @@ async fn delete(
         offset if offset < 0 => return Err(ErrorCode::OffsetOutOfRange.into()),
         offset => Some(Offset(offset)),
     };
-    let deleted = tokio::time::timeout_at(deadline, leader.handle.delete_records(before)).await;
-    let deleted = deleted.map_or(Err(ErrorCode::RequestTimedOut.into()), |it| {
-        it.map_err(ApiError::from)
-    });
     let (index, offset) = (requested.partition_index, requested.offset);
     let change = format!("delete the records of partition {index} before offset {offset}");
-    ctx.audit(
-        ResourceType::Topic,
-        name,
-        &change,
-        deleted.as_ref().err().map(|error| error.code),
-    );
-    deleted
+    let started = ctx.start_change(ResourceType::Topic, name, &change);
+    let handle = leader.handle.clone();
+    let deletion = Uncancellable::new(async move {
+        let deleted = handle.delete_records(before).await.map_err(ApiError::from);
+        started.finish(deleted.as_ref().err().map(|error| error.code));
+        deleted
+    });
+    let deleted = tokio::time::timeout_at(deadline, deletion).await;
+    deleted.unwrap_or_else(|_| Err(ErrorCode::RequestTimedOut.into()))
 }
 
 fn entry(
     requested: &DeleteRecordsPartition,
-    result: Result<Offset, ApiError>,
+    result: &Result<Offset, ApiError>,
 ) -> DeleteRecordsPartitionResult {
     let mut entry = DeleteRecordsPartitionResult::default();
     entry.partition_index = requested.partition_index;

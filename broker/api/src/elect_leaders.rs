@@ -3,7 +3,7 @@
 //! majority from a surviving replica. The error codes match Kafka's.
 
 use super::api_error::ApiError;
-use super::{Broker, Reply, RequestContext, code, error_of, text};
+use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
 use millrace_cluster::{PreferredElectionError, UncleanElectionError};
 use millrace_metadata::Topic;
@@ -34,7 +34,6 @@ pub async fn handle(
     {
         response.error_code = code(api_error.code);
     }
-    let broker = &ctx.broker;
     let deadline = ctx.deadline(request.timeout_ms);
     response.replica_election_results = match (request.topic_partitions, election) {
         (Some(topics), election) => {
@@ -43,7 +42,7 @@ pub async fn handle(
                 let results = indexes.map(async |index| {
                     let elected = match election.clone() {
                         Ok(election) => {
-                            elect(broker, &requested.topic, index, election, deadline).await
+                            elect(ctx, &requested.topic, index, election, deadline).await
                         }
                         Err(api_error) => Err(api_error),
                     };
@@ -53,28 +52,9 @@ pub async fn handle(
             };
             join_all(topics.into_iter().map(elect_topic)).await
         }
-        (None, Ok(election)) => elect_all(broker, election, deadline).await,
+        (None, Ok(election)) => elect_all(ctx, election, deadline).await,
         (None, Err(_)) => Vec::new(),
     };
-    for topic in &response.replica_election_results {
-        for partition in &topic.partition_result {
-            let kind = if request.election_type == 0 {
-                "preferred"
-            } else {
-                "unclean"
-            };
-            let change = format!(
-                "{kind} leader election for partition {}",
-                partition.partition_id
-            );
-            ctx.audit(
-                ResourceType::Topic,
-                &topic.topic,
-                &change,
-                error_of(partition.error_code),
-            );
-        }
-    }
     Reply::Response(response)
 }
 
@@ -91,14 +71,14 @@ fn parse_election_type(kind: i8) -> Result<ElectionType, ApiError> {
 }
 
 async fn elect(
-    broker: &Broker,
+    ctx: &RequestContext,
     topic: &str,
     index: i32,
     election: ElectionType,
     deadline: Instant,
 ) -> Result<(), ApiError> {
     let unknown = |reason: String| Err(ApiError::new(ErrorCode::UnknownTopicOrPartition, reason));
-    let image = broker.metadata.image();
+    let image = ctx.broker.metadata.image();
     let Some(known) = image.topic(topic) else {
         return unknown(format!("Topic '{topic}' does not exist."));
     };
@@ -106,16 +86,23 @@ async fn elect(
     let Some(partition) = partition.and_then(|index| known.partitions.get(index)) else {
         return unknown(format!("Topic '{topic}' has no partition {index}."));
     };
-    let cluster = broker.replicas.cluster();
-    match election {
+    let cluster = ctx.broker.replicas.cluster();
+    let kind = match election {
+        ElectionType::Preferred => "preferred",
+        ElectionType::Unclean => "unclean",
+    };
+    let change = format!("{kind} leader election for partition {index}");
+    let mut started = None;
+    let start = || started = Some(ctx.start_change(ResourceType::Topic, topic, &change));
+    let elected = match election {
         ElectionType::Unclean => cluster
             .leadership()
-            .elect_unclean_leader(known, index.unsigned_abs(), partition, deadline)
+            .elect_unclean_leader(known, index.unsigned_abs(), partition, deadline, start)
             .await
             .map_err(unclean_error),
         ElectionType::Preferred => cluster
             .leadership()
-            .elect_preferred_leader(partition, deadline)
+            .elect_preferred_leader(partition, deadline, start)
             .await
             .map_err(|error| {
                 let code = match error {
@@ -125,7 +112,13 @@ async fn elect(
                 };
                 code.into()
             }),
+    };
+    match (started, elected.as_ref().err().map(|error| error.code)) {
+        (Some(started), error) => started.finish(error),
+        (None, None | Some(ErrorCode::ElectionNotNeeded)) => {}
+        (None, Some(error)) => ctx.audit_rejection(ResourceType::Topic, topic, &change, error),
     }
+    elected
 }
 
 fn unclean_error(error: UncleanElectionError) -> ApiError {
@@ -143,16 +136,16 @@ fn unclean_error(error: UncleanElectionError) -> ApiError {
 /// Runs the election for all partitions. As in Kafka, partitions that need no election are omitted
 /// from the result.
 async fn elect_all(
-    broker: &Broker,
+    ctx: &RequestContext,
     election: ElectionType,
     deadline: Instant,
 ) -> Vec<ReplicaElectionResult> {
-    let image = broker.metadata.image();
+    let image = ctx.broker.metadata.image();
     let elect_topic = async |topic: &Arc<Topic>| {
         let name = &topic.name;
         let indexes = (0..).take(topic.partitions.len());
         let results = indexes.map(async |index| {
-            let elected = elect(broker, name, index, election, deadline).await;
+            let elected = elect(ctx, name, index, election, deadline).await;
             let is_needed =
                 !matches!(&elected, Err(api_error) if api_error.code == ErrorCode::ElectionNotNeeded);
             is_needed.then(|| result(index, elected))

@@ -6,6 +6,7 @@ use super::api_error::ApiError;
 use super::broker::Broker;
 use super::work::Executor;
 use super::{Reply, RequestContext, code, transactions};
+use millrace_config::name_limits;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::{MetadataCommand, MetadataOutput, PRODUCER_ID_BLOCK};
 use millrace_transaction::ProducerEpoch;
@@ -109,6 +110,10 @@ async fn init(
     broker.transactions.admit_id(&owner, id).await?;
     let result = broker.transaction_step(id, |transactions, step| {
         step.new_owner = Some(owner.name().clone());
+        if transactions.get(id).is_none() {
+            let checked = name_limits::TRANSACTIONAL_ID.check(id);
+            checked.map_err(|error| ctx.reject_name(error).code)?;
+        }
         step.first_reusable_producer_id = first_reusable_producer_id;
         transactions.init_producer(step, id, request.transaction_timeout_ms, expected)
     });

@@ -20,6 +20,7 @@ mod api_versions;
 mod audit;
 mod authorize;
 mod broker;
+mod config_locks;
 mod config_rules;
 mod consumer_group_describe;
 mod consumer_group_heartbeat;
@@ -62,6 +63,8 @@ mod list_transactions;
 mod loggers;
 mod memory;
 mod metadata;
+mod metadata_changes;
+mod names;
 pub mod net;
 mod observe;
 mod offset_commit;
@@ -98,6 +101,7 @@ pub use throttle::{Mute, watch_quotas as follow_quotas};
 
 use bytes::Bytes;
 use memory::RequestMemory;
+use millrace_config::name_limits;
 use millrace_limits::{Holder, Reservation};
 use millrace_security::{Access, AuditLog, SaslSession};
 use millrace_wire::frame::RequestHeader;
@@ -261,7 +265,9 @@ pub fn serve(
         };
     }
     // The client ID outlives the request, so it must not share memory with a large frame.
-    header.client_id = header.client_id.map(|client_id| text(&*client_id));
+    header.client_id = header
+        .client_id
+        .map(|client_id| text(name_limits::CLIENT_ID.truncate(&client_id)));
     let observation = observe::RequestObservation::new(broker, caller, api, &header, body.len());
     let ctx = RequestContext {
         broker: broker.clone(),
@@ -360,11 +366,6 @@ fn close(reason: String) -> ResponseFuture {
 /// Converts an error to the value of a response's error code field.
 fn code(error: ErrorCode) -> i16 {
     error.code()
-}
-
-/// Converts the value of a response's error code field back to its error, if it is one.
-fn error_of(code: i16) -> Option<ErrorCode> {
-    (code != 0).then(|| code.into())
 }
 
 /// Converts a string to the type used in responses, cutting it to the protocol's maximum length.

@@ -94,12 +94,11 @@ pub fn alter<'a>(
     if validate_only {
         return Ok(());
     }
-    // Audit first, because the change may disable the audit log.
-    ctx.audit_cluster(
-        &format!("set the log levels of broker {node} to {levels:?}"),
-        None,
-    );
+    // Even if the change disables or enables the audit log, one of its two lines is written.
+    let change = format!("set the log levels of broker {node} to {levels:?}");
+    let started = ctx.start_cluster_change(&change);
     let set = filter.set_levels(&levels);
+    started.finish(set.is_err().then_some(ErrorCode::InvalidRequest));
     set.map(drop)
         .map_err(|error| invalid_request(&error.to_string()))
 }

@@ -258,20 +258,19 @@ async fn create_missing(ctx: &RequestContext, mut missing: Vec<&TopicName>) {
             return;
         }
         let created = match ctx.charge_mutations(partitions, 0) {
-            Ok(()) => broker.auto_create_topic(name).await,
+            Ok(()) => ctx.auto_create_topic(name).await,
             Err(error) => Err(error),
         };
-        match created {
-            Ok(topic) => ctx.audit(
-                ResourceType::Topic,
-                &topic.name,
-                "create automatically",
-                None,
-            ),
-            // The response will report the topic as unknown.
-            Err(ApiError { message, .. }) => {
-                tracing::info!(topic = &***name, message, "failed to auto-create topic");
-            }
+        // The response will report the topic as unknown.
+        if let Err(ApiError { message, .. }) = created
+            && let Some(suppressed) = broker.log_limiter.try_acquire()
+        {
+            tracing::info!(
+                topic = &***name,
+                message,
+                suppressed,
+                "failed to auto-create topic"
+            );
         }
     });
     join_all(creations).await;

@@ -9,6 +9,7 @@ use millrace_wire::messages::offset_delete_response::{
     OffsetDeleteResponsePartition, OffsetDeleteResponseTopic,
 };
 use millrace_wire::messages::{OffsetDeleteRequest, OffsetDeleteResponse};
+use std::collections::{BTreeMap, BTreeSet};
 
 pub async fn handle(
     ctx: &RequestContext,
@@ -60,19 +61,19 @@ async fn delete(
     partitions: &[(Name, i32)],
 ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
     let group = require_group_id(&request.group_id)?;
-    let coordinator = ctx.broker.groups.coordinator_for(group).await?;
-    let deleted = coordinator
-        .step(|state_machine, _, effects| state_machine.delete_offsets(effects, group, partitions));
-    let deleted = deleted.await.flatten();
-    let error = deleted.as_ref().map_or_else(
-        |error| Some(*error),
-        |results| results.iter().find_map(|it| *it),
-    );
-    ctx.audit(
-        ResourceType::Group,
+    let describe = |errors: Option<&Vec<Option<ErrorCode>>>| {
+        let mut deleted: BTreeMap<&Name, BTreeSet<i32>> = BTreeMap::new();
+        for (position, (topic, index)) in partitions.iter().enumerate() {
+            if errors.is_none_or(|errors| errors[position].is_none()) {
+                deleted.entry(topic).or_default().insert(*index);
+            }
+        }
+        format!("delete the offsets of {deleted:?}")
+    };
+    ctx.change_group(
         group,
-        &format!("delete the offsets of {partitions:?}"),
-        error,
-    );
-    deleted
+        |groups, effects| groups.delete_offsets(effects, group, partitions),
+        describe,
+    )
+    .await
 }

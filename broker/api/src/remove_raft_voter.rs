@@ -11,9 +11,10 @@ pub async fn handle(
     request: RemoveRaftVoterRequest,
 ) -> Reply<RemoveRaftVoterResponse> {
     let mut response = RemoveRaftVoterResponse::default();
-    let result = remove(ctx, &request).await;
     let change = format!("remove metadata voter {}", request.voter_id);
-    ctx.audit_cluster(&change, result.as_ref().err().map(|error| error.code));
+    let started = ctx.start_cluster_change(&change);
+    let result = remove(ctx, &request).await;
+    started.finish(result.as_ref().err().map(|error| error.code));
     (response.error_code, response.error_message) = voters::error_fields(result);
     Reply::Response(response)
 }

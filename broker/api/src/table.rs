@@ -8,6 +8,8 @@
 //!   A debug build panics if a handler checks something that its row does not list.
 //! - `none()` admits every authenticated client.
 //!
+//! The further rule `names()` rejects a request whose [names](crate::names) are too long to keep.
+//!
 //! An API marked `after metadata_barrier` validates against the cluster metadata, so it first waits
 //! for [`crate::Broker::metadata_barrier`].
 
@@ -34,6 +36,9 @@ macro_rules! denial {
     };
     ($ctx:ident, $request:ident, handler($operation:ident, $kind:ident)) => {
         None
+    };
+    ($ctx:ident, $request:ident, names()) => {
+        super::names::rejection(&$ctx, &$request)
     };
     ($ctx:ident, $request:ident, none()) => {
         None
@@ -105,13 +110,13 @@ apis! {
         [handler(Describe, Topic), handler(Create, Cluster), handler(Create, Topic),
          handler(Describe, Cluster)];
     OffsetCommit: OffsetCommitRequest => offset_commit,
-        [request(Read, Group, group_id), handler(Read, Topic)];
+        [request(Read, Group, group_id), handler(Read, Topic), names()];
     OffsetFetch: OffsetFetchRequest => offset_fetch,
         [handler(Describe, Group), handler(Describe, Topic)];
     FindCoordinator: FindCoordinatorRequest => find_coordinator,
         [handler(Describe, Group), handler(Describe, TransactionalId),
          handler(ClusterAction, Cluster)];
-    JoinGroup: JoinGroupRequest => join_group, [request(Read, Group, group_id)];
+    JoinGroup: JoinGroupRequest => join_group, [request(Read, Group, group_id), names()];
     Heartbeat: HeartbeatRequest => heartbeat, [request(Read, Group, group_id)];
     LeaveGroup: LeaveGroupRequest => leave_group, [request(Read, Group, group_id)];
     SyncGroup: SyncGroupRequest => sync_group, [request(Read, Group, group_id)];
@@ -138,7 +143,7 @@ apis! {
         [handler(Alter, Cluster), handler(ClusterAction, Cluster)];
     TxnOffsetCommit: TxnOffsetCommitRequest => txn_offset_commit,
         [request(Write, TransactionalId, transactional_id), request(Read, Group, group_id),
-         handler(Read, Topic)];
+         handler(Read, Topic), names()];
     DescribeAcls: DescribeAclsRequest => describe_acls after metadata_barrier,
         [request(Describe, Cluster)];
     CreateAcls: CreateAclsRequest => create_acls, [request(Alter, Cluster)];
@@ -190,7 +195,7 @@ apis! {
     ListTransactions: ListTransactionsRequest => list_transactions,
         [handler(Describe, TransactionalId)];
     ConsumerGroupHeartbeat: ConsumerGroupHeartbeatRequest => consumer_group_heartbeat,
-        [request(Read, Group, group_id), handler(Describe, Topic)];
+        [request(Read, Group, group_id), handler(Describe, Topic), names()];
     ConsumerGroupDescribe: ConsumerGroupDescribeRequest => consumer_group_describe,
         [handler(Describe, Group), handler(Describe, Topic)];
     GetTelemetrySubscriptions: GetTelemetrySubscriptionsRequest => get_telemetry_subscriptions,

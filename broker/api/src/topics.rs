@@ -1,11 +1,12 @@
 //! Topic and partition lookup for request handlers, and topic creation.
 
+use super::RequestContext;
 use super::api_error::ApiError;
 use super::broker::Broker;
 use millrace_cluster::Cluster;
 use millrace_cluster::reconcile::{HostedTopic, HostedTopics};
 use millrace_config::topic_name;
-use millrace_metadata::{MetadataCommand, MetadataOutput, NewTopic, Placement, Topic};
+use millrace_metadata::{MetadataCommand, MetadataOutput, NewTopic, Placement, Requester, Topic};
 use millrace_partition::{Positions, Role};
 use millrace_replica as replica;
 use millrace_wire::ErrorCode;
@@ -177,10 +178,10 @@ pub fn duplicates<T: Ord>(items: impl Iterator<Item = T>) -> BTreeSet<T> {
     duplicated
 }
 
-impl Broker {
+impl RequestContext {
     /// Creates a topic with the broker's defaults, for auto-creation by Metadata requests.
-    pub async fn auto_create_topic(&self, name: &str) -> Result<Arc<Topic>, ApiError> {
-        let config = self.config();
+    pub(super) async fn auto_create_topic(&self, name: &str) -> Result<(), ApiError> {
+        let config = self.broker.config();
         let new = NewTopic {
             name: name.to_owned(),
             id: uuid::random(),
@@ -191,16 +192,28 @@ impl Broker {
             ),
             configs: Default::default(),
         };
-        self.create_topic(new).await
+        let deadline = Instant::now() + REPLICA_WAIT_TIMEOUT;
+        self.change_metadata(MetadataCommand::CreateTopic(new), deadline)
+            .await?;
+        self.broker.await_created([name], deadline).await;
+        Ok(())
     }
+}
 
-    /// Creates a topic whose configs are already validated, and waits for its local replicas.
+impl Broker {
+    /// Creates a topic whose configs are already validated, and waits for its local replicas. The
+    /// broker itself is the requester, so that no tenant's share can block a coordinator's topic.
     pub async fn create_topic(&self, new: NewTopic) -> Result<Arc<Topic>, ApiError> {
         topic_name::check(&new.name)
             .map_err(|error| ApiError::new(ErrorCode::InvalidTopicException, error.to_string()))?;
         let deadline = Instant::now() + REPLICA_WAIT_TIMEOUT;
+        let requester = Requester {
+            principal: format!("Broker:{}", self.id()),
+            is_administrator: true,
+            ..Requester::default()
+        };
         match self
-            .change_metadata(MetadataCommand::CreateTopic(new), deadline)
+            .change_metadata(&requester, MetadataCommand::CreateTopic(new), deadline)
             .await?
         {
             MetadataOutput::Topic(topic) => {

@@ -25,7 +25,7 @@ pub async fn handle(
 async fn unregister(ctx: &RequestContext, id: i32) -> Result<(), ApiError> {
     let (image, cluster) = (ctx.broker.metadata.image(), ctx.broker.replicas.cluster());
     let command = MetadataCommand::UnregisterBroker(id);
-    ctx.broker.preview_metadata(&image, command.clone())?;
+    ctx.preview_metadata(&image, command.clone())?;
     let reject = |reason: String| Err(ApiError::new(ErrorCode::InvalidRequest, reason));
     if image.broker_state(id) == BrokerState::Draining {
         // A drained broker that is still running stops by itself once it is unregistered.

@@ -76,7 +76,7 @@ async fn apply_updates(
         updates,
     };
     if validate_only {
-        broker.preview_metadata(&broker.metadata.image(), command)?;
+        ctx.preview_metadata(&broker.metadata.image(), command)?;
         return Ok(());
     }
     ctx.change_metadata(command, ctx.deadline(timeout_ms))

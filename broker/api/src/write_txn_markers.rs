@@ -14,7 +14,6 @@ pub async fn handle(
     ctx: &RequestContext,
     request: WriteTxnMarkersRequest,
 ) -> Reply<WriteTxnMarkersResponse> {
-    let (broker, deadline) = (&ctx.broker, ctx.deadline(0));
     let mut response = WriteTxnMarkersResponse::default();
     let access = if ctx.may_on_cluster(Operation::Alter) {
         Ok(())
@@ -32,28 +31,16 @@ pub async fn handle(
         for topic in requested.topics {
             let mut partitions = Vec::new();
             for index in topic.partition_indexes {
-                let write = async {
-                    access?;
-                    let epoch = requested.coordinator_epoch;
-                    broker
-                        .transactions
-                        .write_marker(&topic.name, index, -1, marker, epoch)
-                        .await
+                let written = match access {
+                    Ok(()) => {
+                        write(ctx, &topic.name, index, marker, requested.coordinator_epoch).await
+                    }
+                    denied => denied,
                 };
-                let written = tokio::time::timeout_at(deadline, write).await;
-                let error = written.unwrap_or(Err(ErrorCode::RequestTimedOut)).err();
-                if access.is_ok() {
-                    let verb = if marker.is_commit { "commit" } else { "abort" };
-                    let change = format!(
-                        "{verb} the transaction of producer {} in partition {index}",
-                        marker.producer.id
-                    );
-                    ctx.audit(ResourceType::Topic, &topic.name, &change, error);
-                }
                 partitions.push(
                     WritableTxnMarkerPartitionResult::default()
                         .with_partition_index(index)
-                        .with_error_code(error.map_or(0, code)),
+                        .with_error_code(written.err().map_or(0, code)),
                 );
             }
             let topic = WritableTxnMarkerTopicResult::default().with_name(topic.name);
@@ -64,4 +51,32 @@ pub async fn handle(
         }
     }
     Reply::Response(response)
+}
+
+async fn write(
+    ctx: &RequestContext,
+    topic: &str,
+    index: i32,
+    marker: Marker,
+    coordinator_epoch: i32,
+) -> Result<(), ErrorCode> {
+    let verb = if marker.is_commit { "commit" } else { "abort" };
+    let producer = marker.producer.id;
+    let change = format!("{verb} the transaction of producer {producer} in partition {index}");
+    let hosting = ctx.broker.replicas.hosted();
+    if !hosting
+        .topic(topic)
+        .is_some_and(|topic| topic.has_partition(index))
+    {
+        let error = ErrorCode::UnknownTopicOrPartition;
+        ctx.audit_rejection(ResourceType::Topic, topic, &change, error);
+        return Err(error);
+    }
+    let started = ctx.start_change(ResourceType::Topic, topic, &change);
+    let transactions = &ctx.broker.transactions;
+    let write = transactions.write_marker(topic, index, -1, marker, coordinator_epoch);
+    let written = tokio::time::timeout_at(ctx.deadline(0), write).await;
+    let written = written.unwrap_or(Err(ErrorCode::RequestTimedOut));
+    started.finish(written.err());
+    written
 }

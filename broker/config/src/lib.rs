@@ -20,6 +20,7 @@ mod dynamic;
 mod group;
 mod layers;
 mod listeners;
+pub mod name_limits;
 mod overrides;
 mod per_listener;
 mod providers;

@@ -73,13 +73,8 @@ pub struct Now {
     pub wall_ms: i64,
 }
 
-/// Maximum length of the client ID or instance ID at the start of a generated member ID.
-const MAX_MEMBER_ID_PREFIX_BYTES: usize = 32_000;
-
 /// Generates a member ID: the instance ID (or the client ID if there is none) and a random UUID.
 pub fn new_member_id(client_id: &str, instance_id: Option<&str>) -> Name {
     let prefix = instance_id.unwrap_or(client_id);
-    // Strings in the Kafka protocol are limited to 32,767 bytes.
-    let prefix = &prefix[..prefix.floor_char_boundary(MAX_MEMBER_ID_PREFIX_BYTES)];
     format!("{prefix}-{}", uuid::Uuid::new_v4()).into()
 }

@@ -5,9 +5,10 @@ use super::acls::{AclRecord, AclsChanged};
 pub use super::broker_state::BrokerStateRecord;
 use super::deleted_topics::DeletedTopicRecord;
 use super::features::{LevelRange, MillraceVersion};
+use super::owners::OwnerRecord;
 use super::quotas::{EntityQuotas, QuotasChanged};
 use super::scram::ScramChanged;
-use super::{BrokerId, Rewind, UncleanElection};
+use super::{BrokerId, Requester, Rewind, UncleanElection};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
@@ -21,6 +22,9 @@ pub struct MetadataChange {
         tags = "1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 20, 21, 22, 23, 24, 25, 26, 27"
     )]
     pub kind: Option<ChangeKind>,
+    /// Only written from [`MillraceVersion::Principals`] on.
+    #[prost(message, optional, tag = "100")]
+    pub requester: Option<Requester>,
 }
 
 #[derive(Clone, PartialEq, prost::Oneof)]
@@ -366,6 +370,9 @@ pub struct MetadataSnapshot {
     pub scram: Option<ScramChanged>,
     #[prost(message, repeated, tag = "24")]
     pub deleted_topics: Vec<DeletedTopicRecord>,
+    /// The objects that each tenant owns, by principal.
+    #[prost(btree_map = "string, message", tag = "25")]
+    pub owners: BTreeMap<String, OwnerRecord>,
     /// Metadata replicas that a cluster recovery declared permanently lost. They may never rejoin.
     #[prost(uint64, repeated, tag = "40")]
     pub fenced_replicas: Vec<u64>,

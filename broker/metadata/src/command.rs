@@ -6,7 +6,7 @@ use super::features::FeatureUpdate;
 use super::image::{Broker, ConfigResource, Partition, Topic};
 use super::quotas::QuotaAlteration;
 use super::scram::ScramChanged;
-use super::{Adoption, BrokerId, BrokerState, placement};
+use super::{Adoption, BrokerId, BrokerState, Requester, placement};
 use millrace_common::ports::PeerId;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -120,9 +120,16 @@ pub enum MetadataCommand {
     /// Creates the cluster's first users. It has no effect if the cluster has ever had one, so
     /// restarting or reformatting a broker never restores a deleted user.
     BootstrapScram(ScramChanged),
+    /// A command on behalf of a client. Submit it only if
+    /// [`crate::MetadataImage::records_requesters`], because an older controller cannot decode it.
+    Requested(Box<Requester>, Box<MetadataCommand>),
 }
 
 impl MetadataCommand {
+    pub fn requested_by(self, requester: Requester) -> MetadataCommand {
+        MetadataCommand::Requested(Box::new(requester), Box::new(self))
+    }
+
     /// Returns the command that completes the reassignment which `current` has in progress.
     pub fn end_reassignment(id: Uuid, partition: u32, current: &Partition) -> MetadataCommand {
         MetadataCommand::EndReassignment {

@@ -106,10 +106,20 @@ impl MetadataHandle {
     /// image. Waits up to `SUBMIT_TIMEOUT` for an active controller, and retries on the next one if
     /// the controller fails.
     pub async fn submit(&self, command: MetadataCommand) -> Result<MetadataOutput, MetadataError> {
+        self.submit_until(command, None).await
+    }
+
+    /// Like [`MetadataHandle::submit`], but does not retry after `last_retry`. An attempt that has
+    /// started by then is awaited, so that its outcome is known.
+    pub async fn submit_until(
+        &self,
+        command: MetadataCommand,
+        last_retry: Option<Instant>,
+    ) -> Result<MetadataOutput, MetadataError> {
         let mut output = MetadataOutput::Done;
         for part in limits::split(command) {
             limits::check_command(&part).map_err(RaftError::Rejected)?;
-            output = self.submit_with_retries(part).await?;
+            output = self.submit_with_retries(part, last_retry).await?;
         }
         Ok(output)
     }
@@ -124,7 +134,7 @@ impl MetadataHandle {
             resource: ConfigResource::AllBrokers,
             changes: Default::default(),
         };
-        self.submit_with_retries(no_change).await.map(drop)
+        self.submit_with_retries(no_change, None).await.map(drop)
     }
 
     /// Returns once the local image has every change that was committed before this call.
@@ -135,12 +145,13 @@ impl MetadataHandle {
             broker: -1,
             topics: Default::default(),
         };
-        self.submit_with_retries(barrier).await.map(drop)
+        self.submit_with_retries(barrier, None).await.map(drop)
     }
 
     async fn submit_with_retries(
         &self,
         command: MetadataCommand,
+        last_retry: Option<Instant>,
     ) -> Result<MetadataOutput, MetadataError> {
         let deadline = Instant::now() + SUBMIT_TIMEOUT;
         // Whether an earlier attempt may have succeeded although its response was lost.
@@ -178,10 +189,10 @@ impl MetadataHandle {
                     }
                 }
             }
-            if Instant::now() >= deadline {
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            if Instant::now() >= deadline.min(last_retry.unwrap_or(deadline)) {
                 return Err(RaftError::NotLeader { leader: 0 });
             }
-            tokio::time::sleep(RETRY_INTERVAL).await;
         }
     }
 
@@ -235,6 +246,7 @@ fn is_applied(image: &MetadataImage, command: &MetadataCommand) -> bool {
             topic.is_some_and(|topic| topic.partitions.len() == *total as usize)
         }
         MetadataCommand::UnregisterBroker(id) => !image.brokers.contains_key(id),
+        MetadataCommand::Requested(_, command) => is_applied(image, command),
         _ => false,
     }
 }

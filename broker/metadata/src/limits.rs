@@ -2,15 +2,17 @@
 //!
 //! They are checked before a change is proposed and never when it is applied, so replicas with
 //! different settings still agree, and an image that is already too large still loads. A change
-//! that does not grow the image is always allowed.
+//! that does not grow the image is always allowed. A tenant may only use its share of each limit.
 
 use super::BrokerId;
-use super::change::{ChangeKind, ConfigsChanged, PartitionRecord};
+use super::acls::{AclRecord, Permission};
+use super::change::{ChangeKind, ConfigsChanged, MetadataChange, PartitionRecord};
 use super::command::{MetadataCommand, MetadataRejection};
 use super::image::{ConfigResource, MetadataImage};
 use super::quotas;
 use super::usage;
 use millrace_config::BrokerConfig;
+use millrace_limits::{Holdings, Ledger, ShareRule};
 use std::collections::BTreeMap;
 use std::io;
 use uuid::Uuid;
@@ -22,6 +24,10 @@ pub const MAX_COMMAND_BYTES: usize = 4 << 20;
 /// The number of replicas per command that [`split`] produces. Each takes at most 52 bytes.
 const MAX_REPLICAS_PER_COMMAND: usize = 50_000;
 
+/// How far ACLs that deny access may exceed `millrace.metadata.max.bytes`. An offender can thus be
+/// denied even if the room for administrators is used up.
+const DENIAL_ALLOWANCE_BYTES: usize = 1 << 20;
+
 /// How far commands may grow the image.
 #[derive(Clone, Copy, Debug)]
 pub struct MetadataLimits {
@@ -29,18 +35,22 @@ pub struct MetadataLimits {
     pub image_bytes: usize,
     /// `millrace.max.replicas.per.broker`
     pub replicas_per_broker: usize,
+    /// `millrace.principal.share.percent`
+    pub shares: ShareRule,
 }
 
 impl MetadataLimits {
     pub const UNLIMITED: MetadataLimits = MetadataLimits {
         image_bytes: usize::MAX,
         replicas_per_broker: usize::MAX,
+        shares: ShareRule::DEFAULT,
     };
 
     pub fn from_config(config: &BrokerConfig) -> MetadataLimits {
         MetadataLimits {
             image_bytes: config.metadata_max_bytes,
             replicas_per_broker: config.max_replicas_per_broker,
+            shares: ShareRule::new(config.principal_share_percent),
         }
     }
 
@@ -55,7 +65,14 @@ impl MetadataLimits {
         }
         let (before, after) = bytes_before_and_after(image, change);
         let total = (image.usage.bytes() + after).saturating_sub(before);
-        if after > before && total > self.image_bytes {
+        let is_denial = |acl: &AclRecord| acl.permission == i32::from(Permission::Deny.code());
+        let allowance = match change {
+            ChangeKind::AclsChanged(acls) if acls.added.iter().all(is_denial) => {
+                DENIAL_ALLOWANCE_BYTES
+            }
+            _ => 0,
+        };
+        if after > before && total > self.image_bytes.saturating_add(allowance) {
             return Err(MetadataRejection::LimitExceeded(format!(
                 "the cluster metadata would grow to {total} bytes, but \
                  millrace.metadata.max.bytes is {}: delete topics, configs or quotas, or raise \
@@ -76,11 +93,86 @@ impl MetadataLimits {
         }
         Ok(())
     }
+
+    /// Checks that a tenant's change leaves the tenant within its shares. Replicas are limited on
+    /// each broker, because one full broker would block the automatic placement of all topics.
+    pub(super) fn check_share(
+        self,
+        image: &MetadataImage,
+        change: &MetadataChange,
+    ) -> Result<(), MetadataRejection> {
+        let (Some(tenant), Some(record)) = (change.tenant(), &change.kind) else {
+            return Ok(());
+        };
+        let mut next = image.clone();
+        let applied = next.apply(image.version + 1, change);
+        debug_assert!(applied.is_ok(), "{applied:?}");
+        let check = |held: usize, total: usize, capacity, unit: &str, setting: &str| {
+            let share = self
+                .shares
+                .tenant_limit(capacity, total.saturating_sub(held));
+            if held <= share {
+                return Ok(());
+            }
+            Err(MetadataRejection::LimitExceeded(format!(
+                "{tenant} would hold {held} {unit}, but its share of {setting} is {share}: delete \
+                 topics or configs, or raise that setting or millrace.principal.share.percent"
+            )))
+        };
+        let held = next.owners.total(tenant);
+        if next.usage.bytes() > image.usage.bytes() {
+            let (unit, setting) = ("bytes of metadata", "millrace.metadata.max.bytes");
+            check(
+                held.bytes,
+                next.usage.bytes(),
+                self.image_bytes,
+                unit,
+                setting,
+            )?;
+        }
+        for broker in added_replicas(image, record).into_keys() {
+            let (held, total) = (held.replicas(broker), next.usage.replicas(broker));
+            let unit = format!("replicas on broker {broker}");
+            let setting = "millrace.max.replicas.per.broker";
+            check(held, total, self.replicas_per_broker, &unit, setting)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the label and the ledger of the image's bytes and of a broker's replicas, for
+    /// metrics. They list only tenants.
+    pub fn pools(self, image: &MetadataImage, broker: BrokerId) -> [(&'static str, Ledger); 2] {
+        let (mut bytes, mut replicas) = (Holdings::default(), Holdings::default());
+        for (tenant, held) in image.owners.totals() {
+            bytes.add(tenant, held.bytes);
+            replicas.add(tenant, held.replicas(broker));
+        }
+        let ledger = |capacity, holdings| Ledger::with_holdings(capacity, self.shares, holdings);
+        [
+            ("metadata", ledger(self.image_bytes, bytes)),
+            ("replicas", ledger(self.replicas_per_broker, replicas)),
+        ]
+    }
 }
 
-/// Checks the size of a command in JSON, the format in which it is forwarded.
-pub(super) fn check_command(command: &MetadataCommand) -> Result<(), MetadataRejection> {
-    serde_json::to_writer(LimitedSink(MAX_COMMAND_BYTES), command).map_err(|_| command_too_large())
+impl MetadataCommand {
+    /// Estimates the size of the command or of its log entry, whichever is larger.
+    pub fn estimated_bytes(&self) -> usize {
+        let partitions = match self {
+            MetadataCommand::CreateTopic(new) => new.partitions,
+            MetadataCommand::AddPartitions { total, .. } => *total,
+            _ => 0,
+        };
+        let bytes = check_command(self).unwrap_or(MAX_COMMAND_BYTES);
+        bytes + partitions as usize * usage::PARTITION_BYTES
+    }
+}
+
+/// Checks and returns the size of a command in JSON, the format in which it is forwarded.
+pub(super) fn check_command(command: &MetadataCommand) -> Result<usize, MetadataRejection> {
+    let mut sink = LimitedSink(MAX_COMMAND_BYTES);
+    serde_json::to_writer(&mut sink, command).map_err(|_| command_too_large())?;
+    Ok(MAX_COMMAND_BYTES - sink.0)
 }
 
 fn command_too_large() -> MetadataRejection {

@@ -2,11 +2,15 @@
 
 use super::*;
 
+#[path = "tests/shares.rs"]
+mod shares;
+
 fn limited(image_bytes: usize, replicas_per_broker: usize) -> TestController {
     let mut controller = TestController::new();
     controller.machine.limits = MetadataLimits {
         image_bytes,
         replicas_per_broker,
+        ..MetadataLimits::UNLIMITED
     };
     controller
 }

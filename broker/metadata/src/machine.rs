@@ -4,7 +4,7 @@
 use super::change::{MetadataChange, MetadataSnapshot};
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection};
 use super::decide::decide_within;
-use super::{MetadataImage, MetadataLimits};
+use super::{CommitObserver, MetadataImage, MetadataLimits};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
@@ -26,6 +26,9 @@ pub struct MetadataStateMachine {
     uncommitted: Option<UncommittedState>,
     pending: Option<MetadataChange>,
     limits: MetadataLimits,
+    observer: Option<CommitObserver>,
+    /// The observer has received the entries up to this index before the last restart.
+    observed_index: u64,
 }
 
 #[derive(Debug)]
@@ -51,12 +54,20 @@ impl MetadataStateMachine {
             uncommitted: None,
             pending: None,
             limits: MetadataLimits::UNLIMITED,
+            observer: None,
+            observed_index: 0,
         }
     }
 
     /// Sets the limits that this replica enforces while it is the active controller.
     pub fn with_limits(self, limits: MetadataLimits) -> MetadataStateMachine {
         MetadataStateMachine { limits, ..self }
+    }
+
+    /// Passes each committed change after `observed_index` to `observer`, before it takes effect.
+    pub fn observe(&mut self, observer: CommitObserver, observed_index: u64) {
+        self.observer = Some(observer);
+        self.observed_index = observed_index;
     }
 
     /// Returns the current committed image.
@@ -121,13 +132,12 @@ impl StateMachine for MetadataStateMachine {
             .as_ref()
             .filter(|uncommitted| uncommitted.term == term)
             .ok_or(MetadataRejection::NotLeader { term })?;
-        let (kind, output) = decide_within(&uncommitted.image, command, self.limits)?;
-        let Some(kind) = kind else {
+        let (change, output) = decide_within(&uncommitted.image, command, self.limits)?;
+        let Some(change) = change else {
             // The no-op may depend on an uncommitted change, so wait for that to commit.
             let index = uncommitted.image.version;
             return Ok(PreparedCommand::After { index, output });
         };
-        let change = MetadataChange { kind: Some(kind) };
         let data = Bytes::from(change.encode_to_vec());
         self.pending = Some(change);
         Ok(PreparedCommand::Entry {
@@ -179,6 +189,11 @@ impl StateMachine for MetadataStateMachine {
         let Some(change) = decode_change(entry)? else {
             return Ok(());
         };
+        if let Some(observer) = self.observer
+            && entry.index > self.observed_index
+        {
+            observer(entry.index, &change, &self.image());
+        }
         let mut applied = Ok(());
         // The image's maps are only copied if a reader currently holds it.
         self.image

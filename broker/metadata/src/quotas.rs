@@ -97,7 +97,7 @@ impl QuotaName {
 }
 
 impl QuotaEntity {
-    fn from_record(record: &EntityQuotas) -> Result<QuotaEntity, MetadataFault> {
+    pub fn from_record(record: &EntityQuotas) -> Result<QuotaEntity, MetadataFault> {
         let entity = QuotaEntity {
             user: record.user.as_ref().map(QuotaName::from_record),
             client_id: record.client_id.as_ref().map(QuotaName::from_record),
@@ -113,7 +113,7 @@ impl QuotaEntity {
         }
     }
 
-    fn record(&self) -> EntityQuotas {
+    pub(crate) fn record(&self) -> EntityQuotas {
         EntityQuotas {
             user: self.user.as_ref().map(QuotaName::record),
             client_id: self.client_id.as_ref().map(QuotaName::record),

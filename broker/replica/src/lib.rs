@@ -85,6 +85,8 @@ pub struct EngineOptions {
     /// [`Engine::bootstrap_metadata`].
     pub bootstraps_metadata: bool,
     pub metadata_limits: millrace_metadata::MetadataLimits,
+    /// Receives each metadata change when it commits, for the audit log.
+    pub metadata_observer: millrace_metadata::CommitObserver,
     pub network: SharedNetwork,
     pub log_dir: LogDirOptions,
     pub column_families: millrace_rocksdb::RocksSettings,
@@ -104,6 +106,7 @@ impl EngineOptions {
             metadata_peer: SOLE_PEER,
             bootstraps_metadata: true,
             metadata_limits: millrace_metadata::MetadataLimits::UNLIMITED,
+            metadata_observer: |_, _, _| (),
             network: SharedNetwork(Arc::new(NoNetwork)),
             log_dir: LogDirOptions::default(),
             column_families: millrace_rocksdb::RocksSettings::default(),

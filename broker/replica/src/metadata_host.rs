@@ -14,8 +14,8 @@ use millrace_storage::log_dir::LogDir;
 use millrace_storage::seal::Checkpoint;
 use millrace_storage::writer::{LogThread, Submitter};
 use parking_lot::Mutex;
-use raft::SnapshotStatus;
 use raft::eraftpb::Message;
+use raft::{SnapshotStatus, Storage as _};
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
@@ -33,6 +33,7 @@ pub(super) struct MetadataHost {
     path: String,
     log_dir: Arc<LogDir>,
     peer: PeerId,
+    observer: metadata::CommitObserver,
     /// Holds the state machine until the group is created and started.
     unstarted: Mutex<Option<MetadataStateMachine>>,
 }
@@ -105,6 +106,7 @@ impl MetadataHost {
             path: path.to_owned(),
             log_dir: log_dir.clone(),
             peer: options.metadata_peer,
+            observer: options.metadata_observer,
             unstarted: Mutex::new(Some(machine)),
         };
         match (is_new, options.bootstraps_metadata) {
@@ -132,11 +134,18 @@ impl MetadataHost {
 
     fn start(&self) -> Result<(), Error> {
         let mut unstarted = self.unstarted.lock();
-        let Some(machine) = unstarted.take() else {
+        let Some(mut machine) = unstarted.take() else {
             return Ok(());
         };
         let start = self.log_dir.groups.start_state(GROUP);
         let start = start.map_err(|error| storage_error(&self.path, error))?;
+        // The worker applies committed entries before it stores the new commit index, so the
+        // observer has received the entries up to the stored one.
+        let stored = start.log.initial_state();
+        machine.observe(
+            self.observer,
+            stored.map_or(0, |state| state.hard_state.commit),
+        );
         let config = GroupConfig {
             group: GROUP,
             peer: self.peer,

@@ -1,12 +1,18 @@
 //! The audit log: structured lines with the target `audit`, in the broker's log.
 //!
-//! Successful logins and changes are always logged. A client can cause failures at will, so those
-//! are rate-limited, and the next line reports how many were `suppressed`. Denials and failed
-//! changes are limited for each connection, so that one client cannot hide those of another.
+//! A change that takes effect, or may have, is never rate-limited or truncated. Every replica logs
+//! a change of the metadata when it commits ([`audit_commit`]). Any other change is logged before
+//! it starts and again with its outcome ([`StartedChange`]), so a crash cannot hide either kind.
+//!
+//! A client can cause failures at will, so those are rate-limited, and the next line reports how
+//! many were `suppressed`. Denials and rejected changes are limited for each connection, so that
+//! one client cannot hide those of another.
 
-use crate::{ListenerSecurity, Principal};
+use crate::{AuditedChange, ListenerSecurity, Principal};
 use millrace_common::log_limiter::LogLimiter;
 use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_metadata::change::MetadataChange;
+use millrace_metadata::{MetadataImage, Requester};
 use millrace_wire::{ApiKey, ErrorCode};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -15,8 +21,29 @@ use std::sync::atomic::Ordering;
 /// The logger name of audit lines.
 pub const AUDIT_TARGET: &str = "audit";
 
-/// Text that a client chose is cut to this length.
+/// In a line about a failure, text that a client chose is cut to this length.
 const MAX_FIELD_BYTES: usize = 1024;
+
+/// The message of a line about a change.
+const CHANGE: &str = "administrative change";
+
+/// Writes a line about a change. The last arguments are further fields and the message.
+macro_rules! change_line {
+    ($event:literal, $requester:expr, $change:expr, $($rest:tt)+) => {
+        tracing::info!(
+            target: AUDIT_TARGET,
+            event = $event,
+            principal = $requester.principal,
+            address = $requester.address,
+            listener = $requester.listener,
+            api = $requester.api,
+            resource_type = %$change.kind,
+            resource = $change.name,
+            change = $change.description,
+            $($rest)+
+        )
+    };
+}
 
 /// Writes the audit lines of one connection, and counts them in the listener's metrics.
 #[derive(Debug)]
@@ -50,7 +77,7 @@ impl AuditLog {
         tracing::info!(
             target: AUDIT_TARGET,
             event = "login",
-            principal = cut(principal.as_str()),
+            principal = principal.as_str(),
             address = %self.address,
             listener = &*self.listener.name,
             mechanism,
@@ -97,7 +124,7 @@ impl AuditLog {
         tracing::info!(
             target: AUDIT_TARGET,
             event = "denied",
-            principal = cut(principal.as_str()),
+            principal = principal.as_str(),
             address = %self.address,
             listener = &*self.listener.name,
             api = api.name(),
@@ -109,33 +136,68 @@ impl AuditLog {
         );
     }
 
-    /// Records an administrative change that the principal was allowed to attempt.
-    pub fn change(
-        &self,
-        principal: &Principal,
-        api: ApiKey,
-        resource: (ResourceType, &str),
-        change: &str,
-        error: Option<ErrorCode>,
-    ) {
-        let suppressed = error.map(|_| self.failed_changes.try_acquire());
-        if suppressed == Some(None) {
-            return;
+    /// Records a change that the principal was allowed to attempt, but that failed. The line may be
+    /// suppressed, so it must not be the only record of a change that can still take effect.
+    pub fn rejected(&self, requester: &Requester, change: &AuditedChange, error: ErrorCode) {
+        if let Some(suppressed) = self.failed_changes.try_acquire() {
+            let change =
+                AuditedChange::new(change.kind, cut(&change.name), cut(&change.description));
+            let outcome = error.name();
+            change_line!("admin", requester, change, outcome, suppressed, "{CHANGE}");
         }
-        tracing::info!(
-            target: AUDIT_TARGET,
-            event = "admin",
-            principal = cut(principal.as_str()),
-            address = %self.address,
-            listener = &*self.listener.name,
-            api = api.name(),
-            resource_type = %resource.0,
-            resource = cut(resource.1),
-            change = cut(change),
-            outcome = error.map_or("ok", |error| error.name()),
-            suppressed = suppressed.flatten(),
-            "administrative change"
-        );
+    }
+}
+
+/// Records a committed change of the metadata. `image` is the state before the change.
+pub fn audit_commit(metadata_index: u64, entry: &MetadataChange, image: &MetadataImage) {
+    if let (Some(requester), Some(record)) = (&entry.requester, &entry.kind) {
+        for change in AuditedChange::of_record(record, image) {
+            change_line!(
+                "admin",
+                requester,
+                change,
+                outcome = "ok",
+                metadata_index,
+                "{CHANGE}"
+            );
+        }
+    }
+}
+
+/// Records a change that took effect, or that failed in a way that does not rule this out.
+pub fn audit_outcome(requester: &Requester, change: &AuditedChange, error: Option<ErrorCode>) {
+    let outcome = error.map_or("ok", |error| error.name());
+    change_line!("admin", requester, change, outcome, "{CHANGE}");
+}
+
+/// A change whose start is in the audit log. Dropping it logs the outcome, which is `unknown` unless
+/// it was finished.
+#[must_use]
+pub struct StartedChange {
+    requester: Requester,
+    change: AuditedChange,
+    outcome: &'static str,
+}
+
+impl StartedChange {
+    pub fn new(requester: Requester, change: AuditedChange) -> StartedChange {
+        change_line!("admin_started", requester, change, "{CHANGE} started");
+        StartedChange {
+            requester,
+            change,
+            outcome: "unknown",
+        }
+    }
+
+    pub fn finish(mut self, error: Option<ErrorCode>) {
+        self.outcome = error.map_or("ok", |error| error.name());
+    }
+}
+
+impl Drop for StartedChange {
+    fn drop(&mut self) {
+        let outcome = self.outcome;
+        change_line!("admin", self.requester, self.change, outcome, "{CHANGE}");
     }
 }
 

@@ -8,13 +8,15 @@
 //! **Invariant:** a connection's principal never changes, not even on re-authentication.
 
 mod audit;
+mod audited_change;
 mod authorizer;
 mod listener;
 mod principal;
 pub mod scram;
 mod session;
 
-pub use audit::{AUDIT_TARGET, AuditLog};
+pub use audit::{AUDIT_TARGET, AuditLog, StartedChange, audit_commit, audit_outcome};
+pub use audited_change::AuditedChange;
 pub use authorizer::{Access, CLUSTER_NAME};
 pub use listener::{ListenerSecurity, SecurityLoadError};
 pub use principal::Principal;

@@ -3,6 +3,7 @@
 use crate::{AuditLog, Principal};
 use millrace_common::log_limiter::LogLimiter;
 use millrace_common::metrics::{ListenerCounters, Metrics};
+use millrace_config::name_limits;
 use millrace_config::{BrokerConfig, ListenerSettings};
 use millrace_sasl::oauth::TokenValidator;
 use millrace_tls::{Certificates, TlsLoadError};
@@ -98,6 +99,10 @@ impl ListenerSecurity {
     pub fn log_in(&self, certificate: &CertificateDer<'_>, audit: &AuditLog) -> Option<Principal> {
         let subject = millrace_tls::subject_name(certificate).unwrap_or_default();
         let name = self.settings.principal_mapping_rules.apply(&subject);
+        if let Err(error) = name_limits::USER.check(name.as_deref().unwrap_or("")) {
+            audit.login_failed(None, Some("SSL"), &error.to_string());
+            return None;
+        }
         let principal = name
             .filter(|name| !name.is_empty())
             .map(|name| Principal::user(&name));

@@ -6,6 +6,7 @@
 
 use crate::{AuditLog, ListenerSecurity, Principal, scram};
 use millrace_config::SaslSettings;
+use millrace_config::name_limits;
 use millrace_metadata::MetadataHandle;
 use millrace_sasl::Mechanism;
 use millrace_sasl::oauth::TokenValidator;
@@ -245,6 +246,10 @@ impl SaslSession {
         token_expiry: Option<SystemTime>,
         response: Vec<u8>,
     ) -> SaslAuthenticateResponse {
+        if let Err(error) = name_limits::USER.check(principal.name()) {
+            let reason = error.to_string();
+            return self.reject(mechanism, Some(&principal), &reason).await;
+        }
         if self
             .login
             .as_ref()

@@ -182,7 +182,7 @@ impl Executor {
             term.planned_at = None;
         }
         term.started.update(image, Instant::now(), |partition| {
-            self.leadership.request_preferred_leader(partition)
+            self.leadership.request_preferred_leader(partition, || ())
                 != Err(PreferredElectionError::NotNeeded)
         });
         if term.is_plan_due() {

@@ -63,14 +63,15 @@ impl Leadership {
         leader.filter(|leader| self.context.is_up(leader.broker))
     }
 
-    /// Transfers leadership to the partition's first replica.
+    /// Transfers leadership to the partition's first replica. Calls `on_start` before any change.
     pub async fn elect_preferred_leader(
         &self,
         partition: &Partition,
         deadline: Instant,
+        on_start: impl FnOnce(),
     ) -> Result<(), PreferredElectionError> {
         self.wait_for_leader(partition.group, deadline).await;
-        let broker = self.request_preferred_leader(partition)?;
+        let broker = self.request_preferred_leader(partition, on_start)?;
         let deadline = deadline.min(Instant::now() + LEADER_WAIT_TIMEOUT);
         let is_leader = || {
             let leader = self.leaders.get(partition.group);
@@ -90,6 +91,7 @@ impl Leadership {
     pub(crate) fn request_preferred_leader(
         &self,
         partition: &Partition,
+        on_start: impl FnOnce(),
     ) -> Result<BrokerId, PreferredElectionError> {
         let preferred = partition
             .members()
@@ -103,6 +105,7 @@ impl Leadership {
         if !is_eligible || !leader.in_sync.contains(&broker) {
             return Err(PreferredElectionError::NotAvailable);
         }
+        on_start();
         let transfer = TransferRequest {
             group: partition.group,
             to,
@@ -124,7 +127,7 @@ impl Leadership {
             .flat_map(|topic| &topic.partitions)
             .filter(|it| !it.is_reassigning());
         let requested =
-            settled.filter_map(|partition| self.request_preferred_leader(partition).ok());
+            settled.filter_map(|partition| self.request_preferred_leader(partition, || ()).ok());
         let partitions = requested.take(MAX_TRANSFERS_PER_PLAN).count();
         if partitions > 0 {
             tracing::info!(partitions, "balancer is restoring preferred leaders");

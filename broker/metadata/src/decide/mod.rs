@@ -9,7 +9,7 @@ mod cluster;
 mod replicas;
 mod topics;
 
-use crate::change::ChangeKind;
+use crate::change::{ChangeKind, MetadataChange};
 use crate::features::MILLRACE_VERSION;
 use crate::{
     MetadataCommand, MetadataImage, MetadataLimits, MetadataOutput, MetadataRejection, Topic,
@@ -36,12 +36,22 @@ pub(super) fn decide_within(
     image: &MetadataImage,
     command: MetadataCommand,
     limits: MetadataLimits,
-) -> Result<Decision, MetadataRejection> {
-    let (change, output) = decide(image, command)?;
-    if let Some(change) = &change {
-        limits.check(image, change)?;
+) -> Result<(Option<MetadataChange>, MetadataOutput), MetadataRejection> {
+    let requester = match &command {
+        MetadataCommand::Requested(requester, _) => Some((**requester).clone()),
+        _ => None,
+    };
+    let (kind, output) = decide(image, command)?;
+    let Some(record) = &kind else {
+        return Ok((None, output));
+    };
+    limits.check(image, record)?;
+    let mut change = MetadataChange { kind, requester };
+    limits.check_share(image, &change)?;
+    if !image.records_requesters() {
+        change.requester = None;
     }
-    Ok((change, output))
+    Ok((Some(change), output))
 }
 
 /// Validates `command` and returns its change and output. The change is `None` if the image already
@@ -67,6 +77,8 @@ fn change_for(
 ) -> Result<Decision, MetadataRejection> {
     use MetadataCommand::*;
     let change = match command {
+        Requested(_, command) => return change_for(image, *command),
+
         RegisterBroker(broker) => brokers::register(image, broker)?,
         UnregisterBroker(id) => Some(broker_state::decide_unregister(image, id)?),
         SetBrokerStates { brokers, state } => broker_state::decide_change(image, &brokers, state)?,

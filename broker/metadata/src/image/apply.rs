@@ -4,8 +4,7 @@
 use super::{Broker, ConfigResource, MetadataImage, Partition, Topic, decode_uuid};
 use crate::acls::AclsChanged;
 use crate::change::{
-    ChangeKind, ConfigsChanged, MetadataChange, ObservedProgress, PartitionReassigned,
-    ReplicasCreated,
+    ChangeKind, ConfigsChanged, ObservedProgress, PartitionReassigned, ReplicasCreated,
 };
 use crate::{BrokerId, EntityQuotas, MetadataFault, ScramChanged, features, quotas, usage};
 use std::collections::BTreeMap;
@@ -31,18 +30,13 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// Applies a committed or proposed change.
-    pub(crate) fn apply(
+    /// The part of [`MetadataImage::apply`] that does not depend on the requester.
+    pub(crate) fn apply_record(
         &mut self,
         index: u64,
-        change: &MetadataChange,
+        kind: &ChangeKind,
     ) -> Result<(), MetadataFault> {
-        let unknown = || {
-            MetadataFault(format!(
-                "metadata entry {index} has a type that this release does not support"
-            ))
-        };
-        match change.kind.as_ref().ok_or_else(unknown)? {
+        match kind {
             ChangeKind::BrokerRegistered(record) => {
                 let broker = Arc::new(Broker::from_record(record)?);
                 let before = self.brokers.insert(record.id, broker);
@@ -225,21 +219,22 @@ impl MetadataImage {
             self.change_topic(index, id, |topic| record.apply_to(&mut topic.configs));
             return Ok(());
         }
-        let configs = self.configs.entry(resource.clone()).or_default();
-        let before = usage::resource_bytes(&resource, configs);
-        record.apply_to(Arc::make_mut(configs));
-        let after = usage::resource_bytes(&resource, configs);
-        self.usage.resize(before, after);
-        if configs.is_empty() {
-            self.configs.remove(&resource);
+        let mut configs = self.configs(&resource).cloned().unwrap_or_default();
+        self.remove_configs(&resource);
+        record.apply_to(&mut configs);
+        if !configs.is_empty() {
+            self.usage
+                .resize(0, usage::resource_bytes(&resource, &configs));
+            self.configs.insert_mut(resource, configs);
         }
         Ok(())
     }
 
     fn remove_configs(&mut self, resource: &ConfigResource) {
-        if let Some(configs) = self.configs.remove(resource) {
+        if let Some(configs) = self.configs.get(resource) {
             self.usage
-                .resize(usage::resource_bytes(resource, &configs), 0);
+                .resize(usage::resource_bytes(resource, configs), 0);
+            self.configs.remove_mut(resource);
         }
     }
 

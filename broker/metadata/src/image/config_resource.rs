@@ -19,9 +19,7 @@ pub enum ConfigResource {
 }
 
 impl ConfigResource {
-    pub(crate) fn from_record(
-        record: Option<&ResourceRecord>,
-    ) -> Result<ConfigResource, MetadataFault> {
+    pub fn from_record(record: Option<&ResourceRecord>) -> Result<ConfigResource, MetadataFault> {
         match record {
             Some(ResourceRecord::Topic(bytes)) => Ok(ConfigResource::Topic(decode_uuid(bytes)?)),
             Some(ResourceRecord::Broker(id)) => Ok(ConfigResource::Broker(*id)),

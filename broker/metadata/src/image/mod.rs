@@ -20,9 +20,10 @@ use crate::acls::Acls;
 use crate::change::{BrokerStateRecord, ObservedProgress};
 use crate::deleted_topics::DeletedTopics;
 use crate::{
-    BrokerId, ImageUsage, MetadataFault, Quotas, Rewind, ScramCredentials, Topics, features,
+    BrokerId, ImageUsage, MetadataFault, Owners, Quotas, Rewind, ScramCredentials, Topics, features,
 };
 use millrace_common::ports::{GroupId, PeerId};
+use rpds::RedBlackTreeMapSync;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use uuid::Uuid;
@@ -38,7 +39,7 @@ pub struct MetadataImage {
     pub(crate) broker_states: BTreeMap<BrokerId, BrokerStateRecord>,
     pub topics: Topics,
     /// Configs of all resources except topics, whose configs are in `Topic`.
-    configs: BTreeMap<ConfigResource, Arc<BTreeMap<String, String>>>,
+    configs: RedBlackTreeMapSync<ConfigResource, BTreeMap<String, String>>,
     /// The recorded feature levels. See [`MetadataImage::level`].
     pub(crate) features: BTreeMap<String, i16>,
     pub next_producer_id: i64,
@@ -50,6 +51,7 @@ pub struct MetadataImage {
     deleted_topics: DeletedTopics,
     /// The totals that [`super::MetadataLimits`] apply to. They are derived, and not stored.
     pub usage: ImageUsage,
+    pub owners: Owners,
     /// Metadata replicas that may never rejoin: those of decommissioned brokers, and those that a
     /// cluster recovery abandoned, which may hold entries that it discarded.
     pub fenced_replicas: BTreeSet<PeerId>,
@@ -69,7 +71,7 @@ impl Default for MetadataImage {
             brokers: BTreeMap::new(),
             broker_states: BTreeMap::new(),
             topics: Topics::default(),
-            configs: BTreeMap::new(),
+            configs: RedBlackTreeMapSync::default(),
             features: BTreeMap::new(),
             next_producer_id: 0,
             next_group: super::GROUP.0 + 1,
@@ -78,6 +80,7 @@ impl Default for MetadataImage {
             scram: ScramCredentials::default(),
             deleted_topics: DeletedTopics::default(),
             usage: ImageUsage::default(),
+            owners: Owners::default(),
             fenced_replicas: BTreeSet::new(),
             excluded_from_voting: BTreeSet::new(),
             replica_progress: BTreeMap::new(),
@@ -115,7 +118,7 @@ impl MetadataImage {
     pub fn configs(&self, resource: &ConfigResource) -> Option<&BTreeMap<String, String>> {
         match resource {
             ConfigResource::Topic(id) => self.topic_by_id(id).map(|topic| &topic.configs),
-            other => self.configs.get(other).map(|configs| &**configs),
+            other => self.configs.get(other),
         }
     }
 
@@ -124,7 +127,7 @@ impl MetadataImage {
         // Skip the resource types that sort after groups.
         let groups = self.configs.range(ConfigResource::Group(String::new())..);
         groups.filter_map(|(resource, configs)| match resource {
-            ConfigResource::Group(group) => Some((&**group, &**configs)),
+            ConfigResource::Group(group) => Some((&**group, configs)),
             _ => None,
         })
     }
@@ -135,7 +138,7 @@ impl MetadataImage {
             .configs
             .range(ConfigResource::ClientMetrics(String::new())..);
         all.filter_map(|(resource, configs)| match resource {
-            ConfigResource::ClientMetrics(name) => Some((&**name, &**configs)),
+            ConfigResource::ClientMetrics(name) => Some((&**name, configs)),
             _ => None,
         })
     }
@@ -147,7 +150,7 @@ impl MetadataImage {
     }
 }
 
-fn decode_uuid(bytes: &[u8]) -> Result<Uuid, MetadataFault> {
+pub(crate) fn decode_uuid(bytes: &[u8]) -> Result<Uuid, MetadataFault> {
     Uuid::from_slice(bytes).map_err(|_| {
         MetadataFault(format!(
             "a UUID in the metadata has {} bytes instead of 16",

@@ -14,7 +14,7 @@ impl MetadataImage {
             .iter()
             .map(|(resource, configs)| ConfigsChanged {
                 resource: Some(resource.record()),
-                set: (**configs).clone(),
+                set: configs.clone(),
                 removed: Vec::new(),
             });
         MetadataSnapshot {
@@ -33,6 +33,7 @@ impl MetadataImage {
             acls: self.acls.records(),
             scram: Some(self.scram.to_record()).filter(|record| *record != ScramChanged::default()),
             deleted_topics: self.deleted_topics.records(),
+            owners: self.owners.records(),
             features: self
                 .features
                 .iter()
@@ -94,6 +95,7 @@ impl MetadataImage {
             .excluded_from_voting
             .extend(&snapshot.excluded_from_voting);
         image.record_progress(&snapshot.replica_progress);
+        image.restore_owners(&snapshot.owners)?;
         Ok(image)
     }
 }

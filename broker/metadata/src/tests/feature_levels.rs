@@ -143,7 +143,12 @@ fn replica_stops_at_a_level_that_its_release_does_not_support() {
         let levels = BTreeMap::from([(name.to_owned(), level.into())]);
         let kind = Some(ChangeKind::FeaturesChanged(FeaturesChanged { levels }));
         let mut entry = Entry::default();
-        entry.data = MetadataChange { kind }.encode_to_vec().into();
+        entry.data = MetadataChange {
+            kind,
+            requester: None,
+        }
+        .encode_to_vec()
+        .into();
         let MetadataFault(reason) = MetadataStateMachine::new().apply(&entry).unwrap_err();
         assert!(
             reason.contains(&format!("requires {name} level {level}")),

@@ -12,6 +12,7 @@ fn ledgers(broker: &Broker) -> Vec<(&'static str, Ledger)> {
     ledgers.extend(broker.groups.pools());
     ledgers.extend(broker.transactions.pools());
     ledgers.extend(broker.telemetry.pools());
+    ledgers.extend(broker.metadata_pools());
     ledgers
 }
 

@@ -84,6 +84,7 @@ fn engine_options(config: &BrokerConfig) -> EngineOptions {
     let mut options = EngineOptions::new(config.log_dirs.clone());
     options.metadata_directory = config.log_dirs.first().cloned();
     options.metadata_limits = metadata::MetadataLimits::from_config(config);
+    options.metadata_observer = millrace_security::audit_commit;
     options.workers = match config.raft_workers {
         // Leave cores for the log writers, connections and background work.
         0 => std::thread::available_parallelism().map_or(1, |cores| cores.get().div_ceil(4)),

@@ -63,16 +63,19 @@ impl Leadership {
     }
 
     /// Continues partition `index` of `topic` from its most complete running replica, if it has
-    /// lost its majority. Returns once that replica leads.
+    /// lost its majority. Returns once that replica leads. Calls `on_start` before any change.
     pub async fn elect_unclean_leader(
         &self,
         topic: &Topic,
         index: u32,
         partition: &Partition,
         deadline: Instant,
+        on_start: impl FnOnce(),
     ) -> Result<(), UncleanElectionError> {
         let election = async {
-            let term = self.commit_election(topic, index, partition).await?;
+            let term = self
+                .commit_election(topic, index, partition, on_start)
+                .await?;
             while self
                 .leaders
                 .get(partition.group)
@@ -92,6 +95,7 @@ impl Leadership {
         topic: &Topic,
         index: u32,
         partition: &Partition,
+        on_start: impl FnOnce(),
     ) -> Result<u64, UncleanElectionError> {
         // The semaphore is never closed.
         let _permit = self.unclean_election_permits.acquire().await;
@@ -108,6 +112,7 @@ impl Leadership {
         let mut unavailable = partition.replicas.clone();
         unavailable.retain(|broker| !is_running(broker));
         // Log first, because the command may commit even if its response is lost.
+        on_start();
         tracing::warn!(
             topic = topic.name,
             partition = index,

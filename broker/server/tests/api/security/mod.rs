@@ -1,6 +1,7 @@
 //! TLS, SASL and ACLs.
 
 mod acls;
+mod metadata_shares;
 mod sasl;
 mod shares;
 mod tls;

@@ -47,7 +47,8 @@ impl Harness {
     }
 
     async fn commit_error(&mut self, group: &str) -> i16 {
-        let response = self.connection.call(8, &commit(group, 0..1, "")).await;
+        let request = commit(group, 0..1, &"m".repeat(32_000));
+        let response = self.connection.call(8, &request).await;
         response.topics[0].partitions[0].error_code
     }
 }
@@ -125,7 +126,7 @@ async fn small_batches_do_not_pin_their_padded_frames() {
 #[tokio::test]
 async fn repeated_partition_is_committed_once() {
     let mut harness = Harness::start("").await;
-    let mut request = commit(&"g".repeat(32_000), std::iter::repeat_n(0, 40_000), "");
+    let mut request = commit(&"g".repeat(1024), std::iter::repeat_n(0, 40_000), "");
     request.topics[0].partitions[39_999].committed_offset = 7;
     let response = harness.connection.call(2, &request).await;
     let results = &response.topics[0].partitions;
@@ -160,7 +161,7 @@ async fn repeated_partition_is_fetched_once() {
 async fn oversized_request_or_response_closes_the_connection_with_a_reason() {
     let mut harness = Harness::start("").await;
     let mut member = join(TARGET, 0);
-    member.group_instance_id = Some(text(&"i".repeat(30_000)));
+    member.group_instance_id = Some(text(&"i".repeat(1024)));
     assert_eq!(harness.connection.call(5, &member).await.error_code, 0);
     for (count, reason) in [
         (500_000, "send smaller requests"),
@@ -179,14 +180,15 @@ async fn oversized_request_or_response_closes_the_connection_with_a_reason() {
 #[tokio::test]
 async fn group_state_stops_growing_at_its_limit() {
     // Offsets get 8 MiB and members 4 MiB.
-    let mut harness = Harness::start("millrace.memory.bytes=67108864\n").await;
-    let group = |number: usize| format!("{number}{}", "g".repeat(32_000));
+    let mut harness =
+        Harness::start("millrace.memory.bytes=67108864\noffset.metadata.max.bytes=32000\n").await;
+    let group = |number: usize| format!("{number}{}", "g".repeat(1000));
     let mut accepted = 0;
     while harness.commit_error(&group(accepted)).await == 0 {
         accepted += 1;
-        assert!(accepted < 200, "the limit was not enforced");
+        assert!(accepted < 256, "the limit was not enforced");
     }
-    assert!(accepted > 100, "only {accepted} groups were accepted");
+    assert!(accepted > 200, "only {accepted} groups were accepted");
     assert_eq!(
         harness.commit_error(&group(accepted)).await,
         ErrorCode::InvalidCommitOffsetSize.code()

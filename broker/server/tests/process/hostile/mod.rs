@@ -2,6 +2,7 @@
 //! log the problem once, keep serving other clients, and keep its memory bounded.
 
 mod amplification;
+mod audit;
 mod client;
 mod extreme;
 mod flood;

@@ -120,7 +120,11 @@ pub fn to_json(change: &MetadataChange) -> Value {
             ("BrokerUnregistered", json!({ "brokerId": record.id }))
         }
     };
-    json!({ "type": name, "data": data })
+    let mut json = json!({ "type": name, "data": data });
+    if let Some(requester) = &change.requester {
+        json["principal"] = json!(requester.principal);
+    }
+    json
 }
 
 fn broker(record: &BrokerRecord) -> Value {

@@ -120,7 +120,12 @@ mod tests {
 
     fn record(kind: ChangeKind) -> Record {
         let mut entry = Entry::default();
-        entry.data = MetadataChange { kind: Some(kind) }.encode_to_vec().into();
+        entry.data = MetadataChange {
+            kind: Some(kind),
+            requester: None,
+        }
+        .encode_to_vec()
+        .into();
         Record::Entry {
             group: GROUP,
             entry,

@@ -1,0 +1,89 @@
+//! Checks the names that a group request would make its coordinator keep, against
+//! [`millrace_config::name_limits`]. The `names()` rule of the API table calls this module.
+
+use super::api_error::ApiError;
+use super::denied::Denied;
+use super::{RequestContext, text};
+use millrace_config::name_limits::{
+    GROUP_ID, INSTANCE_ID, MEMBER_ID, NameTooLong, PROTOCOL, RACK, TOPIC,
+};
+use millrace_group::consumer::JOIN_EPOCH;
+use millrace_wire::messages::{
+    ConsumerGroupHeartbeatRequest, JoinGroupRequest, OffsetCommitRequest, TxnOffsetCommitRequest,
+};
+
+/// A request with names that outlive it.
+pub(super) trait StoredNames: Denied {
+    fn check_names(&self) -> Result<(), NameTooLong>;
+
+    fn rejected(&self, version: i16, error: ApiError) -> Self::Response {
+        self.denied(version, error.code)
+    }
+}
+
+/// Returns the response to a request in which a name is too long.
+pub(super) fn rejection<R: StoredNames>(ctx: &RequestContext, request: &R) -> Option<R::Response> {
+    let error = request.check_names().err()?;
+    Some(request.rejected(ctx.version, ctx.reject_name(error)))
+}
+
+impl RequestContext {
+    /// Logs the reason, because most of these responses have no field for an error message.
+    pub(super) fn reject_name(&self, error: NameTooLong) -> ApiError {
+        if let Some(suppressed) = self.broker.log_limiter.try_acquire() {
+            tracing::info!(
+                principal = self.caller.access.principal().as_str(),
+                address = %self.caller.address,
+                api = self.api.name(),
+                %error,
+                suppressed,
+                "name rejected"
+            );
+        }
+        error.into()
+    }
+}
+
+impl StoredNames for OffsetCommitRequest {
+    fn check_names(&self) -> Result<(), NameTooLong> {
+        GROUP_ID.check(&self.group_id)
+    }
+}
+
+impl StoredNames for TxnOffsetCommitRequest {
+    fn check_names(&self) -> Result<(), NameTooLong> {
+        GROUP_ID.check(&self.group_id)
+    }
+}
+
+impl StoredNames for JoinGroupRequest {
+    fn check_names(&self) -> Result<(), NameTooLong> {
+        GROUP_ID.check(&self.group_id)?;
+        MEMBER_ID.check(&self.member_id)?;
+        INSTANCE_ID.check(self.group_instance_id.as_deref().unwrap_or(""))?;
+        PROTOCOL.check(&self.protocol_type)?;
+        let mut protocols = self.protocols.iter();
+        protocols.try_for_each(|protocol| PROTOCOL.check(&protocol.name))
+    }
+}
+
+impl StoredNames for ConsumerGroupHeartbeatRequest {
+    fn check_names(&self) -> Result<(), NameTooLong> {
+        // A member can always leave.
+        if self.member_epoch < JOIN_EPOCH {
+            return Ok(());
+        }
+        GROUP_ID.check(&self.group_id)?;
+        MEMBER_ID.check(&self.member_id)?;
+        INSTANCE_ID.check(self.instance_id.as_deref().unwrap_or(""))?;
+        RACK.check(self.rack_id.as_deref().unwrap_or(""))?;
+        PROTOCOL.check(self.server_assignor.as_deref().unwrap_or(""))?;
+        let mut topics = self.subscribed_topic_names.iter().flatten();
+        topics.try_for_each(|topic| TOPIC.check(topic))
+    }
+
+    fn rejected(&self, version: i16, error: ApiError) -> Self::Response {
+        self.denied(version, error.code)
+            .with_error_message(Some(text(error.message)))
+    }
+}

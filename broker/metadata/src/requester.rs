@@ -1,0 +1,43 @@
+//! The client on whose behalf the metadata is changed.
+//!
+//! The broker that receives a request wraps its command in [`crate::MetadataCommand::Requested`].
+//! The active controller checks the requester's share and copies the requester into the log entry,
+//! from which every replica audits the change and updates the owners.
+
+use crate::MetadataImage;
+use crate::change::MetadataChange;
+use crate::features::{MILLRACE_VERSION, MillraceVersion};
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, PartialEq, prost::Message, Serialize, Deserialize)]
+pub struct Requester {
+    #[prost(string, tag = "1")]
+    pub principal: String,
+    #[prost(bool, tag = "2")]
+    pub is_administrator: bool,
+    #[prost(string, tag = "3")]
+    pub address: String,
+    #[prost(string, tag = "4")]
+    pub listener: String,
+    /// The name of the request's Kafka API.
+    #[prost(string, tag = "5")]
+    pub api: String,
+}
+
+/// Receives the log index of a committed change, the change, and the image that precedes it.
+pub type CommitObserver = fn(u64, &MetadataChange, &MetadataImage);
+
+impl MetadataImage {
+    /// Returns whether the cluster's feature level lets commands and log entries name a requester.
+    pub fn records_requesters(&self) -> bool {
+        self.level(MILLRACE_VERSION.name) >= MillraceVersion::Principals.level()
+    }
+}
+
+impl MetadataChange {
+    /// Returns the principal that requested the change, unless it is an administrator.
+    pub(crate) fn tenant(&self) -> Option<&str> {
+        let requester = self.requester.as_ref()?;
+        (!requester.is_administrator).then_some(&requester.principal)
+    }
+}

@@ -1,0 +1,61 @@
+//! One tenant cannot fill the metadata or the queue of its commands.
+
+use super::{connect_as, start};
+use crate::configs::{GROUP, SET, alter, change};
+use crate::harness::{Client, new_topic};
+use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_wire::ErrorCode;
+use millrace_wire::messages::CreateTopicsRequest;
+
+async fn configure_group(client: &mut Client, number: usize) -> ErrorCode {
+    let setting = [(SET, "consumer.session.timeout.ms", Some("50000"))];
+    let change = change(GROUP, &format!("{number:01000}"), &setting);
+    alter(client, vec![change]).await.0
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn group_configs_of_one_tenant_leave_room_for_others() {
+    let broker = start(&["millrace.metadata.max.bytes=1048576"]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin
+        .allow("alice", Operation::All, ResourceType::Group, "*")
+        .await;
+    let mut alice = connect_as(&broker, "alice").await;
+    let mut accepted = 0;
+    while configure_group(&mut alice, accepted).await == ErrorCode::None {
+        accepted += 1;
+    }
+    assert!((140..150).contains(&accepted), "{accepted}");
+
+    let broker = broker.restart().await;
+    let [(_, bytes), ..] = broker.server.broker.metadata_pools();
+    assert!(bytes.holdings().held_by("User:alice") > 450_000);
+    let mut admin = connect_as(&broker, "admin").await;
+    admin
+        .allow("bob", Operation::All, ResourceType::Group, "*")
+        .await;
+    admin.create_topic("t", 1, &[]).await;
+    for (user, expected) in [
+        ("alice", ErrorCode::PolicyViolation),
+        ("bob", ErrorCode::None),
+    ] {
+        let mut client = connect_as(&broker, user).await;
+        assert_eq!(configure_group(&mut client, accepted).await, expected);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commands_beyond_the_share_of_the_queue_wait_their_turn() {
+    let broker = start(&["millrace.principal.share.percent=1"]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin
+        .allow("alice", Operation::All, ResourceType::Topic, "*")
+        .await;
+    let topics = (0..20).map(|number| new_topic(&format!("t{number}"), 1, 1, &[]));
+    let request = CreateTopicsRequest::default().with_topics(topics.collect());
+    let response = connect_as(&broker, "alice").await.call(5, &request).await;
+    assert!(response.topics.iter().all(|topic| topic.error_code == 0));
+    let [_, (_, replicas), (_, commands)] = broker.server.broker.metadata_pools();
+    assert_eq!(replicas.holdings().held_by("User:alice"), 20);
+    assert_eq!(commands.holdings().total(), 0);
+}
