@@ -7,11 +7,10 @@
 use super::api_error::ApiError;
 use super::audit::Uncancellable;
 use super::{Broker, RequestContext};
-use futures_util::future::try_join_all;
 use millrace_limits::{Holder, Ledger};
 use millrace_metadata::{
-    self as metadata, ConfigResource, MetadataCommand, MetadataError, MetadataImage,
-    MetadataLimits, MetadataOutput, MetadataRejection, NewTopic, Placement, Requester,
+    self as metadata, MetadataCommand, MetadataError, MetadataImage, MetadataLimits,
+    MetadataOutput, MetadataRejection, NewTopic, Placement, Requester,
 };
 use millrace_security::{AuditedChange, audit_outcome};
 use millrace_wire::ErrorCode;
@@ -54,20 +53,6 @@ impl RequestContext {
             command,
             self.broker.metadata_limits(),
         )?)
-    }
-
-    /// Deletes the configs of all groups for which `principal` is charged.
-    pub async fn delete_group_configs(&self, principal: &str) -> Result<(), ApiError> {
-        let image = self.broker.metadata.image();
-        let deletions = image.owners.configured_groups(principal).map(|group| {
-            let resource = ConfigResource::Group(group.to_owned());
-            let configs = image.configs(&resource).into_iter().flatten();
-            let changes = configs.map(|(name, _)| (name.clone(), None)).collect();
-            let command = MetadataCommand::ChangeConfigs { resource, changes };
-            self.change_metadata(command, self.deadline(0))
-        });
-        let deletions = Vec::from_iter(deletions);
-        try_join_all(deletions).await.map(drop)
     }
 }
 

@@ -7,7 +7,10 @@ use axum::http::StatusCode;
 use axum::response::IntoResponse as _;
 use axum::routing::{get, post};
 use millrace_http::guard::AllowedHosts;
+use millrace_metadata::Requester;
 use millrace_process::log_filter::{LogFilter, LogFilterError};
+use millrace_security::{AuditedChange, Principal, StartedChange};
+use millrace_wire::ErrorCode;
 use std::sync::Arc;
 
 /// Maximum size of a request body.
@@ -50,13 +53,32 @@ async fn set_log_level(State(filter): State<Option<LogFilter>>, body: String) ->
     let Some(filter) = filter else {
         return not_reloadable();
     };
-    match filter.set(&body) {
+    let change = format!("set the log filter to {body}");
+    match audited("/log-level", change, async { filter.set(&body) }).await {
         Ok(current) => (StatusCode::OK, format!("{current}\n")),
         Err(error @ LogFilterError::ShutDown) => {
             (StatusCode::INTERNAL_SERVER_ERROR, format!("{error}\n"))
         }
         Err(error) => (StatusCode::BAD_REQUEST, format!("{error}\n")),
     }
+}
+
+/// Makes a change, and writes its start and its outcome to the audit log.
+pub(super) async fn audited<T, E>(
+    path: &str,
+    description: String,
+    change: impl Future<Output = Result<T, E>>,
+) -> Result<T, E> {
+    let requester = Requester {
+        principal: Principal::anonymous().as_str().to_owned(),
+        listener: "control".to_owned(),
+        api: path.to_owned(),
+        ..Requester::default()
+    };
+    let started = StartedChange::new(requester, AuditedChange::cluster(description));
+    let result = change.await;
+    started.finish(result.is_err().then_some(ErrorCode::InvalidRequest));
+    result
 }
 
 fn not_reloadable() -> TextResponse {

@@ -5,6 +5,7 @@
 //! proves that the caller could delete the records anyway, and that it reached the right broker.
 
 use super::Admin;
+use super::control::audited;
 use axum::extract::State;
 use axum::http::StatusCode;
 use millrace_api::Broker;
@@ -67,6 +68,7 @@ async fn execute(broker: Arc<Broker>, id: String) -> Result<String, Box<dyn Erro
     })?;
     let request: StrayRequest = serde_json::from_slice(&bytes)?;
     let replicas = broker.replicas.clone();
+    let change = format!("stray replica: {request:?}");
     match request {
         StrayRequest::List => {
             let strays = spawn_blocking(move || replicas.strays()).await?;
@@ -77,11 +79,12 @@ async fn execute(broker: Arc<Broker>, id: String) -> Result<String, Box<dyn Erro
             name,
             is_forced,
         } => {
-            replicas
-                .adopt_stray(GroupId(group), name, is_forced)
-                .await?
+            let adoption = replicas.adopt_stray(GroupId(group), name, is_forced);
+            audited("/strays", change, adoption).await?
         }
-        StrayRequest::Delete { group } => replicas.delete_stray(GroupId(group)).await?,
+        StrayRequest::Delete { group } => {
+            audited("/strays", change, replicas.delete_stray(GroupId(group))).await?
+        }
     }
     Ok(String::new())
 }

@@ -2,6 +2,7 @@
 
 use super::client::Client;
 use super::raw::{Connection, TARGET, frame, prepare_target, text};
+use crate::support::.rs::free_port;
 use crate::support::multi_broker::Brokers;
 use crate::support::server::ServerProcess;
 use crate::support::wait::wait_until;
@@ -18,6 +19,8 @@ use millrace_wire::messages::{self as m, GroupId, TopicName};
 use millrace_wire::meta_properties::MetaProperties;
 use serde_json::Value;
 use std::collections::BTreeSet;
+use std::io::Write as _;
+use std::net::TcpStream;
 
 /// Returns the resource and the description of each successful change through `api`.
 fn audited(server: &ServerProcess, api: &str) -> BTreeSet<[String; 2]> {
@@ -153,4 +156,15 @@ async fn changes_outside_the_metadata_are_audited() {
         .await;
     wait_for_changes(&server, "DeleteRecords", 1);
     assert_eq!(server.log().matches("admin_started").count(), 3);
+}
+
+#[test]
+fn disabling_the_log_through_the_control_port_is_audited() {
+    let (mut brokers, address) = (Brokers::new(1), format!("127.0.0.1:{}", free_port()));
+    brokers.add_settings(0, &format!("millrace.control.listener={address}\n"));
+    let server = brokers.start(0);
+    let mut stream = TcpStream::connect(&address).expect("connect to the control port");
+    let request = format!("PUT /log-level HTTP/1.1\r\nHost: {address}\r\nContent-Length: 3\r\n\r\noff");
+    stream.write_all(request.as_bytes()).expect("send");
+    wait_until("the audit line", || server.log().contains("set the log filter to off"));
 }
