@@ -41,6 +41,7 @@ denied! {
     AddRaftVoterRequest(_, error) => explain!(m::AddRaftVoterResponse, error);
     AlterBrokerStatesRequest(_, error) => explain!(m::AlterBrokerStatesResponse, error);
     AlterTopicPinRequest(_, error) => explain!(m::AlterTopicPinResponse, error);
+    ReleasePrincipalRequest(_, error) => explain!(m::ReleasePrincipalResponse, error);
     ConsumerGroupHeartbeatRequest(_, error) => fail!(m::ConsumerGroupHeartbeatResponse, error);
     DescribeAclsRequest(_, error) => explain!(m::DescribeAclsResponse, error);
     DescribeBalancerRequest(_, error) => explain!(m::DescribeBalancerResponse, error);

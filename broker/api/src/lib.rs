@@ -74,6 +74,7 @@ mod offset_for_leader_epoch;
 mod pools;
 mod produce;
 mod push_telemetry;
+mod release_principal;
 mod remove_raft_voter;
 mod response_errors;
 mod response_frame;

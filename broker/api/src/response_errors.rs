@@ -82,6 +82,7 @@ error_codes! {
     OffsetForLeaderEpochResponse: topics.partitions.error_code;
     ProduceResponse: responses.partition_responses.error_code;
     PushTelemetryResponse: error_code;
+    ReleasePrincipalResponse: error_code;
     RemoveRaftVoterResponse: error_code;
     SaslAuthenticateResponse: error_code;
     SaslHandshakeResponse: error_code;

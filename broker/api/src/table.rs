@@ -213,4 +213,6 @@ apis! {
         [request(Alter, Cluster)];
     AlterTopicPin: AlterTopicPinRequest => alter_topic_pin after metadata_barrier,
         [request(Alter, Cluster)];
+    ReleasePrincipal: ReleasePrincipalRequest => release_principal after metadata_barrier,
+        [request(Alter, Cluster)];
 }

@@ -456,6 +456,7 @@ throttled! {
     OffsetForLeaderEpochResponse,
     ProduceResponse,
     PushTelemetryResponse,
+    ReleasePrincipalResponse,
     RemoveRaftVoterResponse,
     SyncGroupResponse,
     TxnOffsetCommitResponse,

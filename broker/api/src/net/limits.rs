@@ -83,6 +83,10 @@ impl OpenConnections {
         counts.by_principal.held_by(principal)
     }
 
+    pub(crate) fn count_of(&self, principal: &str) -> usize {
+        self.0.lock().by_principal.held_by(principal)
+    }
+
     pub fn count(&self) -> usize {
         self.0.lock().by_address.values().sum()
     }

@@ -32,6 +32,7 @@ macro_rules! eventually {
         }
     };
 }
+pub(crate) use eventually;
 
 /// A producer that speaks protocol V2.
 struct Producer {

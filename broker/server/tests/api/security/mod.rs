@@ -1,6 +1,7 @@
 //! TLS, SASL and ACLs.
 
 mod acls;
+mod coordinator_shares;
 mod metadata_shares;
 mod sasl;
 mod shares;

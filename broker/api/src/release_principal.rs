@@ -1,0 +1,175 @@
+//! ReleasePrincipal (a Millrace extension): counts or releases what a principal holds on this broker.
+//!
+//! The client sends the request to every broker. Each response lists the partitions of the
+//! coordinators' topics that the broker skipped, so that the client notices a coordinator that was
+//! moving or had no leader. See docs/design/coordinator-shares.md.
+
+use super::api_error::ApiError;
+use super::{Reply, RequestContext, code, text};
+use millrace_coordinator::{OFFSETS_TOPIC, PrincipalReport, ReleaseMode, TRANSACTION_STATE_TOPIC};
+use millrace_group::placement::partition_of;
+use millrace_metadata::{ConfigResource, MetadataCommand};
+use millrace_wire::ErrorCode;
+use millrace_wire::messages::release_principal_response::PrincipalResource;
+use millrace_wire::messages::{ReleasePrincipalRequest, ReleasePrincipalResponse};
+
+/// The resources that the principal holds, or that have been released so far.
+#[derive(Default)]
+struct BrokerReport {
+    connections: usize,
+    coordinators: PrincipalReport,
+    group_configs: usize,
+}
+
+pub async fn handle(
+    ctx: &RequestContext,
+    request: ReleasePrincipalRequest,
+) -> Reply<ReleasePrincipalResponse> {
+    let mut report = BrokerReport::default();
+    let result = process(ctx, &request, &mut report).await;
+    let mut response = response(ctx, &report);
+    if let Err(error) = result {
+        response.error_code = code(error.code);
+        response.error_message = Some(text(error.message));
+    }
+    Reply::Response(response)
+}
+
+async fn process(
+    ctx: &RequestContext,
+    request: &ReleasePrincipalRequest,
+    report: &mut BrokerReport,
+) -> Result<(), ApiError> {
+    let principal = request.principal.as_str();
+    if !principal.starts_with("User:") {
+        let message = "The principal must have the form User:name.";
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    }
+    if request.describe_only {
+        report.connections = ctx.broker.connections.open.count_of(principal);
+        return visit_state(ctx, request, ReleaseMode::Describe, report).await;
+    }
+    if principal == ctx.caller.access.principal().as_str() {
+        let message = "A principal cannot release itself; log in as another administrator.";
+        return Err(ApiError::new(ErrorCode::InvalidRequest, message));
+    }
+    let delete_offsets = request.delete_offsets;
+    let audited = ctx.start_cluster_change(&format!(
+        "release {principal} with delete_offsets={delete_offsets} delete_group_configs={}",
+        request.delete_group_configs
+    ));
+    // The connections go first, so that their requests do not add state behind the release.
+    report.connections = ctx.broker.disconnect(principal);
+    let result = visit_state(
+        ctx,
+        request,
+        ReleaseMode::Release { delete_offsets },
+        report,
+    )
+    .await;
+    audited.finish(result.as_ref().err().map(|error| error.code));
+    result
+}
+
+/// Counts or releases the stored state. One kind that fails does not keep the others from being
+/// released.
+async fn visit_state(
+    ctx: &RequestContext,
+    request: &ReleasePrincipalRequest,
+    mode: ReleaseMode,
+    report: &mut BrokerReport,
+) -> Result<(), ApiError> {
+    if !ctx.stores_owners() {
+        let message = "Groups and transactions have owners only from level 2 of millrace.version; \
+             upgrade that feature.";
+        return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));
+    }
+    let (broker, owner) = (&ctx.broker, request.principal.as_str());
+    let transactions = broker
+        .transactions
+        .release(owner, mode, &mut report.coordinators)
+        .await;
+    let groups = broker
+        .groups
+        .release(owner, mode, &mut report.coordinators)
+        .await;
+    if request.describe_only || request.delete_group_configs {
+        visit_group_configs(ctx, owner, mode, report).await?;
+    }
+    transactions.and(groups).map_err(|code| match code {
+        ErrorCode::ConcurrentTransactions => {
+            let message = "Some transactions have not ended yet; deny the principal, and check \
+                 that their partitions are writable.";
+            ApiError::new(code, message)
+        }
+        code => code.into(),
+    })
+}
+
+/// Counts or deletes the configs of the groups that this broker coordinates. Only the coordinator
+/// knows whether another principal uses a group.
+async fn visit_group_configs(
+    ctx: &RequestContext,
+    owner: &str,
+    mode: ReleaseMode,
+    report: &mut BrokerReport,
+) -> Result<(), ApiError> {
+    let image = ctx.broker.metadata.image();
+    for group in Vec::from_iter(image.owners.configured_groups(owner)) {
+        let mut is_shared = false;
+        if let Some(topic) = image.topic(OFFSETS_TOPIC) {
+            let partition = partition_of(group, topic.partitions.len());
+            if !report.coordinators.group_partitions.contains(&partition) {
+                continue;
+            }
+            let coordinator = ctx.broker.groups.coordinator_for(group).await?;
+            is_shared = coordinator.inspect(|groups| groups.is_shared(group, owner));
+        }
+        if mode != ReleaseMode::Describe {
+            if is_shared {
+                continue;
+            }
+            let resource = ConfigResource::Group(group.to_owned());
+            let configs = image.configs(&resource).into_iter().flatten();
+            let changes = configs.map(|(name, _)| (name.clone(), None)).collect();
+            let command = MetadataCommand::ChangeConfigs { resource, changes };
+            ctx.change_metadata(command, ctx.deadline(0)).await?;
+        }
+        report.group_configs += 1;
+    }
+    Ok(())
+}
+
+fn response(ctx: &RequestContext, report: &BrokerReport) -> ReleasePrincipalResponse {
+    let (image, state) = (ctx.broker.metadata.image(), &report.coordinators);
+    let skipped = |topic: &str, done: &[i32]| {
+        let count = image.topic(topic).map_or(0, |topic| topic.partitions.len());
+        (0..)
+            .take(count)
+            .filter(|index| !done.contains(index))
+            .collect()
+    };
+    let counts = [
+        ("connections", report.connections),
+        ("transactional-ids", state.transactional_ids),
+        ("open-transactions", state.open_transactions),
+        ("group-members", state.members),
+        ("committed-offsets", state.offsets),
+        ("group-configs", report.group_configs),
+    ];
+    let resources = counts
+        .into_iter()
+        .filter(|(_, count)| *count > 0)
+        .map(|(name, count)| {
+            PrincipalResource::default()
+                .with_name(text(name))
+                .with_count(i64::try_from(count).unwrap_or(i64::MAX))
+        });
+    ReleasePrincipalResponse::default()
+        .with_resources(resources.collect())
+        .with_skipped_group_partitions(skipped(OFFSETS_TOPIC, &state.group_partitions))
+        .with_skipped_transaction_partitions(skipped(
+            TRANSACTION_STATE_TOPIC,
+            &state.transaction_partitions,
+        ))
+}

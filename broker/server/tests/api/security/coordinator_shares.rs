@@ -1,0 +1,300 @@
+//! One principal cannot fill the coordinators, and an administrator can release what it holds.
+//! In each test, bob attacks and alice must not notice.
+
+use super::{connect_as, start};
+use crate::harness::{
+    Broker, Client, batch_with, error, name, produce_request, text, wait_for_coordinator,
+};
+use crate::transactions::eventually;
+use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_wire::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
+use millrace_wire::messages::incremental_alter_configs_request::{
+    AlterConfigsResource, AlterableConfig,
+};
+use millrace_wire::messages::join_group_request::JoinGroupRequestProtocol;
+use millrace_wire::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
+use millrace_wire::messages::txn_offset_commit_request::{
+    TxnOffsetCommitRequestPartition, TxnOffsetCommitRequestTopic,
+};
+use millrace_wire::messages::{self as m, GroupId, InitProducerIdResponse, TransactionalId};
+use millrace_wire::{BatchSettings, ErrorCode};
+use std::time::{Duration, Instant};
+
+const GROUP_RESOURCE: i8 = 32;
+
+struct Tenants {
+    broker: Broker,
+    admin: Client,
+    alice: Client,
+    bob: Client,
+}
+
+impl Tenants {
+    /// Starts a broker whose shares are small, so that few requests fill them.
+    async fn start() -> Tenants {
+        let broker = start(&[
+            "millrace.memory.bytes=67108864",
+            "millrace.principal.share.percent=2",
+            "transaction.state.log.num.partitions=1",
+            "offsets.topic.num.partitions=1",
+            "group.initial.rebalance.delay.ms=0",
+        ])
+        .await;
+        let mut admin = connect_as(&broker, "admin").await;
+        admin.create_topic("t", 1, &[]).await;
+        for kind in [
+            ResourceType::Topic,
+            ResourceType::Group,
+            ResourceType::TransactionalId,
+        ] {
+            admin.allow("*", Operation::All, kind, "*").await;
+        }
+        Tenants::connect(broker).await
+    }
+
+    async fn connect(broker: Broker) -> Tenants {
+        let mut admin = connect_as(&broker, "admin").await;
+        admin.wait_for_leaders("t").await;
+        wait_for_coordinator(&mut admin, "g").await;
+        let find = m::FindCoordinatorRequest::default()
+            .with_key(text("admin"))
+            .with_key_type(1);
+        eventually!("the topic", admin.call(3, &find).await.error_code == 0);
+        eventually!(
+            "a coordinator",
+            init(&mut admin, "admin").await.error_code == 0
+        );
+        Tenants {
+            admin,
+            alice: connect_as(&broker, "alice").await,
+            bob: connect_as(&broker, "bob").await,
+            broker,
+        }
+    }
+
+    /// Sends the request as the administrator, and returns the counts other than connections.
+    async fn counts(&mut self, request: m::ReleasePrincipalRequest) -> String {
+        let response = self.admin.call(0, &request).await;
+        assert_eq!(response.error_code, 0, "{response:?}");
+        assert!(response.skipped_group_partitions.is_empty());
+        assert!(response.skipped_transaction_partitions.is_empty());
+        let stored = response
+            .resources
+            .iter()
+            .filter(|resource| &*resource.name != "connections");
+        Vec::from_iter(stored.map(|resource| format!("{}={}", &*resource.name, resource.count)))
+            .join(" ")
+    }
+}
+
+fn release(user: &str) -> m::ReleasePrincipalRequest {
+    m::ReleasePrincipalRequest::default().with_principal(text(&format!("User:{user}")))
+}
+
+fn long_name(number: usize) -> String {
+    format!("{number:0200}")
+}
+
+/// Sends requests with new names until one fails, and returns its error.
+async fn fill(mut send: impl AsyncFnMut(&str) -> i16) -> ErrorCode {
+    for number in 0..1000 {
+        match error(send(&long_name(number)).await) {
+            ErrorCode::None => {}
+            code if number == 0 => panic!("the first request failed with {code}"),
+            code => return code,
+        }
+    }
+    panic!("the share was not enforced");
+}
+
+async fn init(client: &mut Client, id: &str) -> InitProducerIdResponse {
+    let request = m::InitProducerIdRequest::default()
+        .with_transaction_timeout_ms(600_000)
+        .with_transactional_id(Some(TransactionalId(text(id))));
+    client.call(5, &request).await
+}
+
+/// Begins a transaction with the first partition of each topic.
+async fn begin(client: &mut Client, id: &str, topics: &[String]) -> i16 {
+    let producer = init(client, id).await;
+    let topics = topics.iter().map(|topic| {
+        AddPartitionsToTxnTopic::default()
+            .with_name(name(topic))
+            .with_partitions(vec![0])
+    });
+    let request = m::AddPartitionsToTxnRequest::default()
+        .with_v3_and_below_transactional_id(TransactionalId(text(id)))
+        .with_v3_and_below_producer_id(producer.producer_id)
+        .with_v3_and_below_topics(topics.collect());
+    client.call(3, &request).await.results_by_topic_v3_and_below[0].results_by_partition[0]
+        .partition_error_code
+}
+
+async fn write_in_transaction(client: &mut Client, id: &str) {
+    let settings = BatchSettings {
+        producer_id: init(client, id).await.producer_id.0,
+        producer_epoch: 0,
+        base_sequence: 0,
+        is_transactional: true,
+        ..BatchSettings::default()
+    };
+    let request = produce_request("t", 0, batch_with(settings, &["v"]), -1)
+        .with_transactional_id(Some(TransactionalId(text(id))));
+    assert_eq!(
+        client.call(12, &request).await.responses[0].partition_responses[0].error_code,
+        0
+    );
+}
+
+async fn commit(client: &mut Client, group: &str) -> i16 {
+    let offset = OffsetCommitRequestPartition::default()
+        .with_committed_metadata(Some(text(&"m".repeat(4000))));
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(name("t"))
+        .with_partitions(vec![offset]);
+    let request = m::OffsetCommitRequest::default()
+        .with_group_id(GroupId(text(group)))
+        .with_topics(vec![topic]);
+    client.call(8, &request).await.topics[0].partitions[0].error_code
+}
+
+async fn commit_in_transaction(client: &mut Client, id: &str, group: &str) -> i16 {
+    let offset = TxnOffsetCommitRequestPartition::default()
+        .with_committed_metadata(Some(text(&"m".repeat(4000))));
+    let topic = TxnOffsetCommitRequestTopic::default()
+        .with_name(name("t"))
+        .with_partitions(vec![offset]);
+    let request = m::TxnOffsetCommitRequest::default()
+        .with_producer_id(init(client, id).await.producer_id)
+        .with_transactional_id(TransactionalId(text(id)))
+        .with_group_id(GroupId(text(group)))
+        .with_topics(vec![topic]);
+    client.call(5, &request).await.topics[0].partitions[0].error_code
+}
+
+/// Joins as a static member, so a second call replaces the first member.
+async fn join(client: &mut Client, group: &str) -> i16 {
+    let request = m::JoinGroupRequest::default()
+        .with_group_id(GroupId(text(group)))
+        .with_group_instance_id(Some(text("instance")))
+        .with_session_timeout_ms(600_000)
+        .with_rebalance_timeout_ms(600_000)
+        .with_protocol_type(text("test"))
+        .with_protocols(vec![
+            JoinGroupRequestProtocol::default().with_name(text("range")),
+        ]);
+    client.call(5, &request).await.error_code
+}
+
+async fn configure(client: &mut Client, group: &str) {
+    let config = AlterableConfig::default()
+        .with_name(text("consumer.session.timeout.ms"))
+        .with_value(Some(text("50000")));
+    let resource = AlterConfigsResource::default()
+        .with_resource_type(GROUP_RESOURCE)
+        .with_resource_name(text(group))
+        .with_configs(vec![config]);
+    let request = m::IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+    assert_eq!(client.call(1, &request).await.responses[0].error_code, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn share_of_transactional_ids_holds_across_a_restart_until_it_is_released() {
+    let Tenants {
+        broker, mut bob, ..
+    } = Tenants::start().await;
+    assert_eq!(
+        fill(async |id| init(&mut bob, id).await.error_code).await,
+        ErrorCode::PolicyViolation
+    );
+    let mut tenants = Tenants::connect(broker.restart().await).await;
+    let new_id = long_name(1000);
+    assert_eq!(
+        error(init(&mut tenants.bob, &new_id).await.error_code),
+        ErrorCode::PolicyViolation
+    );
+    assert_eq!(init(&mut tenants.bob, &long_name(0)).await.error_code, 0);
+    write_in_transaction(&mut tenants.alice, &long_name(1001)).await;
+    tenants.counts(release("bob")).await;
+    write_in_transaction(&mut connect_as(&tenants.broker, "bob").await, &new_id).await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn open_transactions_block_only_their_own_principal() {
+    let mut tenants = Tenants::start().await;
+    let Tenants {
+        admin, alice, bob, ..
+    } = &mut tenants;
+    let topics = Vec::from_iter((0..4).map(long_name));
+    for topic in &topics {
+        admin.create_topic(topic, 1, &[]).await;
+    }
+    assert_eq!(
+        fill(async |id| begin(bob, id, &topics).await).await,
+        ErrorCode::ConcurrentTransactions
+    );
+    assert_eq!(begin(alice, "alice", &topics).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn offsets_and_members_block_only_their_own_principal() {
+    let mut tenants = Tenants::start().await;
+    let Tenants { alice, bob, .. } = &mut tenants;
+    let first = long_name(0);
+    assert_eq!(
+        fill(async |group| commit(bob, group).await).await,
+        ErrorCode::InvalidCommitOffsetSize
+    );
+    assert_eq!(commit(bob, &first).await, 0);
+    assert_eq!(
+        fill(async |id| commit_in_transaction(bob, id, &first).await).await,
+        ErrorCode::CoordinatorLoadInProgress
+    );
+    assert_eq!(
+        fill(async |group| join(bob, group).await).await,
+        ErrorCode::GroupMaxSizeReached
+    );
+    assert_eq!(join(bob, &first).await, 0);
+    let group = long_name(1000);
+    assert_eq!(commit(alice, &group).await, 0);
+    assert_eq!(commit_in_transaction(alice, "alice", &group).await, 0);
+    assert_eq!(join(alice, &group).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn release_removes_the_state_of_one_principal_only() {
+    let mut tenants = Tenants::start().await;
+    for (client, user) in [(&mut tenants.bob, "bob"), (&mut tenants.alice, "alice")] {
+        write_in_transaction(client, user).await;
+        assert_eq!(commit(client, user).await, 0);
+        assert_eq!(join(client, user).await, 0);
+    }
+    configure(&mut tenants.bob, "bob").await;
+    configure(&mut tenants.bob, "alice").await;
+    let denied = tenants.bob.call(0, &release("alice")).await;
+    assert_eq!(
+        error(denied.error_code),
+        ErrorCode::ClusterAuthorizationFailed
+    );
+
+    let active = "transactional-ids=1 open-transactions=1 group-members=1";
+    assert_eq!(tenants.counts(release("bob")).await, active);
+    assert!(tenants.bob.read_frame().await.is_none());
+    assert_eq!(tenants.alice.fetch("t", 0, 0).await.last_stable_offset, 1);
+    let everything = release("bob")
+        .with_delete_offsets(true)
+        .with_delete_group_configs(true);
+    assert_eq!(
+        tenants.counts(everything).await,
+        "committed-offsets=1 group-configs=1"
+    );
+
+    let describe = |user| release(user).with_describe_only(true);
+    assert_eq!(tenants.counts(describe("bob")).await, "group-configs=1");
+    assert_eq!(
+        tenants.counts(describe("alice")).await,
+        format!("{active} committed-offsets=1")
+    );
+}
