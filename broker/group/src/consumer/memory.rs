@@ -27,16 +27,26 @@ impl ConsumerGroup {
 
     /// Adds the cost of the members to their owners' usage. The topics that match a pattern are
     /// charged to its first subscriber.
-    pub(crate) fn measure_members(&self, usage: &mut Holdings) {
-        let mut charged_patterns = BTreeSet::new();
+    pub(crate) fn measure_members(&self, catalog: &TopicCatalog, usage: &mut Holdings) {
+        let (mut charged_patterns, mut charged_topics) = (BTreeSet::new(), BTreeSet::new());
         for (id, Member { metadata, .. }) in &self.members {
             let target = self.target.members.get(id).into_iter().flatten();
-            let assigned: usize = target.map(|(_, partitions)| partitions.len()).sum();
+            let mut assigned: usize = target.map(|(_, partitions)| partitions.len()).sum();
             let pattern = metadata
                 .pattern
                 .as_ref()
                 .filter(|pattern| charged_patterns.insert(*pattern));
             let resolved = pattern.and_then(|pattern| self.patterns.get(pattern));
+            // A later heartbeat computes the assignment, and cannot be rejected for its size.
+            if self.target.epoch < self.epoch {
+                let matched = resolved.iter().flat_map(|resolved| &resolved.topics);
+                let topics = metadata
+                    .topics
+                    .iter()
+                    .chain(matched)
+                    .filter(|topic| charged_topics.insert(*topic));
+                assigned += self.unassigned_partitions(catalog, topics);
+            }
             let bytes = self.member_bytes(id, metadata)
                 + assigned * ASSIGNED_PARTITION_BYTES
                 + resolved.map_or(0, |resolved| resolved.topics.len() * NAME_BYTES);
@@ -81,20 +91,24 @@ impl ConsumerGroup {
         let is_added =
             |topic: &&Name| present.is_none_or(|member| !member.metadata.topics.contains(*topic));
         let matched = request.matches.iter().flat_map(|matches| &matches.topics);
-        let added_topics = next
-            .topics
-            .iter()
-            .filter(is_added)
-            .chain(matched)
-            .filter_map(|topic| catalog.topic_by_name(topic));
-        // A topic that the group already consumes adds no partitions to the assignments.
-        let new_topics = added_topics.filter(|topic| !self.owners.contains_key(&(topic.id, 0)));
-        let partitions: usize = new_topics.map(|topic| topic.racks.len()).sum();
+        let added_topics = next.topics.iter().filter(is_added).chain(matched);
+        let partitions = self.unassigned_partitions(catalog, added_topics);
         MemberGrowth {
             state_bytes: record_bytes.saturating_sub(self.paid_bytes(holder, present))
                 + partitions * ASSIGNED_PARTITION_BYTES,
             record_bytes,
         }
+    }
+
+    /// Counts the partitions of those topics that the group does not consume yet.
+    fn unassigned_partitions<'a>(
+        &self,
+        catalog: &TopicCatalog,
+        topics: impl Iterator<Item = &'a Name>,
+    ) -> usize {
+        let topics = topics.filter_map(|topic| catalog.topic_by_name(topic));
+        let unassigned = topics.filter(|topic| !self.owners.contains_key(&(topic.id, 0)));
+        unassigned.map(|topic| topic.racks.len()).sum()
     }
 
     /// Returns the part of a member's cost for which `holder` needs no further room.

@@ -31,7 +31,7 @@ impl GroupStateMachine {
                     group.has_had_commit
                 }
                 Group::Consumer(group) => {
-                    group.measure_members(usage);
+                    group.measure_members(&self.catalog, usage);
                     group.has_had_commit
                 }
             };

@@ -86,3 +86,17 @@ fn group_that_loses_its_offsets_does_not_fill_the_memory_for_members() {
     harness.state_machine.measure_members(&mut usage);
     assert_eq!(usage.total(), 0);
 }
+
+#[test]
+fn subscription_is_charged_before_its_partitions_are_assigned() {
+    let mut harness = Harness::new();
+    let mut settings = harness.state_machine.settings().clone();
+    settings.consumer.timing.assignment_interval_ms = 1000;
+    harness.state_machine.set_settings(&settings.into());
+    harness.run("topics t=1 u=1000\nbeat g a 0 topics=t\nbeat g a 2 topics=t,u");
+    assert_eq!(harness.state_machine.list()[0].state, "Assigning");
+    let before = usage(&harness);
+    harness.run("advance 1000\nbeat g a 2");
+    assert_eq!(harness.state_machine.list()[0].state, "Stable");
+    assert_eq!(usage(&harness), before);
+}
