@@ -2,8 +2,8 @@
 
 use super::client::Client;
 use super::raw::{Connection, TARGET, frame, prepare_target, text};
-use crate::support::.rs::free_port;
 use crate::support::multi_broker::Brokers;
+use crate::support::ports::free_port;
 use crate::support::server::ServerProcess;
 use crate::support::wait::wait_until;
 use millrace_wire::messages::create_topics_request::CreatableTopic;
@@ -164,7 +164,10 @@ fn disabling_the_log_through_the_control_port_is_audited() {
     brokers.add_settings(0, &format!("millrace.control.listener={address}\n"));
     let server = brokers.start(0);
     let mut stream = TcpStream::connect(&address).expect("connect to the control port");
-    let request = format!("PUT /log-level HTTP/1.1\r\nHost: {address}\r\nContent-Length: 3\r\n\r\noff");
+    let request =
+        format!("PUT /log-level HTTP/1.1\r\nHost: {address}\r\nContent-Length: 3\r\n\r\noff");
     stream.write_all(request.as_bytes()).expect("send");
-    wait_until("the audit line", || server.log().contains("set the log filter to off"));
+    wait_until("the audit line", || {
+        server.log().contains("set the log filter to off")
+    });
 }
