@@ -23,6 +23,10 @@ const MAX_INLINE_PRODUCE_BYTES: usize = 1088 << 10;
 /// partitions in a Fetch request, which take about a millisecond.
 const MAX_INLINE_COST: usize = 2 << 20;
 
+/// For a client that exceeds its request quota, the limits above are divided by this. Otherwise it
+/// could fill the runtime with requests just below them, on many connections.
+const OVER_QUOTA_DIVISOR: usize = 32;
+
 /// Each lookup may hold a decompressed batch, so this also bounds their memory.
 const LOOKUP_THREADS: usize = 4;
 
@@ -125,9 +129,14 @@ impl RequestContext {
         }
     }
 
+    async fn offload_above(&self, limit: usize, amount: usize) {
+        let is_over_quota = amount > limit / OVER_QUOTA_DIVISOR && self.charge_elapsed() > 0;
+        self.offload_if(amount > limit || is_over_quota).await;
+    }
+
     /// Moves to the pool if the request is about to process this many bytes of structs.
     pub(crate) async fn offload_by_cost(&self, bytes: usize) {
-        self.offload_if(bytes > MAX_INLINE_COST).await;
+        self.offload_above(MAX_INLINE_COST, bytes).await;
     }
 
     pub(crate) async fn offload_by_size(&self) {
@@ -135,7 +144,7 @@ impl RequestContext {
             ApiKey::Produce => MAX_INLINE_PRODUCE_BYTES,
             _ => MAX_INLINE_BYTES,
         };
-        self.offload_if(self.request_bytes > max_bytes).await;
+        self.offload_above(max_bytes, self.request_bytes).await;
     }
 
     pub(crate) async fn offload_by_api(&self) {

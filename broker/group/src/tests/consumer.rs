@@ -652,3 +652,20 @@ fn topics_matched_by_all_members_are_limited() {
             .contains("would match 250002 topics")
     );
 }
+
+#[test]
+fn member_that_leaves_a_large_group_loses_its_pattern_at_the_next_heartbeat() {
+    let mut harness = super::harness::Harness::new();
+    harness.run("topics t=1\nbeat g first 0 pattern=unused");
+    for index in 0..40 {
+        harness.run(&format!("beat g m{index} 0 topics=t"));
+    }
+    let (left, next) = (
+        harness.run("quit g first -1"),
+        harness.run("beat g m0 0 topics=t"),
+    );
+    assert!(
+        !left.contains("unused") && next.contains("unused"),
+        "{left}{next}"
+    );
+}
