@@ -5,9 +5,11 @@
 
 use crate::Error;
 use crate::address::Address;
+use crate::connection::MemoryMeter;
 use crate::properties::Properties;
 use crate::security::Security;
 use backon::{BackoffBuilder as _, ExponentialBuilder};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// After this many attempts the retry backoff is at its maximum.
@@ -31,6 +33,8 @@ pub struct ClientConfig {
     pub metadata_max_age: Duration,
     /// The maximum response size. The connection is closed if a broker announces a larger frame.
     pub max_frame_bytes: usize,
+    /// Limits the memory for all responses together. By default, only each frame is limited.
+    pub memory_meter: Option<Arc<dyn MemoryMeter>>,
     pub security: Security,
 }
 
@@ -46,6 +50,7 @@ impl ClientConfig {
             retry_backoff_max: Duration::from_secs(1),
             metadata_max_age: Duration::from_secs(300),
             max_frame_bytes: 256 << 20,
+            memory_meter: None,
             security: Security::default(),
         }
     }

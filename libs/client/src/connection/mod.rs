@@ -9,13 +9,16 @@
 //! - `transport`: TCP and TLS.
 //! - `tasks`: the writer and the reader.
 //! - `login`: SASL authentication and re-authentication.
+//! - `meter`: an optional limit on the memory for responses.
 //! - `slot`: reuses a connection, or opens a new one.
 
 mod login;
+mod meter;
 mod slot;
 mod tasks;
 mod transport;
 
+pub use meter::MemoryMeter;
 pub(crate) use slot::ConnectionSlot;
 
 use crate::address::Address;
@@ -25,7 +28,8 @@ use crate::wire::messages::{ApiVersionsRequest, ApiVersionsResponse, StrBytes};
 use crate::{ClientConfig, Error};
 use bytes::{Buf, Bytes};
 use login::SaslSession;
-use millrace_wire::{ApiKey, ErrorCode, decode_response, encode_request};
+use meter::Metering;
+use millrace_wire::{ApiKey, ErrorCode, encode_request};
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI32, Ordering};
@@ -55,12 +59,15 @@ struct Shared {
     next_correlation_id: AtomicI32,
     requests: mpsc::Sender<OutgoingRequest>,
     in_flight_permits: Arc<Semaphore>,
+    metering: Metering,
 }
 
 impl Connection {
     /// Connects to a broker, negotiates API versions and authenticates.
     pub async fn open(address: &Address, config: &ClientConfig) -> Result<Connection, Error> {
         let requests = transport::connect(address, config).await?;
+        let metering = Metering(config.memory_meter.clone());
+        metering.charge_connection(address)?;
         let mut connection = Connection {
             shared: Arc::new(Shared {
                 address: address.clone(),
@@ -69,6 +76,7 @@ impl Connection {
                 next_correlation_id: AtomicI32::new(0),
                 requests,
                 in_flight_permits: Arc::new(Semaphore::new(MAX_IN_FLIGHT)),
+                metering,
             }),
             versions: Arc::new(Versions::default()),
             session: None,
@@ -111,13 +119,15 @@ impl Connection {
         version: i16,
         request: &ApiVersionsRequest,
     ) -> Result<ApiVersionsResponse, Error> {
-        let mut body = self.enqueue(version, request).await?.body().await?;
+        let body = self.enqueue(version, request).await?.body().await?;
         let code = body.get(..2).map(|mut code| code.get_i16());
         let version = match code.map(ErrorCode::from) {
             Some(ErrorCode::UnsupportedVersion) => 0,
             _ => version,
         };
-        Ok(decode_response::<ApiVersionsRequest>(&mut body, version)?)
+        self.shared
+            .metering
+            .decode::<ApiVersionsRequest>(self.address(), body, version)
     }
 
     pub fn address(&self) -> &Address {
@@ -200,6 +210,7 @@ impl Connection {
             address: self.shared.address.clone(),
             version,
             body,
+            metering: self.shared.metering.clone(),
             _permit: permit,
             request: PhantomData,
         })
@@ -277,19 +288,19 @@ pub struct PendingResponse<R> {
     address: Address,
     version: i16,
     body: oneshot::Receiver<Result<Bytes, Error>>,
+    metering: Metering,
     _permit: Option<OwnedSemaphorePermit>,
     request: PhantomData<fn() -> R>,
 }
 
 impl<R: Request> PendingResponse<R> {
-    pub async fn response(self) -> Result<R::Response, Error> {
-        let version = self.version;
-        let mut body = self.body().await?;
-        Ok(decode_response::<R>(&mut body, version)?)
+    pub async fn response(mut self) -> Result<R::Response, Error> {
+        let body = self.body().await?;
+        self.metering.decode::<R>(&self.address, body, self.version)
     }
 
-    async fn body(self) -> Result<Bytes, Error> {
-        match self.body.await {
+    async fn body(&mut self) -> Result<Bytes, Error> {
+        match (&mut self.body).await {
             Ok(result) => result,
             Err(_) => Err(Error::Disconnected {
                 address: self.address.to_string(),

@@ -5,6 +5,7 @@
 //! queue, checks its correlation ID, and enforces its deadline. After any failure, the reader stops
 //! the writer and fails all requests in flight.
 
+use super::meter::Metering;
 use super::{MAX_IN_FLIGHT, transport};
 use crate::address::Address;
 use crate::{ClientConfig, Error};
@@ -71,6 +72,8 @@ pub(super) fn spawn(
         read,
         buffer: BytesMut::new(),
         max_frame_bytes: config.max_frame_bytes,
+        metering: Metering(config.memory_meter.clone()),
+        is_frame_charged: false,
         pending,
         may_need_sasl: config.security.sasl().is_none(),
     };
@@ -123,6 +126,9 @@ struct ResponseReader<R> {
     read: R,
     buffer: BytesMut,
     max_frame_bytes: usize,
+    metering: Metering,
+    /// Whether the frame at the start of the buffer has been charged to the meter.
+    is_frame_charged: bool,
     pending: Arc<InFlightQueue>,
     /// Whether the client does not use SASL and the broker has responded only to ApiVersions, which
     /// needs no authentication.
@@ -184,6 +190,9 @@ impl<R: AsyncRead + Unpin> ResponseReader<R> {
                     limit: self.max_frame_bytes,
                 });
             };
+            if !std::mem::replace(&mut self.is_frame_charged, true) {
+                self.metering.charge_frame(&self.address, bytes)?;
+            }
             let frame_bytes = frame::LENGTH_BYTES + bytes;
             if self.buffer.len() < frame_bytes {
                 // Grow by doubling instead of trusting the length prefix, so that memory use is
@@ -195,6 +204,7 @@ impl<R: AsyncRead + Unpin> ResponseReader<R> {
             }
             let mut frame = self.buffer.split_to(frame_bytes).freeze();
             frame.advance(frame::LENGTH_BYTES);
+            self.is_frame_charged = false;
             let Some(head) = self.pending.queue.lock().pop_front() else {
                 return Err(
                     self.disconnected_error("received a response with no request in flight")

@@ -135,7 +135,12 @@ pub fn request(api: ApiKey, version: i16, body: &[u8]) -> Result<usize, Error> {
 
 /// Validates that `body` is exactly one response of this API and version.
 pub fn response(api: ApiKey, version: i16, body: &[u8]) -> Result<(), Error> {
-    message(&schema::RESPONSES[api.index()], api, version, body, true).map(|_| ())
+    response_shape(api, version, body).map(drop)
+}
+
+/// Validates a response like [`response`], and measures it.
+pub fn response_shape(api: ApiKey, version: i16, body: &[u8]) -> Result<MessageShape, Error> {
+    message(&schema::RESPONSES[api.index()], api, version, body, true)
 }
 
 /// Returns the positions of the length prefixes of all bytes and records fields in a valid
