@@ -2,11 +2,13 @@
 //!
 //! A request passes through three layers: retries, the [`Fence`], and the transport. The default
 //! client of `kube` is not used, because it allows neither a layer below its retries nor another
-//! idle timeout for its connections.
+//! idle timeout for its connections. Responses pass through [`sanitize_body`].
 
 use crate::lease::Fence;
 use crate::metrics::Metrics;
+use crate::untrusted::api_responses::sanitize_body;
 use axum::http::{Method, Request};
+use futures_util::TryFutureExt as _;
 use hyper_timeout::TimeoutConnector;
 use hyper_util::client::legacy::{self, connect::HttpConnector};
 use hyper_util::rt::{TokioExecutor, TokioTimer};
@@ -15,7 +17,7 @@ use kube::client::{Body, ConfigExt as _};
 use kube::{Client, Config};
 use std::sync::Arc;
 use std::time::Duration;
-use tower::{BoxError, ServiceBuilder};
+use tower::{BoxError, ServiceBuilder, ServiceExt as _};
 
 /// How long an idle connection may be reused. The API server closes a connection that has been idle
 /// for 90 s, and a request that is sent at that moment fails. The default of `hyper` is also 90 s.
@@ -66,13 +68,18 @@ pub fn fenced(transport: Client, fence: Fence, metrics: Arc<Metrics>) -> Client 
         Ok(request)
     };
     let namespace = transport.default_namespace().to_owned();
-    let service = ServiceBuilder::new()
+    let retrying = ServiceBuilder::new()
         .retry(RetryPolicy::server_retry())
         .filter(allow)
         .service_fn(move |request: Request<Body>| {
             let transport = transport.clone();
             async move { transport.send(request).await }
         });
+    let service = tower::service_fn(move |request: Request<Body>| {
+        let uri = request.uri().clone();
+        let response = retrying.clone().oneshot(request);
+        response.map_ok(move |response| response.map(|body| sanitize_body(&uri, body)))
+    });
     Client::new(service, namespace)
 }
 

@@ -8,6 +8,8 @@ use crate::lease::Fence;
 use crate::object_key::ObjectKey;
 use crate::objects::names;
 use crate::pki::{Authority, CertificateRequest, ORGANIZATION, Usage};
+use crate::untrusted::memory::Account;
+use crate::untrusted::{MAX_NAME_BYTES, MAX_NODES, cut};
 use crate::{http, secrets};
 use anyhow::Context as _;
 use futures_util::future::BoxFuture;
@@ -15,6 +17,7 @@ use jiff::Timestamp;
 use millrace_client::address::Address;
 use millrace_client::security::Security;
 use millrace_client::{Client, ClientConfig, Error, TopicSelection};
+use millrace_limits::Pool;
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
@@ -26,6 +29,11 @@ use tokio_util::task::LocalPoolHandle;
 /// The time limit for one Kafka operation, including retries. The next reconcile retries an
 /// operation that times out.
 const OPERATION_TIMEOUT: Duration = Duration::from_secs(10);
+/// The time limit for all operations of one call. A broker's responses can prolong their sequence.
+const CALL_TIMEOUT: Duration = Duration::from_secs(45);
+/// The memory that all cached clients together may have been charged. A client's account only
+/// grows, so the largest client is replaced from time to time.
+const MAX_CACHED_BYTES: usize = 6 << 20;
 /// A broker may wait five seconds for other brokers before it responds on its admin port.
 const ADMIN_TIMEOUT: Duration = Duration::from_secs(8);
 
@@ -62,10 +70,18 @@ impl Default for KafkaTransport {
 
 /// One Kafka client per cluster.
 pub struct KafkaClients {
-    clients: Mutex<HashMap<ObjectKey, (ClusterEndpoint, Client)>>,
+    clients: Mutex<HashMap<ObjectKey, CachedClient>>,
+    response_memory: Pool,
     transport: KafkaTransport,
     fence: Fence,
     kubernetes: kube::Client,
+}
+
+#[derive(Clone)]
+struct CachedClient {
+    endpoint: ClusterEndpoint,
+    client: Client,
+    account: Arc<Account>,
 }
 
 /// Maps each broker ID to its rack.
@@ -74,9 +90,19 @@ pub type BrokerRacks = BTreeMap<i32, Option<String>>;
 /// Fetches the brokers that are currently in the cluster.
 pub async fn brokers(client: &Client) -> Result<BrokerRacks, Error> {
     let metadata = client.refresh(TopicSelection::None, false).await?;
+    if metadata.brokers.len() > MAX_NODES {
+        return Err(Error::Records(format!(
+            "the cluster reports more than {MAX_NODES} brokers"
+        )));
+    }
     let brokers = metadata.brokers.values();
     Ok(brokers
-        .map(|broker| (broker.id, broker.rack.clone()))
+        .map(|broker| {
+            (
+                broker.id,
+                broker.rack.as_ref().map(|rack| cut(rack, MAX_NAME_BYTES)),
+            )
+        })
         .collect())
 }
 
@@ -110,9 +136,15 @@ impl ClusterEndpoint {
 }
 
 impl KafkaClients {
-    pub fn new(transport: KafkaTransport, fence: Fence, kubernetes: kube::Client) -> KafkaClients {
+    pub fn new(
+        transport: KafkaTransport,
+        fence: Fence,
+        kubernetes: kube::Client,
+        response_memory: Pool,
+    ) -> KafkaClients {
         KafkaClients {
             clients: Mutex::default(),
+            response_memory,
             transport,
             fence,
             kubernetes,
@@ -136,12 +168,23 @@ impl KafkaClients {
                 reason: FencedError.to_string(),
             });
         }
-        let client = self.client(cluster).await?;
-        let task = self
-            .transport
-            .thread
-            .spawn_pinned(move || millrace_process::contain_panic(operation(client)));
-        let Ok(Some(result)) = task.await else {
+        let CachedClient {
+            client, account, ..
+        } = self.client(cluster).await?;
+        account.retain();
+        // The task has its own timeout, because it continues if the reconcile is canceled.
+        let task = self.transport.thread.spawn_pinned(move || {
+            millrace_process::contain_panic(async move {
+                let result = tokio::time::timeout(CALL_TIMEOUT, operation(client)).await;
+                result.map_err(|_| Error::TimedOut {
+                    operation: "the requests to the brokers".to_owned(),
+                    after: CALL_TIMEOUT,
+                })?
+            })
+        });
+        let result = task.await;
+        self.evict_largest();
+        let Ok(Some(result)) = result else {
             return Err(Error::Connect {
                 address: cluster.address().to_string(),
                 reason: "the operation panicked; the operator's log has the reason".to_owned(),
@@ -163,11 +206,36 @@ impl KafkaClients {
         self.clients.lock().remove(cluster);
     }
 
-    async fn client(&self, cluster: &ClusterEndpoint) -> Result<Client, Error> {
-        if let Some((endpoint, client)) = self.clients.lock().get(&cluster.key)
-            && endpoint == cluster
+    /// Returns an empty account for the responses of a namespace's pods.
+    pub fn new_account(&self, namespace: &str) -> Account {
+        Account::new(&self.response_memory, namespace)
+    }
+
+    /// Drops clients until the rest fit in `MAX_CACHED_BYTES`. Running operations keep theirs.
+    fn evict_largest(&self) {
+        let mut clients = self.clients.lock();
+        // The earlier charges of such a client may be all that fills its share.
+        clients.retain(|_, cached| !cached.account.was_refused());
+        let mut sizes = Vec::from_iter(
+            clients
+                .iter()
+                .map(|(key, cached)| (cached.account.bytes(), key.clone())),
+        );
+        sizes.sort();
+        let mut total_bytes = 0;
+        for (bytes, key) in sizes {
+            total_bytes += bytes;
+            if total_bytes > MAX_CACHED_BYTES {
+                clients.remove(&key);
+            }
+        }
+    }
+
+    async fn client(&self, cluster: &ClusterEndpoint) -> Result<CachedClient, Error> {
+        if let Some(cached) = self.clients.lock().get(&cluster.key)
+            && cached.endpoint == *cluster
         {
-            return Ok(client.clone());
+            return Ok(cached.clone());
         }
         let security = self
             .security(&cluster.key)
@@ -181,11 +249,21 @@ impl KafkaClients {
         config.request_timeout = OPERATION_TIMEOUT;
         config.api_timeout = OPERATION_TIMEOUT;
         config.connect_timeout = OPERATION_TIMEOUT / 2;
-        let client = (self.transport.new_client)(config);
+        Ok(self.insert(cluster, config))
+    }
+
+    fn insert(&self, cluster: &ClusterEndpoint, mut config: ClientConfig) -> CachedClient {
+        let account = Arc::new(self.new_account(&cluster.key.namespace));
+        config.memory_meter = Some(account.clone());
+        let cached = CachedClient {
+            endpoint: cluster.clone(),
+            client: (self.transport.new_client)(config),
+            account,
+        };
         self.clients
             .lock()
-            .insert(cluster.key.clone(), (cluster.clone(), client.clone()));
-        Ok(client)
+            .insert(cluster.key.clone(), cached.clone());
+        cached
     }
 
     /// Issues a certificate that lasts as long as the CA. The CA is rotated before it expires, and

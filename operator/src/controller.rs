@@ -2,7 +2,8 @@
 //! changes, or when its last reconcile requested a requeue.
 //!
 //! An object that cannot be deserialized or whose reconcile fails is reported, and does not affect
-//! other objects.
+//! other objects. Each namespace has a share of the concurrent reconciles, so its slow pods delay
+//! only its own objects.
 
 use crate::events::EventInfo;
 use crate::metrics::ReconcileOutcome;
@@ -17,9 +18,10 @@ use kube::api::Api;
 use kube::core::{DeserializeGuard, NamespaceResourceScope};
 use kube::runtime::controller::{self, Action, applier};
 use kube::runtime::reflector::store::Writer;
-use kube::runtime::reflector::{ObjectRef, reflector};
+use kube::runtime::reflector::{ObjectRef, Store, reflector};
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Resource, ResourceExt as _};
+use millrace_limits::{Holder, Pool, ShareRule};
 use millrace_process::contain_panic;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
@@ -30,8 +32,8 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// The maximum number of different objects that are reconciled concurrently.
-const MAX_CONCURRENT_RECONCILES: u16 = 16;
+/// The concurrent reconciles of one controller, of which one namespace can have 14.
+const RECONCILE_SLOTS: usize = 32;
 /// Changes arrive in bursts. Changes within this interval trigger a single reconcile.
 const DEBOUNCE_INTERVAL: Duration = Duration::from_millis(50);
 /// A reconcile that takes longer than this is canceled and retried.
@@ -77,6 +79,7 @@ struct Controller<P> {
     reporter: StatusReporter,
     runtime: ControllerRuntime,
     retries: RetryBackoff,
+    slots: Pool,
     /// The UID of the object that was last reconciled under each name.
     uids: Mutex<HashMap<ObjectKey, Option<String>>>,
 }
@@ -113,18 +116,27 @@ pub async fn run_controller<K, P>(
     let queue = stream::select(own.boxed(), triggers.boxed())
         .map(Ok::<_, Infallible>)
         .take_until(runtime.stop.clone().cancelled_owned());
-    let config = controller::Config::default()
-        .debounce(DEBOUNCE_INTERVAL)
-        .concurrency(MAX_CONCURRENT_RECONCILES);
+    let config = controller::Config::default().debounce(DEBOUNCE_INTERVAL);
+    let slots = Pool::new(RECONCILE_SLOTS, ShareRule::DEFAULT);
+    runtime
+        .metrics
+        .add_pool(format!("{}_reconciles", K::plural(&())), &slots);
     let controller = Arc::new(Controller {
         reconciler,
         reporter: runtime.reporter.clone(),
         runtime,
         retries: RetryBackoff::default(),
+        slots,
         uids: Mutex::default(),
     });
+    let latest = store.clone();
     let mut results = pin!(applier(
-        reconcile_with_timeout,
+        move |object, controller| reconcile_in_turn(
+            ObjectRef::from_obj(&*object),
+            latest.clone(),
+            controller
+        )
+        .boxed(),
         error_policy,
         controller.clone(),
         store,
@@ -148,6 +160,32 @@ pub async fn run_controller<K, P>(
                 tracing::error!(kind = %K::kind(&()), %error, "controller error")
             }
         }
+    }
+}
+
+/// Waits for a slot of the object's namespace, and reconciles the object as it is by then.
+async fn reconcile_in_turn<K, P>(
+    reference: ObjectRef<DeserializeGuard<K>>,
+    store: Store<DeserializeGuard<K>>,
+    controller: Arc<Controller<P>>,
+) -> Result<Action, Failure<P::Error>>
+where
+    K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
+    P: Reconciler<K>,
+{
+    let namespace = reference.namespace.as_deref().unwrap_or_default();
+    let _slot = controller
+        .slots
+        .reserve(&Holder::tenant(namespace), 1)
+        .await;
+    match store.get(&reference) {
+        Some(object) if !controller.runtime.stop.is_cancelled() => {
+            let account = controller.runtime.clients.new_account(namespace);
+            account
+                .scope(reconcile_with_timeout(object, controller))
+                .await
+        }
+        _ => Ok(Action::await_change()),
     }
 }
 

@@ -1,5 +1,6 @@
 //! An HTTP client for the admin ports of brokers, Flink and Kafka Connect.
 
+use crate::untrusted::{self, MAX_MESSAGE_BYTES, cut, memory};
 use axum::BoxError;
 use axum::http::{Method, Request, StatusCode, header};
 use bytes::Bytes;
@@ -21,8 +22,8 @@ use tokio_rustls::TlsConnector;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
 /// Large enough for a response with a long list of partitions.
 const MAX_RESPONSE_BYTES: usize = 1 << 20;
-/// The length to which the body of an error response is cut.
-const MAX_ERROR_CHARS: usize = 1000;
+/// Limits the read buffer, and so the headers of a response.
+const MAX_BUFFER_BYTES: usize = 16 << 10;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -78,11 +79,13 @@ impl Endpoint {
             let text = String::from_utf8_lossy(&body);
             return Err(Error::Status {
                 status: status.as_u16(),
-                body: text.trim().chars().take(MAX_ERROR_CHARS).collect(),
+                body: cut(text.trim(), MAX_MESSAGE_BYTES),
             });
         }
         let json = if body.is_empty() { &b"null"[..] } else { &body };
-        serde_json::from_slice(json).map_err(|error| Error::Malformed(error.to_string()))
+        memory::charge(untrusted::parsed_bytes(json)).map_err(Error::Transport)?;
+        serde_json::from_slice(json)
+            .map_err(|error| Error::Malformed(cut(&error.to_string(), MAX_MESSAGE_BYTES)))
     }
 
     async fn send(
@@ -118,12 +121,23 @@ async fn exchange(
     stream: impl AsyncRead + AsyncWrite + Unpin,
     request: Request<Full<Bytes>>,
 ) -> Result<(StatusCode, Bytes), BoxError> {
-    let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await?;
+    let (mut sender, connection) = http1::Builder::new()
+        .max_buf_size(MAX_BUFFER_BYTES)
+        .handshake(TokioIo::new(stream))
+        .await?;
     let response = async {
         let response = sender.send_request(request).await?;
         let status = response.status();
-        let body = Limited::new(response.into_body(), MAX_RESPONSE_BYTES);
-        Ok((status, body.collect().await?.to_bytes()))
+        let mut frames = Limited::new(response.into_body(), MAX_RESPONSE_BYTES);
+        // The frames are copied, because each tiny frame could keep a whole read buffer alive.
+        let mut body = Vec::new();
+        while let Some(frame) = frames.frame().await {
+            let data = frame?.into_data().unwrap_or_default();
+            // The buffer grows by doubling.
+            memory::charge(2 * data.len())?;
+            body.extend_from_slice(&data);
+        }
+        Ok((status, body.into()))
     };
     // The response reports any error of the connection.
     let drive = async {
@@ -157,6 +171,20 @@ mod tests {
             stream.write_all(response).await
         });
         Endpoint::new(address).get("/").await
+    }
+
+    #[tokio::test]
+    async fn response_is_charged_for_its_parsed_size() {
+        let pool = memory::new_pool();
+        for (entries, fits) in [(1000, true), (100_000, false)] {
+            let response = format!(
+                "HTTP/1.0 200 OK\r\n\r\n[{}0]",
+                r#"{"a":0},"#.repeat(entries)
+            );
+            let request = get_from(response.leak().as_bytes());
+            let result = memory::Account::new(&pool, "shop").scope(request).await;
+            assert_eq!(result.is_ok(), fits);
+        }
     }
 
     #[tokio::test]

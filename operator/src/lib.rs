@@ -10,6 +10,7 @@
 //!   connectors, with the helpers in [`workload`].
 //! - [`gateway`]: runs the REST API, console and schema registry of a KafkaCluster, likewise.
 //! - [`pki`]: certificate authorities, which live in [`secrets`].
+//! - [`untrusted`]: the limits on what tenants' pods and objects can make the operator do.
 //! - [`lease`]: leader election among operator replicas, and the fence that guards every write.
 //! - [`run`]: startup and shutdown.
 
@@ -48,6 +49,7 @@ pub mod secrets;
 pub mod settings;
 pub mod stream;
 pub mod topic;
+pub mod untrusted;
 pub mod user;
 pub mod validation_cache;
 pub mod watch_errors;

@@ -1,5 +1,7 @@
 //! The Prometheus metrics that the operator serves at `/metrics`.
 
+use millrace_limits::Pool;
+use parking_lot::Mutex;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::encoding::text::encode;
 use prometheus_client::metrics::counter::Counter;
@@ -35,6 +37,13 @@ struct MethodLabels {
     method: &'static str,
 }
 
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct HolderLabels {
+    pool: String,
+    /// The tenant's namespace. Prometheus uses the label `namespace` for the operator's own.
+    principal: String,
+}
+
 #[derive(Debug)]
 pub struct Metrics {
     registry: Registry,
@@ -43,6 +52,8 @@ pub struct Metrics {
     reconciles: Family<ReconcileLabels, Counter>,
     durations: Family<KindLabels, Histogram>,
     writes: Family<MethodLabels, Counter>,
+    held: Family<HolderLabels, Gauge>,
+    pools: Mutex<Vec<(String, Pool)>>,
 }
 
 impl Default for Metrics {
@@ -73,6 +84,12 @@ impl Default for Metrics {
             "Number of mutating requests sent to the API server",
             writes.clone(),
         );
+        let held = Family::default();
+        registry.register(
+            "pool_held",
+            "Amount of a shared pool that each of its largest namespaces holds",
+            held.clone(),
+        );
         let resident = Gauge::default();
         registry.register_with_unit(
             "resident_memory",
@@ -87,6 +104,8 @@ impl Default for Metrics {
             reconciles,
             durations,
             writes,
+            held,
+            pools: Mutex::default(),
         }
     }
 }
@@ -116,6 +135,11 @@ impl Metrics {
         durations.observe(elapsed.as_secs_f64());
     }
 
+    /// Reports the largest holders of a pool from now on.
+    pub fn add_pool(&self, name: String, pool: &Pool) {
+        self.pools.lock().push((name, pool.clone()));
+    }
+
     pub fn record_write(&self, method: &str) {
         let method = match method {
             "DELETE" => "delete",
@@ -130,6 +154,16 @@ impl Metrics {
     pub fn render(&self) -> Result<String, std::fmt::Error> {
         if let Some(bytes) = resident_bytes() {
             self.resident.set(bytes);
+        }
+        self.held.clear();
+        for (name, pool) in self.pools.lock().iter() {
+            for (namespace, amount) in pool.ledger().holdings().largest() {
+                let labels = HolderLabels {
+                    pool: name.clone(),
+                    principal: namespace.to_string(),
+                };
+                self.held.get_or_create(&labels).set(amount as i64);
+            }
         }
         let mut page = String::new();
         encode(&mut page, &self.registry)?;
@@ -161,9 +195,13 @@ mod tests {
             Duration::from_millis(7),
         );
         metrics.record_write("PATCH");
+        let pool = Pool::new(8, Default::default());
+        metrics.add_pool("slots".to_owned(), &pool);
+        let _slot = pool.try_reserve(&millrace_limits::Holder::tenant("shop"), 1);
         let page = metrics.render().expect("a page");
         for line in [
             "millrace_operator_leader 1",
+            "millrace_operator_pool_held{pool=\"slots\",principal=\"shop\"} 1",
             "millrace_operator_reconciles_total{kind=\"KafkaCluster\",outcome=\"done\"} 1",
             "millrace_operator_reconcile_duration_seconds_count{kind=\"KafkaCluster\"} 1",
             "millrace_operator_writes_total{method=\"patch\"} 1",

@@ -11,10 +11,11 @@ use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
 use crate::scope::WatchScope;
 use crate::settings::{CommonSettings, Settings};
+use crate::untrusted::memory;
 use crate::workload::WorkloadContext;
 use crate::{api_client, connect, connector, gateway, stream, topic, user};
 use anyhow::{Context as _, bail};
-use futures_util::future::try_join4;
+use futures_util::future::{select_all, try_join4};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::api::Api;
 use kube::runtime::reflector;
@@ -23,6 +24,7 @@ use millrace_client::uuid;
 use millrace_process::Shutdown;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
@@ -83,9 +85,18 @@ pub async fn lead(
     let events = EventPublisher::new(client.clone(), elector.identity());
     let tasks = TaskTracker::new();
     let controllers_stop = stop.child_token();
+    let response_memory = memory::new_pool();
+    admin
+        .metrics
+        .add_pool("response_bytes".to_owned(), &response_memory);
     let runtime = ControllerRuntime {
         reporter: StatusReporter::new(client.clone(), events),
-        clients: Arc::new(KafkaClients::new(kafka, fence, client.clone())),
+        clients: Arc::new(KafkaClients::new(
+            kafka,
+            fence,
+            client.clone(),
+            response_memory,
+        )),
         scope: WatchScope {
             client,
             namespace: settings.common.namespace.clone(),
@@ -96,27 +107,28 @@ pub async fn lead(
     };
     let (clusters, writer) = reflector::store();
     let dependents = DependentTriggers::default();
-    tasks.spawn(cluster::run(
+    let workloads = WorkloadContext::new(&runtime, clusters.clone(), settings, operator_namespace);
+    let workloads = Arc::new(workloads);
+    let cluster_controller = cluster::run(
         runtime.clone(),
         writer,
         dependents.clone(),
         settings.clusters.clone(),
-    ));
-    tasks.spawn(topic::run(
-        runtime.clone(),
-        clusters.clone(),
-        dependents.topics,
-    ));
-    let workloads = WorkloadContext::new(&runtime, clusters.clone(), settings, operator_namespace);
-    let workloads = Arc::new(workloads);
-    tasks.spawn(connect::run(workloads.clone()));
-    tasks.spawn(connector::run(workloads.clone()));
-    tasks.spawn(gateway::run(workloads.clone()));
-    tasks.spawn(stream::run(workloads));
-    tasks.spawn(user::run(runtime, clusters, dependents.users));
-    let lost_lease = tokio::select! {
-        () = elector.keep_renewing() => true,
-        () = stop.cancelled() => false,
+    );
+    let topic_controller = topic::run(runtime.clone(), clusters.clone(), dependents.topics);
+    let user_controller = user::run(runtime, clusters, dependents.users);
+    let controllers = vec![
+        ("cluster", tasks.spawn(cluster_controller)),
+        ("topic", tasks.spawn(topic_controller)),
+        ("connect", tasks.spawn(connect::run(workloads.clone()))),
+        ("connector", tasks.spawn(connector::run(workloads.clone()))),
+        ("gateway", tasks.spawn(gateway::run(workloads.clone()))),
+        ("stream", tasks.spawn(stream::run(workloads))),
+        ("user", tasks.spawn(user_controller)),
+    ];
+    let (lost_lease, result) = tokio::select! {
+        () = elector.keep_renewing() => (true, Ok(())),
+        result = supervise(controllers, stop) => (false, result),
     };
     controllers_stop.cancel();
     tasks.close();
@@ -131,7 +143,22 @@ pub async fn lead(
         bail!("lost the lease to another operator");
     }
     elector.release().await;
-    Ok(())
+    result
+}
+
+/// Waits for `stop`. Fails if a controller ends first, because the process would otherwise keep the
+/// lease and pass its probes without reconciling that kind.
+async fn supervise(
+    controllers: Vec<(&str, JoinHandle<()>)>,
+    stop: &CancellationToken,
+) -> anyhow::Result<()> {
+    let (names, tasks): (Vec<_>, Vec<_>) = controllers.into_iter().unzip();
+    match stop.run_until_cancelled(select_all(tasks)).await {
+        Some((_, index, _)) if !stop.is_cancelled() => {
+            bail!("the {} controller has ended unexpectedly", names[index])
+        }
+        _ => Ok(()),
+    }
 }
 
 /// Cleans up after an uninstall: waits for the operator to stop, and then removes its finalizers
@@ -199,4 +226,24 @@ async fn wait_for_api_server(elector: &LeaderElector) {
 async fn infer_transport() -> anyhow::Result<Client> {
     let config = Config::infer().await.context("find the API server")?;
     api_client::transport(&config).context("connect to the API server")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn controller_that_ends_before_the_shutdown_is_an_error() {
+        let controllers = || {
+            vec![
+                ("topic", tokio::spawn(std::future::pending())),
+                ("stream", tokio::spawn(async {})),
+            ]
+        };
+        let stop = CancellationToken::new();
+        let error = supervise(controllers(), &stop).await.expect_err("an error");
+        assert!(error.to_string().contains("stream"), "{error}");
+        stop.cancel();
+        assert!(supervise(controllers(), &stop).await.is_ok());
+    }
 }

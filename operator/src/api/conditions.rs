@@ -1,6 +1,7 @@
 //! Status conditions that follow the kstatus conventions, so that `kubectl wait
 //! --for=condition=Ready` and Argo CD work without custom health checks.
 
+use crate::untrusted::cut;
 use jiff::Timestamp;
 pub use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -12,6 +13,9 @@ pub const RECONCILING: &str = "Reconciling";
 /// The operator cannot make progress without user action, which the message describes. Present only
 /// while true.
 pub const STALLED: &str = "Stalled";
+
+/// A message can quote a pod or a spec, so it is cut to this length.
+const MAX_MESSAGE_BYTES: usize = 8 << 10;
 
 /// Sets the condition of type `kind`. Keeps `lastTransitionTime` if the status is unchanged.
 pub fn set(
@@ -35,7 +39,7 @@ pub fn set(
         type_: kind.to_owned(),
         status: status.to_owned(),
         reason: reason.to_owned(),
-        message: message.into(),
+        message: cut(&message.into(), MAX_MESSAGE_BYTES),
         observed_generation: generation,
         last_transition_time,
     };

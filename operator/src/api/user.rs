@@ -308,11 +308,14 @@ impl KafkaUser {
     /// Returns the principals for SASL and for certificates. A KafkaUser manages both, so that a
     /// change of its authentication type leaves no rights behind.
     pub fn principals(&self) -> [String; 2] {
-        let name = self.user_name();
+        KafkaUser::principals_of(self.user_name())
+    }
+
+    pub fn principals_of(name: &str) -> [String; 2] {
         [name.to_owned(), format!("CN={name}")]
     }
 
-    /// Returns whether this object has taken over the user, and so must revoke it on deletion.
+    /// Returns whether the status claims the user. A tenant may have forged that claim.
     pub fn is_managing(&self) -> bool {
         self.status.as_ref().is_some_and(|it| it.username.is_some())
     }

@@ -1,13 +1,24 @@
 use super::*;
+use crate::untrusted::memory;
 use axum::http::Response;
+use millrace_client::connection::MemoryMeter as _;
+use millrace_client::wire::messages::ApiVersionsResponse;
+use millrace_client::wire::{ApiKey, encode_response};
 use millrace_process::PanicPolicy;
 use std::process::Command;
+use tokio::io::AsyncWriteExt as _;
+use tokio::net::TcpListener;
 
 /// Returns clients that reach one cluster at `address`, without TLS.
 fn clients_of(address: Address) -> (KafkaClients, ClusterEndpoint) {
     let no_api = tower::service_fn(async |_| Err::<Response<kube::client::Body>, _>("no API"));
     let kubernetes = kube::Client::new(no_api, "kafka");
-    let clients = KafkaClients::new(KafkaTransport::default(), Fence::always_open(), kubernetes);
+    let clients = KafkaClients::new(
+        KafkaTransport::default(),
+        Fence::always_open(),
+        kubernetes,
+        memory::new_pool(),
+    );
     let cluster = ClusterEndpoint {
         key: ObjectKey {
             namespace: "kafka".to_owned(),
@@ -15,11 +26,7 @@ fn clients_of(address: Address) -> (KafkaClients, ClusterEndpoint) {
         },
         authority_fingerprint: String::new(),
     };
-    let entry = (
-        cluster.clone(),
-        Client::new(ClientConfig::new(vec![address])),
-    );
-    clients.clients.lock().insert(cluster.key.clone(), entry);
+    clients.insert(&cluster, ClientConfig::new(vec![address]));
     (clients, cluster)
 }
 
@@ -42,5 +49,45 @@ async fn panic_fails_only_its_own_operation() -> anyhow::Result<()> {
     let error = result.expect_err("a failure");
     assert!(error.is_retriable() && error.to_string().contains("panicked"));
     assert_eq!(clients.call(&cluster, async |_| Ok(7)).await?, 7);
+    Ok(())
+}
+
+#[tokio::test]
+async fn frame_and_decoded_response_must_fit_in_the_namespaces_share() -> anyhow::Result<()> {
+    let mut response = ApiVersionsResponse::default();
+    response.api_keys = vec![Default::default(); 500_000];
+    let version = *ApiKey::ApiVersions.versions().end();
+    let expanding = encode_response(ApiKey::ApiVersions, version, 0, &response)?.to_vec();
+    let announced = (256_i32 << 20).to_be_bytes().to_vec();
+    for bytes in [announced, expanding] {
+        let listener = TcpListener::bind("127.0.0.1:0").await?;
+        let (clients, cluster) =
+            clients_of(Address::new("127.0.0.1", listener.local_addr()?.port()));
+        let broker = async {
+            let (mut stream, _) = listener.accept().await?;
+            stream.readable().await?;
+            stream.write_all(&bytes).await.map(|()| stream)
+        };
+        let call = clients.call(&cluster, async |client| brokers(&client).await);
+        let (_stream, result) = tokio::join!(broker, call);
+        let error = result.expect_err("a refusal");
+        assert!(error.to_string().contains("exceed its share"), "{error}");
+        assert!(clients.clients.lock().is_empty());
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn client_is_replaced_after_many_responses() -> Result<(), Error> {
+    let (clients, cluster) = clients_of(Address::new("127.0.0.1", 1));
+    for (bytes, remaining) in [(MAX_CACHED_BYTES, 1), (1, 0)] {
+        assert_eq!(
+            clients.client(&cluster).await?.account.charge(bytes),
+            Ok(())
+        );
+        clients.call(&cluster, async |_| Ok(())).await?;
+        assert_eq!(clients.clients.lock().len(), remaining);
+    }
+    assert_eq!(clients.response_memory.used(), 0);
     Ok(())
 }

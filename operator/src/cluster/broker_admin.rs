@@ -4,6 +4,7 @@ use super::context::ClusterReconciler;
 use crate::api::cluster::RollBlocker;
 pub use crate::http::Error;
 use crate::observed::{ClusterSnapshot, ObservedPod};
+use crate::untrusted;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::collections::BTreeSet;
@@ -122,7 +123,8 @@ impl ClusterReconciler {
     async fn ask<T: DeserializeOwned>(&self, pod: &ObservedPod, path: &str) -> Result<T, Error> {
         let ip = pod.ip.as_ref().and_then(|ip| ip.parse().ok());
         let ip = ip.ok_or_else(|| Error::Transport("the pod has no IP address".to_owned()))?;
-        let body = self.clients.admin_get(ip, path).await?;
+        let mut body = self.clients.admin_get(ip, path).await?;
+        untrusted::cut_report(&mut body);
         serde_json::from_value(body).map_err(|error| Error::Malformed(error.to_string()))
     }
 }

@@ -10,6 +10,7 @@
 
 use super::broker_admin::{ClusterHealth, PartitionProblem};
 use super::readiness::ConditionDetail;
+use crate::untrusted::{MAX_NAME_BYTES, cut};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -165,6 +166,8 @@ fn describe(state: &str, listed: &[PartitionProblem], count: usize) -> String {
 }
 
 fn names(listed: &[PartitionProblem]) -> Vec<String> {
-    let name = |entry: &PartitionProblem| format!("{}-{}", entry.topic, entry.partition);
+    let name = |entry: &PartitionProblem| {
+        format!("{}-{}", cut(&entry.topic, MAX_NAME_BYTES), entry.partition)
+    };
     listed.iter().map(name).collect()
 }

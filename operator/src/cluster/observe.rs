@@ -8,7 +8,9 @@ use crate::events::latest_warning;
 use crate::object_key::ObjectKey;
 use crate::objects::ClusterPlan;
 use crate::observed::{ClusterSnapshot, TriggerQueue};
-use futures_util::{StreamExt as _, stream};
+use futures_util::StreamExt as _;
+use futures_util::stream::FuturesUnordered;
+use millrace_limits::{Holder, Pool, ShareRule};
 use std::collections::BTreeSet;
 use std::time::Duration;
 use tokio::time::Instant;
@@ -39,20 +41,41 @@ impl ClusterReconciler {
     /// Triggers a reconcile when a healthy cluster has a problem. Unlike a periodic reconcile, this
     /// sends no request to the API server. It never returns.
     pub async fn poll_health(&self, triggers: &TriggerQueue) {
+        let slots = Pool::new(MAX_CONCURRENT_POLLS, ShareRule::DEFAULT);
+        let (mut polls, mut pending) = (FuturesUnordered::new(), BTreeSet::new());
+        let mut next_round = Instant::now() + HEALTH_POLL_INTERVAL;
         loop {
-            tokio::time::sleep(HEALTH_POLL_INTERVAL).await;
-            let clusters = stream::iter(self.state.healthy_clusters());
-            let polls = clusters.for_each_concurrent(MAX_CONCURRENT_POLLS, |key| async move {
-                let snapshot = self.observed.snapshot(&key);
-                let history = HealthHistory::default();
-                let health =
-                    millrace_process::contain_panic(self.check_health(&history, &snapshot));
-                if health.await.is_none_or(|health| health.problem().is_some()) {
-                    triggers.add(key);
+            tokio::select! {
+                // A round does not wait for the slow clusters of the previous one.
+                () = tokio::time::sleep_until(next_round) => {
+                    next_round = Instant::now() + HEALTH_POLL_INTERVAL;
+                    for key in self.state.healthy_clusters() {
+                        if pending.insert(key.clone()) {
+                            polls.push(self.poll_cluster(key, &slots, triggers));
+                        }
+                    }
                 }
-            });
-            polls.await;
+                Some(key) = polls.next() => {
+                    pending.remove(&key);
+                }
+            }
         }
+    }
+
+    async fn poll_cluster(
+        &self,
+        key: ObjectKey,
+        slots: &Pool,
+        triggers: &TriggerQueue,
+    ) -> ObjectKey {
+        let _slot = slots.reserve(&Holder::tenant(&*key.namespace), 1).await;
+        let (snapshot, history) = (self.observed.snapshot(&key), HealthHistory::default());
+        let check = millrace_process::contain_panic(self.check_health(&history, &snapshot));
+        let health = self.clients.new_account(&key.namespace).scope(check).await;
+        if health.is_none_or(|health| health.problem().is_some()) {
+            triggers.add(key.clone());
+        }
+        key
     }
 
     async fn check_health(

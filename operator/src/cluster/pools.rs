@@ -121,7 +121,8 @@ fn current_replicas(pool: &str, first_id: i32, snapshot: &ClusterSnapshot) -> i3
         .values()
         .filter(|claim| claim.pool == pool && !claim.is_terminating);
     let by_claim = claims.filter_map(|claim| Some(claim.id? - first_id + 1));
-    sets.map(|set| set.replicas)
+    // A tenant can scale a StatefulSet to any number, and the plan has an entry for each broker.
+    sets.map(|set| set.replicas.min(IDS_PER_POOL))
         .chain(by_claim.filter(|count| *count <= IDS_PER_POOL))
         .max()
         .unwrap_or(0)

@@ -14,6 +14,7 @@ use crate::controller::{Failure, Reconciler};
 use crate::dependent::Outcome;
 use crate::object_key::ObjectKey;
 use crate::report::HasConditions;
+use crate::untrusted::{self, memory};
 use crate::validation_cache::ValidationCache;
 use crate::workload::{self, Workload, WorkloadContext, WorkloadResource};
 use kube::ResourceExt as _;
@@ -21,6 +22,7 @@ use kube::api::{Api, ListParams};
 use kube::core::DeserializeGuard;
 use kube::runtime::controller::Action;
 use rest::ConnectApi;
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 /// Runs the controller until shutdown.
@@ -29,7 +31,7 @@ pub async fn run(context: Arc<WorkloadContext>) {
         context: context.clone(),
         validation: ValidationCache::default(),
     };
-    context.run(reconciler).await;
+    context.run(|_| reconciler).await;
 }
 
 pub fn workload_of(connect: &KafkaConnect) -> Workload {
@@ -146,7 +148,7 @@ impl ConnectReconciler {
             return Ok(outcome);
         }
         for &address in &ready {
-            match ConnectApi::new(address, &password).plugins().await {
+            match memory::transient(ConnectApi::new(address, &password).plugins()).await {
                 Ok(plugins) => status.connector_plugins = plugins,
                 Err(error) => {
                     return Ok(Outcome::waiting(
@@ -169,18 +171,19 @@ impl ConnectReconciler {
     async fn unmanaged(
         &self,
         connect: &ObjectKey,
-        mut names: Vec<String>,
+        names: Vec<String>,
     ) -> Result<Vec<String>, Error> {
         let api: Api<DeserializeGuard<KafkaConnector>> =
             Api::namespaced(self.context.client().clone(), &connect.namespace);
         let all = api.list(&ListParams::default()).await?;
+        let mut names = BTreeSet::from_iter(names);
         for connector in all.into_iter().filter_map(|guard| guard.0.ok()) {
             let reference = connector.spec.connect_ref.as_ref();
             if reference.is_some_and(|reference| reference.name == connect.name) {
-                names.retain(|name| *name != connector.name_any());
+                names.remove(&connector.name_any());
             }
         }
-        names.sort();
-        Ok(names)
+
+        Ok(untrusted::cut_names(names))
     }
 }

@@ -4,6 +4,7 @@ use crate::api::connector::ConnectorState;
 use crate::cluster;
 use crate::http::{Endpoint, Error, escape};
 use crate::secrets::{SecretData, random_password};
+use crate::untrusted::{self, MAX_LIST_ENTRIES, MAX_NAME_BYTES, cut};
 use crate::workload::{Workload, WorkloadContext, root_cause};
 use axum::http::Method;
 use base64::Engine as _;
@@ -75,6 +76,7 @@ pub struct Status {
 pub struct Instance {
     #[serde(default)]
     pub id: i32,
+    #[serde(deserialize_with = "untrusted::deserialize_name")]
     pub state: String,
     #[serde(default)]
     pub worker_id: String,
@@ -99,10 +101,9 @@ impl ConnectApi {
     pub async fn plugins(&self) -> Result<Vec<String>, Error> {
         self.0.get::<Value>("/health").await?;
         let plugins: Vec<Value> = self.0.get("/connector-plugins").await?;
-        Ok(plugins
-            .iter()
-            .filter_map(|it| Some(it["class"].as_str()?.to_owned()))
-            .collect())
+        Ok(untrusted::cut_names(
+            plugins.iter().filter_map(|plugin| plugin["class"].as_str()),
+        ))
     }
 
     pub async fn connectors(&self) -> Result<Vec<String>, Error> {
@@ -138,12 +139,12 @@ impl ConnectApi {
             errors.map(|error| {
                 format!(
                     "{}: {}",
-                    value["name"].as_str().unwrap_or_default(),
+                    cut(value["name"].as_str().unwrap_or_default(), MAX_NAME_BYTES),
                     root_cause(error)
                 )
             })
         });
-        Ok(problems.collect())
+        Ok(problems.take(MAX_LIST_ENTRIES).collect())
     }
 
     pub async fn create(

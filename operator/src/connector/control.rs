@@ -6,6 +6,7 @@ use crate::api::conditions::whole_seconds;
 use crate::api::connector::{AutoRestartStatus, ConnectorState, KafkaConnectorSpec, TaskStatus};
 use crate::connect::rest::{Instance, Status};
 use crate::dependent::Outcome;
+use crate::untrusted::MAX_LIST_ENTRIES;
 use crate::workload::root_cause;
 use jiff::{SignedDuration, Timestamp};
 
@@ -14,8 +15,6 @@ pub const UNASSIGNED: &str = "UNASSIGNED";
 const MIN_BACKOFF: SignedDuration = SignedDuration::from_secs(10);
 /// Also the time after which a running connector's restarts are forgotten.
 const MAX_BACKOFF: SignedDuration = SignedDuration::from_mins(10);
-/// Keeps the status within the size limit of an object.
-const MAX_LISTED_TASKS: usize = 200;
 
 /// Offsets can be reset only while the connector is stopped.
 pub fn desired_state(spec: &KafkaConnectorSpec, status: &KafkaConnectorStatus) -> ConnectorState {
@@ -57,7 +56,7 @@ pub async fn converge(
             .iter()
             .map(|task| task_status(deployment, pod, task))
     });
-    status.tasks = tasks.take(MAX_LISTED_TASKS).collect();
+    status.tasks = tasks.take(MAX_LIST_ENTRIES).collect();
     for (_, api, report) in &reports {
         // A failed connector keeps that state when it is resumed.
         let is_failed = report.connector.state == FAILED && state != ConnectorState::Stopped;
@@ -92,7 +91,9 @@ pub async fn converge(
                 last_error: message.clone(),
             });
         }
-        Outcome::Ready if last.is_some_and(|it| now > it.last_restart_time.0 + MAX_BACKOFF) => {
+        Outcome::Ready
+            if last.is_some_and(|it| now.duration_since(it.last_restart_time.0) > MAX_BACKOFF) =>
+        {
             status.auto_restart = None
         }
         _ => {}
@@ -148,8 +149,8 @@ fn assess<'a>(reports: impl Iterator<Item = &'a Status> + Clone, state: Connecto
 
 fn is_restart_due(last: Option<&AutoRestartStatus>, now: Timestamp) -> bool {
     last.is_none_or(|last| {
-        now >= last.last_restart_time.0
-            + MAX_BACKOFF.min(MIN_BACKOFF * (1 << (last.count - 1).clamp(0, 10)))
+        now.duration_since(last.last_restart_time.0)
+            >= MAX_BACKOFF.min(MIN_BACKOFF * (1 << (last.count.clamp(1, 11) - 1)))
     })
 }
 

@@ -31,7 +31,7 @@ pub async fn run(context: Arc<WorkloadContext>) {
         context: context.clone(),
         validation: ValidationCache::default(),
     };
-    context.run(reconciler).await;
+    context.run(|_| reconciler).await;
 }
 
 pub fn workload_of(connector: &KafkaConnector) -> Workload {

@@ -7,6 +7,7 @@
 //! **Invariant:** a claim is recorded in the successor's status before the finalizer is removed, so
 //! a restart of the operator cannot lose it.
 
+use super::ledger::Claims;
 use super::{Dependent, Outcome, finalizer, teardown};
 use crate::api::KafkaCluster;
 use crate::api::conditions::{Condition, READY};
@@ -34,11 +35,17 @@ pub trait Claimant: Dependent {
     /// Identifies the topic or user that the status records as this object's own.
     fn claim(&self) -> Option<&str>;
 
+    /// Returns whether the status has a claim that the ledger confirms.
+    fn has_claim(&self, claims: &Claims) -> bool {
+        self.claim()
+            .is_some_and(|claim| claims.confirms(self, claim))
+    }
+
     /// Returns the access that the cluster grants this object, if any.
     fn access(&self, cluster: &KafkaCluster) -> Option<Access>;
 
     /// Returns whether objects of a lower rank must wait for this object.
-    fn competes(&self, cluster: &KafkaCluster) -> bool;
+    fn competes(&self, cluster: &KafkaCluster, claims: &Claims) -> bool;
 }
 
 /// Returns whether the object was denied an existing topic or user.
@@ -51,9 +58,10 @@ pub fn rival<K: Claimant>(
     objects: &Store<DeserializeGuard<K>>,
     object: &K,
     cluster: &KafkaCluster,
+    claims: &Claims,
 ) -> Option<ObjectKey> {
     let rival = objects.find(|other| {
-        (other.0.as_ref()).is_ok_and(|other| takes_precedence(other, object, cluster))
+        (other.0.as_ref()).is_ok_and(|other| takes_precedence(other, object, cluster, claims))
     });
     Some(ObjectKey::of(rival?.as_ref()))
 }
@@ -63,10 +71,13 @@ pub fn is_claimed_by_another<K: Claimant>(
     objects: &Store<DeserializeGuard<K>>,
     object: &K,
     cluster: &KafkaCluster,
+    claims: &Claims,
 ) -> bool {
     let holder = objects.find(|other| {
         other.0.as_ref().is_ok_and(|other| {
-            is_duplicate(other, object) && other.claim().is_some() && other.competes(cluster)
+            is_duplicate(other, object)
+                && other.has_claim(claims)
+                && other.competes(cluster, claims)
         })
     });
     holder.is_some()
@@ -93,14 +104,19 @@ pub fn taken<K: Claimant>(noun: &str, object: &K, access: Access, rival: &Object
 
 /// Returns whether `other` names the same topic or user and ranks higher. An object with a claim
 /// ranks first, then an object that is not being deleted, and then the older object.
-pub fn takes_precedence<K: Claimant>(other: &K, object: &K, cluster: &KafkaCluster) -> bool {
+pub fn takes_precedence<K: Claimant>(
+    other: &K,
+    object: &K,
+    cluster: &KafkaCluster,
+    claims: &Claims,
+) -> bool {
     let rank = |object: &K| {
         let age = (object.creation_timestamp(), object.uid());
-        (object.claim().is_none(), is_deleted(object), age)
+        (!object.has_claim(claims), is_deleted(object), age)
     };
     is_duplicate(other, object)
         && (!is_deleted(other) || finalizer::is_present::<K>(other))
-        && other.competes(cluster)
+        && other.competes(cluster, claims)
         && rank(other) < rank(object)
 }
 
@@ -110,8 +126,9 @@ pub async fn successor<K: Claimant>(
     scope: &WatchScope,
     object: &K,
     cluster: Option<&KafkaCluster>,
+    claims: &Claims,
 ) -> Result<Option<K>, kube::Error> {
-    let shares_claim = |other: &K| other.claim().is_some() && other.claim() == object.claim();
+    let shares_claim = |other: &K| other.has_claim(claims) && other.claim() == object.claim();
     let shares_namespace = |other: &K| other.meta().namespace == object.meta().namespace;
     let mut candidates = list_duplicates(scope, object).await?;
     candidates.retain(|other| match cluster.map(|cluster| other.access(cluster)) {

@@ -2,6 +2,7 @@
 
 pub mod claim;
 pub mod finalizer;
+pub mod ledger;
 mod outcome;
 pub mod release;
 pub mod teardown;

@@ -27,5 +27,5 @@ use std::sync::Arc;
 pub async fn run(context: Arc<WorkloadContext>) {
     let has_pod_monitors = cluster::has_pod_monitors(&context.runtime).await;
     let reconciler = reconcile::GatewayReconciler::new(context.clone(), has_pod_monitors);
-    context.run(reconciler).await;
+    context.run(|_| reconciler).await;
 }

@@ -1,7 +1,7 @@
 //! Removes what a deleted KafkaStream leaves behind, once its pods are gone.
 
 use super::objects::{self, CLEANUP};
-use super::ownership::{has_run, shares_storage};
+use super::ownership::{has_run, owns_transactional_ids, shares_storage};
 use super::reconcile::{Deployed, StreamReconciler};
 use crate::api::KafkaStream;
 use crate::clients::ClusterEndpoint;
@@ -78,13 +78,13 @@ impl StreamReconciler {
         let mut manifests = vec![objects::service_account(workload, settings)];
         manifests.extend(objects::of_task(workload, settings, CLEANUP));
         let deleted_at = stream.metadata.deletion_timestamp.as_ref().map(|at| at.0);
-        let deadline = deleted_at.unwrap_or_default().max(run.since.0) + CLEANUP_TIMEOUT;
+        let started_at = deleted_at.unwrap_or_default().max(run.since.0);
         let problem = match self
             .context
             .sync(workload, &objects::KINDS, &manifests)
             .await
         {
-            Ok(()) if Timestamp::now() < deadline => {
+            Ok(()) if Timestamp::now().duration_since(started_at) < CLEANUP_TIMEOUT => {
                 return Ok(Some(Outcome::waiting(
                     "Deleting",
                     "deleting the job's state",
@@ -117,7 +117,7 @@ impl StreamReconciler {
         let key = stream.cluster_key();
         let cluster = dependent::find_cluster(&self.context.clusters, &key);
         let cluster = dependent::parsed(cluster.as_deref(), &key)?;
-        if self.check_grant(stream).is_err() {
+        if !owns_transactional_ids(stream, cluster) {
             return Ok(());
         }
         let endpoint =
@@ -140,6 +140,7 @@ impl StreamReconciler {
 async fn abort(client: Client, prefix: String) -> Result<(), millrace_client::Error> {
     let open = TransactionFilter {
         states: vec!["Ongoing".to_owned()],
+        id_pattern: Some(format!("{}.*", regex::escape(&prefix))),
         ..TransactionFilter::default()
     };
     for listed in client.list_transactions(&open).await? {

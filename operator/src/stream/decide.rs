@@ -46,7 +46,7 @@ pub fn advance(run: Option<&Run>, spec: &SpecState, job: &JobState, now: Timesta
     let since = whole_seconds(now);
     let resumed = run.filter(|run| run.is_resumable());
     let start = |settings: &String| Run {
-        number: run.map_or(1, |run| run.number + 1),
+        number: run.map_or(1, |run| run.number.wrapping_add(1)),
         settings: settings.clone(),
         stage: Stage::Active,
         since: since.clone(),
@@ -72,7 +72,7 @@ pub fn advance(run: Option<&Run>, spec: &SpecState, job: &JobState, now: Timesta
     let stage = match (run.stage, spec, job) {
         (Stage::Active, _, JobState::Finished) => Stage::Finished,
         (Stage::Active, ..) if must_stop => Stage::Stopping,
-        (Stage::Stopping, ..) if now >= run.since.0 + timeout => Stage::Stopped,
+        (Stage::Stopping, ..) if now.duration_since(run.since.0) >= timeout => Stage::Stopped,
         (Stage::Stopped | Stage::Finished, SpecState::Validated(settings), JobState::NoPods) => {
             return Some(start(settings));
         }
@@ -137,7 +137,7 @@ fn describe_job(job: &JobState, now: Timestamp) -> (Phase, Outcome) {
         } => starting("waiting for the first checkpoint"),
         JobState::Running {
             last_checkpoint: Some(at),
-        } if now > *at + TRANSACTION_TIMEOUT => {
+        } if now.duration_since(*at) > TRANSACTION_TIMEOUT => {
             let message = format!(
                 "no checkpoint has completed since {at}, which exceeds the transaction timeout of \
                  15 minutes; if that checkpoint's output was not committed, it is lost"

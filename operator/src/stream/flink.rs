@@ -5,11 +5,13 @@ use super::objects::JOB_ID;
 use crate::api::conditions::whole_seconds;
 use crate::api::stream::{Checkpoint, Progress};
 use crate::http::{Endpoint, Error, escape};
+use crate::untrusted::memory;
 use crate::workload::root_cause;
 use axum::http::Method;
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp};
 use serde::Deserialize;
 use serde_json::{Value, json};
+use std::time::Duration;
 
 const LAG: &str = "pendingRecords";
 const LATE: &str = "numLateRecordsDropped";
@@ -18,6 +20,10 @@ const SKIPPED: &str = "numMalformedRecordsSkipped";
 const WATERMARK: &str = "currentInputWatermark";
 /// Keeps the request line within Flink's limit.
 const METRICS_PER_REQUEST: usize = 10;
+/// Limits all requests for the counters together, because the job chooses their number.
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(20);
+/// A checkpoint from further in the future is ignored.
+const MAX_CLOCK_SKEW: SignedDuration = SignedDuration::from_hours(24);
 
 pub struct JobManager(pub Endpoint);
 
@@ -104,19 +110,15 @@ impl JobManager {
     }
 
     pub async fn progress(&self, now: Timestamp) -> Result<Progress, Error> {
-        let mut metrics = Vec::new();
+        let progress = tokio::time::timeout(PROGRESS_TIMEOUT, self.read_progress(now)).await;
+        progress.map_err(|_| Error::TimedOut(PROGRESS_TIMEOUT))?
+    }
+
+    async fn read_progress(&self, now: Timestamp) -> Result<Progress, Error> {
+        let mut progress = Progress::default();
         for vertex in self.job().await?.vertices {
-            metrics.extend(self.metrics(&vertex).await?);
+            memory::transient(self.add_metrics(&vertex, &mut progress)).await?;
         }
-        let named = |name: &'static str| {
-            metrics
-                .iter()
-                .filter(move |it| operator_metric(it) == Some(name))
-        };
-        let sum = |name| named(name).map(|metric| metric.sum as i64).sum();
-        // An operator without event time reports the smallest number, which is no timestamp.
-        let watermarks =
-            named(WATERMARK).filter_map(|it| Timestamp::from_millisecond(it.min as i64).ok());
         let restarts: Value = self
             .0
             .get(&format!("/jobs/{JOB_ID}/metrics?get=numRestarts"))
@@ -124,15 +126,12 @@ impl JobManager {
         Ok(Progress {
             observed_at: Some(whole_seconds(now)),
             last_checkpoint: self.last_checkpoint().await?,
-            watermark: watermarks.min().map(whole_seconds),
-            lag: sum(LAG),
-            records_read: sum(READ),
-            late_rows: sum(LATE),
-            skipped_records: sum(SKIPPED),
+
             restarts: restarts[0]["value"]
                 .as_str()
                 .and_then(|it| it.parse().ok())
                 .unwrap_or(0),
+            ..progress
         })
     }
 
@@ -140,7 +139,7 @@ impl JobManager {
         self.0.get(&format!("/jobs/{JOB_ID}")).await
     }
 
-    async fn metrics(&self, vertex: &Vertex) -> Result<Vec<Metric>, Error> {
+    async fn add_metrics(&self, vertex: &Vertex, progress: &mut Progress) -> Result<(), Error> {
         let path = format!(
             "/jobs/{JOB_ID}/vertices/{}/subtasks/metrics",
             escape(&vertex.id)
@@ -152,23 +151,23 @@ impl JobManager {
                 Some(LAG | LATE | READ | SKIPPED | WATERMARK)
             )
         });
-        let mut metrics = Vec::new();
         for chunk in names.chunks(METRICS_PER_REQUEST) {
             let ids = Vec::from_iter(chunk.iter().map(|it| escape(&it.id))).join(",");
-            metrics.extend(
-                self.0
-                    .get::<Vec<Metric>>(&format!("{path}?agg=min,sum&get={ids}"))
-                    .await?,
-            );
+            let metrics: Vec<Metric> = self.0.get(&format!("{path}?agg=min,sum&get={ids}")).await?;
+            for metric in &metrics {
+                add_metric(metric, progress);
+            }
         }
-        Ok(metrics)
+        Ok(())
     }
 
     async fn last_checkpoint(&self) -> Result<Option<Checkpoint>, Error> {
         let all: Value = self.0.get(&format!("/jobs/{JOB_ID}/checkpoints")).await?;
         let latest = &all["latest"]["completed"];
         let time = latest["latest_ack_timestamp"].as_i64();
-        let time = time.and_then(|ms| Timestamp::from_millisecond(ms).ok());
+        let time = time
+            .and_then(timestamp)
+            .filter(|time| time.duration_since(Timestamp::now()) < MAX_CLOCK_SKEW);
         Ok(time.map(|time| Checkpoint {
             id: latest["id"].as_i64().unwrap_or_default(),
             time: whole_seconds(time),
@@ -185,6 +184,30 @@ impl JobManager {
             .as_str()
             .map(root_cause))
     }
+}
+
+fn add_metric(metric: &Metric, progress: &mut Progress) {
+    let counter = match operator_metric(metric) {
+        Some(LAG) => &mut progress.lag,
+        Some(READ) => &mut progress.records_read,
+        Some(LATE) => &mut progress.late_rows,
+        Some(SKIPPED) => &mut progress.skipped_records,
+        Some(WATERMARK) => {
+            // An operator without event time reports the smallest number, which is no timestamp.
+            let reported = timestamp(metric.min as i64).map(whole_seconds);
+            progress.watermark = reported.into_iter().chain(progress.watermark.take()).min();
+            return;
+        }
+        _ => return,
+    };
+    *counter = counter.saturating_add(metric.sum as i64);
+}
+
+/// Rejects times before 1970, because Kubernetes does not accept all of them in a status.
+fn timestamp(unix_ms: i64) -> Option<Timestamp> {
+    Timestamp::from_millisecond(unix_ms)
+        .ok()
+        .filter(|_| unix_ms >= 0)
 }
 
 /// Returns the name of a metric that belongs to an operator, and not to a whole task.
@@ -214,12 +237,43 @@ mod tests {
                 (_, result) => (StatusCode::OK, json!({ "operation": result }).to_string()),
             }
         };
-        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-        let address = listener.local_addr().expect("a bound address");
-        tokio::spawn(axum::serve(listener, axum::Router::new().fallback(respond)).into_future());
-        let flink = JobManager(Endpoint::new(address));
+        let flink = serve(axum::Router::new().fallback(respond)).await;
         let failure = flink.stop(&state, "s3://state", "0").await;
         (received.try_iter().collect(), failure.expect("a response"))
+    }
+
+    async fn serve(router: axum::Router) -> JobManager {
+        let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
+        let address = listener.local_addr().expect("a bound address");
+        tokio::spawn(axum::serve(listener, router).into_future());
+        JobManager(Endpoint::new(address))
+    }
+
+    #[tokio::test]
+    async fn extreme_times_and_counters_are_harmless() -> Result<(), Error> {
+        const YEAR_9999_MS: i64 = 253_402_207_200_000;
+        let respond = async |uri: axum::http::Uri| {
+            let metrics = json!([
+                { "id": "a.pendingRecords", "sum": 1e300 },
+                { "id": "a.numRecordsRead", "sum": 3 },
+                { "id": "a.currentInputWatermark", "min": -1e14 },
+                { "id": "b.currentInputWatermark", "min": 5000 },
+                { "id": "c.currentInputWatermark", "min": 9000 },
+            ]);
+            let job = json!({
+                "state": "RUNNING",
+                "vertices": vec![json!({ "id": "a", "status": "RUNNING" }); 2],
+                "latest": { "completed": { "latest_ack_timestamp": YEAR_9999_MS } },
+            });
+            let is_metrics = uri.path().ends_with("metrics");
+            (if is_metrics { metrics } else { job }).to_string()
+        };
+        let flink = serve(axum::Router::new().fallback(respond)).await;
+        assert_eq!(flink.state().await?, RUNNING);
+        let progress = flink.progress(Timestamp::now()).await?;
+        assert_eq!((progress.lag, progress.records_read), (i64::MAX, 6));
+        assert_eq!(progress.watermark.map(|time| time.0.as_second()), Some(5));
+        Ok(())
     }
 
     #[tokio::test]

@@ -30,6 +30,6 @@ use std::sync::Arc;
 /// Runs the controller until shutdown.
 pub async fn run(context: Arc<WorkloadContext>) {
     context
-        .run(reconcile::StreamReconciler::new(context.clone()))
+        .run(|streams| reconcile::StreamReconciler::new(context.clone(), streams))
         .await;
 }

@@ -4,17 +4,60 @@
 //! one. The resources are read from the API server, because a watch could be behind.
 
 use super::reconcile::StreamReconciler;
-use crate::api::KafkaStream;
 use crate::api::stream::Checkpoints;
+use crate::api::{KafkaCluster, KafkaStream, grant};
 use crate::cluster::Error;
 use crate::dependent::claim::TAKEN;
-use crate::dependent::{Dependent as _, Outcome};
+use crate::dependent::ledger::Recorded;
+use crate::dependent::{self, Dependent as _, Outcome};
 use crate::object_key::ObjectKey;
+use crate::workload::Workload;
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use kube::core::DeserializeGuard;
 
+impl Recorded for KafkaStream {
+    fn claims(&self) -> Vec<String> {
+        Vec::from_iter(has_run(self).then(|| self.job_name()))
+    }
+
+    fn is_granted(&self, cluster: &KafkaCluster) -> bool {
+        let namespace = self.namespace().unwrap_or_default();
+        grant::access(&cluster.spec.topic_grants(), &namespace, &self.job_name()).is_ok()
+    }
+}
+
 impl StreamReconciler {
+    /// Records the job of the run in the status, before any pod starts. A tenant may have written
+    /// that run, so it must pass the same checks as a new job. Returns the obstacle if it does not.
+    pub(super) async fn confirm_run(
+        &self,
+        stream: &KafkaStream,
+        workload: &Workload,
+    ) -> Result<Option<Outcome>, Error> {
+        let (key, name) = (stream.cluster_key(), stream.job_name());
+        let cluster = dependent::find_cluster(&self.context.clusters, &key);
+        let Ok(cluster) = dependent::parsed(cluster.as_deref(), &key) else {
+            return Ok(None);
+        };
+        let claims = self.ledger.read_for(Some(cluster), stream).await?;
+        if !has_run(stream) {
+            return Ok(None);
+        }
+        if !claims.confirms(stream, &name) {
+            if let Err(denial) = self.check_grant(stream) {
+                return Ok(Some(denial));
+            }
+            if let Some(conflict) = self.find_owner(stream).await? {
+                return Ok(Some(conflict));
+            }
+            if let Some(Err(orphan)) = self.find_orphaned_run(stream, workload).await? {
+                return Ok(Some(orphan));
+            }
+        }
+        Ok(self.ledger.record(cluster, stream, &name).await?)
+    }
+
     /// Returns the other KafkaStreams with the same job name, of any cluster.
     pub(super) async fn with_same_job_name(
         &self,
@@ -37,14 +80,23 @@ impl StreamReconciler {
         if has_run(stream) {
             return Ok(None);
         }
+        self.find_owner(stream).await
+    }
+
+    async fn find_owner(&self, stream: &KafkaStream) -> Result<Option<Outcome>, Error> {
         let others = self.with_same_job_name(stream).await?;
+        let cluster = dependent::find_cluster(&self.context.clusters, &stream.cluster_key());
+        let cluster = cluster.as_ref().and_then(|cluster| cluster.0.as_ref().ok());
+        let claims = self.ledger.read_for(cluster, stream).await?;
         let order = |stream: &KafkaStream| (stream.creation_timestamp(), stream.uid());
         let owner = others.iter().find(|other| {
             // A resource of another namespace and cluster must not be able to block the job.
             let is_same_job = other.cluster_key() == stream.cluster_key()
                 || (other.namespace() == stream.namespace() && shares_storage(other, stream));
             let is_first = order(other) < order(stream) && self.check_grant(other).is_ok();
-            is_same_job && (has_run(other) || is_first)
+            let is_trusted = other.namespace() == stream.namespace()
+                || claims.confirms(*other, &other.job_name());
+            is_same_job && ((has_run(other) && is_trusted) || is_first)
         });
         Ok(owner.map(|owner| {
             let (name, key) = (stream.job_name(), ObjectKey::of(owner));
@@ -85,6 +137,16 @@ fn handover_obstacle(owner: &KafkaStream, successor: &KafkaStream) -> Option<&'s
     } else {
         None
     }
+}
+
+/// Returns whether the job's transactional IDs belong to the stream's namespace. An entry in
+/// `allowedNamespaces` admits any job name, including that of a job outside Kubernetes, but it gives
+/// no right to transactional IDs. It therefore covers only names that start with the namespace.
+pub fn owns_transactional_ids(stream: &KafkaStream, cluster: &KafkaCluster) -> bool {
+    let (namespace, name) = (stream.namespace().unwrap_or_default(), stream.job_name());
+    stream.is_local()
+        || grant::access(&cluster.spec.grants, &namespace, &name).is_ok()
+        || (stream.is_granted(cluster) && name.starts_with(&format!("{namespace}.")))
 }
 
 pub fn has_run(stream: &KafkaStream) -> bool {

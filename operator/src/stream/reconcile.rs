@@ -9,6 +9,7 @@ use crate::api::validation::STREAMS;
 use crate::api::{KafkaStream, KafkaStreamStatus, grant};
 use crate::cluster::Error;
 use crate::controller::{Failure, Reconciler};
+use crate::dependent::ledger::ClaimLedger;
 use crate::dependent::{self, Dependent as _, Outcome, finalizer};
 use crate::events::EventInfo;
 use crate::http::Endpoint;
@@ -24,7 +25,9 @@ use crate::workload::{
 };
 use jiff::Timestamp;
 use kube::api::Api;
+use kube::core::DeserializeGuard;
 use kube::runtime::controller::Action;
+use kube::runtime::reflector::Store;
 use kube::{Resource as _, ResourceExt as _};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -55,6 +58,7 @@ impl HasConditions for KafkaStreamStatus {
 
 pub struct StreamReconciler {
     pub(super) context: Arc<WorkloadContext>,
+    pub(super) ledger: ClaimLedger<KafkaStream>,
     validation: ValidationCache,
 }
 
@@ -114,8 +118,12 @@ impl Reconciler<KafkaStream> for StreamReconciler {
 }
 
 impl StreamReconciler {
-    pub fn new(context: Arc<WorkloadContext>) -> StreamReconciler {
+    pub fn new(
+        context: Arc<WorkloadContext>,
+        streams: Store<DeserializeGuard<KafkaStream>>,
+    ) -> StreamReconciler {
         StreamReconciler {
+            ledger: ClaimLedger::new(context.client().clone(), streams),
             context,
             validation: ValidationCache::default(),
         }
@@ -135,6 +143,13 @@ impl StreamReconciler {
             && (status.run.is_none() || self.is_orphaning(stream, workload).await?)
         {
             return Ok(None);
+        }
+        if let Some(obstacle) = self.confirm_run(stream, workload).await? {
+            return Ok(stream
+                .metadata
+                .deletion_timestamp
+                .is_none()
+                .then_some(obstacle));
         }
         if let Some(outcome) = self.bind_to_cluster(stream, status).await {
             return Ok(Some(outcome));
@@ -330,8 +345,7 @@ impl StreamReconciler {
         Ok((state, Some(desired)))
     }
 
-    /// The operator aborts a deleted job's transactions with its own rights, so the job's name must
-    /// be one that its namespace may use.
+    /// Checks that the stream's namespace may use the job's name.
     pub(super) fn check_grant(&self, stream: &KafkaStream) -> Result<(), Outcome> {
         self.check_grant_to(&stream.namespace().unwrap_or_default(), stream)
     }
@@ -419,7 +433,7 @@ impl StreamReconciler {
         let progress = status.progress.as_ref();
         let is_due = progress
             .and_then(|it| it.observed_at.as_ref())
-            .is_none_or(|at| now >= at.0 + POLL_INTERVAL);
+            .is_none_or(|at| now.duration_since(at.0).unsigned_abs() >= POLL_INTERVAL);
         if is_due
             && matches!(
                 state,

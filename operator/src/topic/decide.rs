@@ -233,6 +233,15 @@ fn update(
             ),
         };
     }
+    if !placement::is_affordable(&state.partitions, available.brokers.len(), desired_replicas) {
+        let advice = "too many replicas would change; use kafka-reassign-partitions.sh";
+        return available
+            .check_capacity(Some(replicas), rejections)
+            .unwrap_or_else(|| {
+                rejections.push(advice.to_owned());
+                TopicAction::Idle
+            });
+    }
     match placement::with_replication_factor(&state.partitions, available.brokers, desired_replicas)
     {
         Some(partitions) => TopicAction::Reassign(partitions),

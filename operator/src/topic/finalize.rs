@@ -3,6 +3,7 @@
 use super::kafka;
 use super::reconcile::{Error, TopicReconciler};
 use crate::api::KafkaTopic;
+use crate::api::grant::Access;
 use crate::api::topic::TopicDeletionPolicy;
 use crate::clients::ClusterEndpoint;
 use crate::dependent::claim::{self, Claimant as _};
@@ -64,7 +65,20 @@ impl TopicReconciler {
         let (client, key) = (&self.scope.client, topic.cluster_key());
         let surviving = teardown::surviving_cluster(client, &self.clusters, &key).await?;
         let cluster = dependent::parsed(surviving.as_ref(), &key);
-        if let Some(successor) = claim::successor(&self.scope, topic, cluster.clone().ok()).await? {
+        let parsed = cluster.clone().ok();
+        let claims = self.ledger.read_for(parsed, topic).await?;
+        if parsed.is_some_and(|cluster| topic.access(cluster) != Some(Access::Adopt))
+            && !self.created.is_owned(topic, id, &claims)
+        {
+            return Ok(None);
+        }
+        if let Some(successor) = claim::successor(&self.scope, topic, parsed, &claims).await? {
+            // A successor with too many claims reports that itself.
+            if let Some(cluster) = parsed
+                && self.created.is_owned(topic, id, &claims)
+            {
+                self.ledger.record(cluster, &successor, id).await?;
+            }
             self.hand_over(topic, id, &successor).await?;
             return Ok(None);
         }
@@ -88,7 +102,16 @@ impl TopicReconciler {
                 let message = "deleting the topic shortly, unless another KafkaTopic asks for it";
                 Ok(Some(Outcome::waiting("Deleting", message)))
             }
-            Ok(endpoint) => self.delete(topic, id, &endpoint).await,
+            Ok(endpoint) => {
+                let obstacle = self.delete(topic, id, &endpoint).await?;
+                if let Some(cluster) = parsed
+                    && obstacle.is_none()
+                    && claims.confirms(topic, id)
+                {
+                    self.ledger.remove(cluster, id).await?;
+                }
+                Ok(obstacle)
+            }
             Err(obstacle) => Ok(Some(obstacle)),
         }
     }

@@ -75,6 +75,7 @@ async fn describe(client: &Client, name: &str) -> Result<Option<TopicState>, Err
     };
     let partitions = (0..).zip(topic.partitions).map(|(index, mut partition)| {
         let removing = reassignments.get(&index).map_or(&[][..], |it| &it.removing);
+        let removing = BTreeSet::from_iter(removing);
         partition.replicas.retain(|id| !removing.contains(id));
         partition.replicas
     });
@@ -101,8 +102,10 @@ async fn reassignments(client: &Client, topic: &str) -> Result<BTreeMap<i32, Rea
 fn out_of_sync(topic: &Topic) -> BTreeSet<i32> {
     let partitions = topic.partitions.iter();
     let out_of_sync = partitions.flat_map(|partition| {
+        // A hostile broker can make both lists long.
+        let in_sync = BTreeSet::from_iter(&partition.in_sync);
         let replicas = partition.replicas.iter();
-        replicas.filter(|id| !partition.in_sync.contains(id))
+        replicas.filter(move |id| !in_sync.contains(id))
     });
     out_of_sync.copied().collect()
 }

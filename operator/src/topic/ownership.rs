@@ -5,6 +5,7 @@ use crate::api::grant::{self, Access, Denial};
 use crate::api::{KafkaCluster, KafkaTopic};
 use crate::dependent::Dependent as _;
 use crate::dependent::claim::{self, Claimant};
+use crate::dependent::ledger::{Claims, Recorded};
 use crate::object_key::ObjectKey;
 use kube::ResourceExt as _;
 use parking_lot::Mutex;
@@ -26,9 +27,22 @@ impl Claimant for KafkaTopic {
         access(self, cluster).ok()
     }
 
-    fn competes(&self, cluster: &KafkaCluster) -> bool {
+    fn competes(&self, cluster: &KafkaCluster, _: &Claims) -> bool {
         let conditions = self.status.iter().flat_map(|status| &status.conditions);
         self.access(cluster).is_some() && !claim::is_adoption_denied(conditions)
+    }
+}
+
+impl Recorded for KafkaTopic {
+    fn claims(&self) -> Vec<String> {
+        let ids = self.claim().into_iter().chain(self.previous_topic_id());
+        ids.filter(|id| millrace_client::uuid::parse(id).is_ok())
+            .map(str::to_owned)
+            .collect()
+    }
+
+    fn is_granted(&self, cluster: &KafkaCluster) -> bool {
+        self.access(cluster).is_some()
     }
 }
 
@@ -77,6 +91,13 @@ impl CreatedTopics {
     /// Returns whether `topic` has created or adopted the topic with this ID.
     pub fn is_managed(&self, topic: &KafkaTopic, id: &str) -> bool {
         topic.topic_id() == Some(id) || self.unrecorded_id(topic).as_deref() == Some(id)
+    }
+
+    /// Returns whether the topic with this ID belongs to `topic`, even if its status is forged.
+    pub fn is_owned(&self, topic: &KafkaTopic, id: &str, claims: &Claims) -> bool {
+        let is_claimed = topic.claim() == Some(id) || topic.previous_topic_id() == Some(id);
+        (is_claimed && claims.confirms(topic, id))
+            || self.unrecorded_id(topic).as_deref() == Some(id)
     }
 
     /// Returns the ID of a topic that `topic` has created, if it is not in the status yet.

@@ -32,6 +32,20 @@ pub fn with_replication_factor(
     resized.collect()
 }
 
+/// Returns whether [`with_replication_factor`] ends within a fraction of a second. The brokers
+/// choose its input, and it runs on a thread that all namespaces share.
+pub fn is_affordable(partitions: &[Vec<i32>], brokers: usize, replication_factor: usize) -> bool {
+    const MAX_STEPS: usize = 20_000_000;
+    let steps = partitions.iter().map(|replicas| {
+        let longest = replicas.len().max(replication_factor);
+        let changes = replicas.len().abs_diff(replication_factor);
+        changes
+            .saturating_mul(longest)
+            .saturating_mul(longest.max(brokers))
+    });
+    steps.fold(0, usize::saturating_add) <= MAX_STEPS
+}
+
 /// Picks a broker for a new replica, preferring an unused rack and then the lowest load.
 fn replica_to_add(
     replicas: &[i32],
@@ -90,6 +104,12 @@ mod tests {
             with_replication_factor(&partitions, &brokers(count), replication_factor),
             expected
         );
+    }
+
+    #[test]
+    fn only_absurd_changes_are_too_expensive() {
+        assert!(is_affordable(&vec![vec![0]; 10_000], 100, 3));
+        assert!(!is_affordable(&[Vec::from_iter(0..1000)], 1000, 1));
     }
 
     #[test]

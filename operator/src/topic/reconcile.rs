@@ -10,6 +10,7 @@ use crate::clients::{ClusterEndpoint, KafkaClients};
 use crate::cluster;
 use crate::controller::{Failure, Reconciler, is_stale_write};
 use crate::dependent::claim::{self, ADOPTION_NOT_ALLOWED, Claimant as _};
+use crate::dependent::ledger::{ClaimLedger, Claims};
 use crate::dependent::{self, Dependent as _, Outcome, finalizer};
 use crate::events::EventInfo;
 use crate::object_key::ObjectKey;
@@ -41,6 +42,7 @@ pub struct TopicReconciler {
     pub(super) reporter: StatusReporter,
     pub(super) clusters: Store<cluster::GuardedCluster>,
     topics: Store<GuardedTopic>,
+    pub(super) ledger: ClaimLedger<KafkaTopic>,
     pub(super) clients: Arc<KafkaClients>,
     validation: ValidationCache,
     pub(super) created: CreatedTopics,
@@ -57,6 +59,7 @@ impl TopicReconciler {
             scope: runtime.scope.clone(),
             reporter: runtime.reporter.clone(),
             clusters,
+            ledger: ClaimLedger::new(runtime.scope.client.clone(), topics.clone()),
             topics,
             clients: runtime.clients.clone(),
             validation: ValidationCache::default(),
@@ -78,12 +81,16 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             return self.finalize(topic).await;
         }
         self.sync_finalizer(topic).await?;
-        let resolved = self.resolve(topic, &cluster_key, cluster);
+        let parsed = cluster.and_then(|cluster| cluster.0.as_ref().ok());
+        let claims = self.ledger.read_for(parsed, topic).await?;
+        let resolved = self.resolve(topic, &cluster_key, cluster, &claims);
         if let Err(outcome) = &resolved
-            && let Some(cluster) = cluster.and_then(|cluster| cluster.0.as_ref().ok())
+            && let Some(cluster) = parsed
             && topic.access(cluster).is_none()
         {
-            return self.report_without_access(topic, cluster, outcome).await;
+            return self
+                .report_without_access(topic, cluster, &claims, outcome)
+                .await;
         }
         let check = || validation::topic(topic);
         let generation = topic.metadata.generation;
@@ -106,9 +113,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             .is_some_and(|state| self.created.is_managed(topic, &state.id));
         if let Some(state) = &state
             && access != Access::Adopt
-            && !is_managed
-            && topic.claim() != Some(&state.id)
-            && topic.previous_topic_id() != Some(&state.id)
+            && !self.created.is_owned(topic, &state.id, &claims)
         {
             let message = format!(
                 "topic {name} already exists; choose another name, or ask the owner of \
@@ -119,7 +124,7 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             let outcome = Outcome::Rejected { reason, message };
             return self.report_unadopted(topic, &state.id, &outcome).await;
         }
-        let status = cluster.and_then(|cluster| cluster.0.as_ref().ok()?.status.as_ref());
+        let status = parsed.and_then(|cluster| cluster.status.as_ref());
         let available = AvailableBrokers {
             brokers: &brokers,
             expected: status.map_or(0, |status| status.replicas),
@@ -203,6 +208,11 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
         {
             return self.report_unadopted(topic, &state.id, &outcome).await;
         }
+        if let Some((cluster, state)) = parsed.zip(state.as_ref())
+            && let Some(refusal) = self.ledger.record(cluster, topic, &state.id).await?
+        {
+            return self.report(topic, None, &refusal).await;
+        }
         self.report(topic, state.as_ref(), &outcome).await
     }
 
@@ -244,6 +254,7 @@ impl TopicReconciler {
         topic: &KafkaTopic,
         cluster_key: &ObjectKey,
         cluster: Option<&cluster::GuardedCluster>,
+        claims: &Claims,
     ) -> Result<(ClusterEndpoint, Access), Outcome> {
         let rejected = |reason, message| Err(Outcome::Rejected { reason, message });
         let cluster = dependent::parsed(cluster, cluster_key)?;
@@ -266,7 +277,7 @@ impl TopicReconciler {
                 return rejected("NotAllowed", message);
             }
         };
-        if let Some(other) = claim::rival(&self.topics, topic, cluster) {
+        if let Some(other) = claim::rival(&self.topics, topic, cluster, claims) {
             return Err(claim::taken("topic", topic, access, &other));
         }
         Ok((dependent::endpoint(cluster)?, access))
@@ -301,11 +312,12 @@ impl TopicReconciler {
         &self,
         topic: &KafkaTopic,
         cluster: &KafkaCluster,
+        claims: &Claims,
         outcome: &Outcome,
     ) -> Result<Action, Error> {
         let mut status = status::build(topic, None, outcome, Timestamp::now());
         let mut action = outcome.requeue();
-        if claim::is_claimed_by_another(&self.topics, topic, cluster) {
+        if claim::is_claimed_by_another(&self.topics, topic, cluster, claims) {
             self.created.forget(&ObjectKey::of(topic));
             status::clear_topic(&mut status);
         } else if topic.claim().or(topic.previous_topic_id()).is_some() {

@@ -6,6 +6,7 @@ use crate::api::user::{AclRule, NamePattern, Operation, ResourceKind};
 use crate::api::{KafkaCluster, KafkaUser};
 use crate::dependent::Dependent as _;
 use crate::dependent::claim::{self, Claimant};
+use crate::dependent::ledger::{Claims, Recorded};
 use kube::ResourceExt as _;
 
 /// The name of every client that does not authenticate.
@@ -85,9 +86,22 @@ impl Claimant for KafkaUser {
     }
 
     /// An object that has lost its grant competes until it has revoked the user.
-    fn competes(&self, cluster: &KafkaCluster) -> bool {
+    fn competes(&self, cluster: &KafkaCluster, claims: &Claims) -> bool {
         let conditions = self.status.iter().flat_map(|status| &status.conditions);
-        self.is_managing()
+        self.has_claim(claims)
             || (self.access(cluster).is_some() && !claim::is_adoption_denied(conditions))
+    }
+}
+
+impl Recorded for KafkaUser {
+    /// The user must still be revoked when its grant is withdrawn.
+    const KEEPS_UNCLAIMED: bool = true;
+
+    fn claims(&self) -> Vec<String> {
+        Vec::from_iter(self.claim().map(str::to_owned))
+    }
+
+    fn is_granted(&self, cluster: &KafkaCluster) -> bool {
+        self.access(cluster).is_some()
     }
 }

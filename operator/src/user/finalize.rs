@@ -5,6 +5,7 @@ use super::reconcile::{Interruption, UserReconciler};
 use super::secret::ROTATION_ANNOTATION;
 use crate::api::template::Metadata;
 use crate::api::{KafkaCluster, KafkaUser};
+use crate::dependent::claim::Claimant as _;
 use crate::dependent::{self, Dependent as _, Outcome, claim, finalizer, teardown};
 use crate::object_key::ObjectKey;
 use crate::objects::names;
@@ -20,24 +21,38 @@ impl UserReconciler {
         let (client, key) = (&self.scope.client, user.cluster_key());
         let surviving = teardown::surviving_cluster(client, &self.clusters, &key).await?;
         let cluster = dependent::parsed(surviving.as_ref(), &key);
-        match claim::successor(&self.scope, user, cluster.clone().ok()).await? {
-            Some(successor) if successor.is_managing() => Ok(()),
+        let claims = self.ledger.read_for(cluster.clone().ok(), user).await?;
+        if cluster.is_ok() && !user.has_claim(&claims) {
+            return Ok(());
+        }
+        match claim::successor(&self.scope, user, cluster.clone().ok(), &claims).await? {
+            // Without a cluster, the successor is in the same namespace.
+            Some(successor)
+                if successor.has_claim(&claims)
+                    || (cluster.is_err() && successor.is_managing()) =>
+            {
+                Ok(())
+            }
             Some(successor) => self.hand_over(user, &successor, cluster).await,
             None if surviving.is_none() => Ok(()),
-            None => self.revoke(user, cluster?).await,
+            None => self.revoke(user.user_name(), cluster?).await,
         }
     }
 
     /// Deletes the user's credentials, ACLs and quotas.
     pub(super) async fn revoke(
         &self,
-        user: &KafkaUser,
+        name: &str,
         cluster: &KafkaCluster,
     ) -> Result<(), Interruption> {
-        let (endpoint, principals) = (dependent::endpoint(cluster)?, user.principals());
+        let (endpoint, principals) = (
+            dependent::endpoint(cluster)?,
+            KafkaUser::principals_of(name),
+        );
         let revoke = |client| kafka::revoke(client, principals);
         self.clients.call(&endpoint, revoke).await?;
-        tracing::info!(user = %ObjectKey::of(user), "revoked the user");
+        tracing::info!(user = name, cluster = %ObjectKey::of(cluster), "revoked the user");
+        self.ledger.remove(cluster, name).await?;
         Ok(())
     }
 
@@ -62,9 +77,18 @@ impl UserReconciler {
                 Err(interruption) => return Err(interruption),
             }
         } else {
+            let cluster = cluster?;
             // The old namespace knows the password, which must not get the successor's rights.
-            self.change_credentials(user, cluster?, kafka::credential_deletions())
+            self.change_credentials(user, cluster, kafka::credential_deletions())
                 .await?;
+            if self
+                .ledger
+                .record(cluster, successor, user.user_name())
+                .await?
+                .is_some()
+            {
+                return self.revoke(user.user_name(), cluster).await;
+            }
         }
         let before = successor.status.as_ref();
         let mut status = before.cloned().unwrap_or_default();

@@ -4,11 +4,13 @@
 //! - `secret.rs` decides the content of the user's Secret. None of these does I/O.
 //! - `kafka.rs` sends the requests to the cluster.
 //! - `reconcile.rs` reconciles one user, and `finalize.rs` handles the deletion of its object.
+//! - `abandoned.rs` revokes users that have lost both their object and their grant.
 //!
 //! **Invariant:** Kafka is changed only for an object that has the finalizer and whose status
 //! records that it manages the user. Whatever was granted is therefore revoked on deletion, or
 //! handed over to another such object.
 
+mod abandoned;
 mod access;
 mod finalize;
 mod kafka;
@@ -49,6 +51,9 @@ pub async fn run(
         dependent::of_triggered_clusters(triggers, users.clone()),
         secret_owners.stream(),
     );
-    let reconciler = reconcile::UserReconciler::new(&runtime, clusters, users);
-    run_controller(runtime, writer, triggers, Arc::new(reconciler)).await;
+    let reconciler = Arc::new(reconcile::UserReconciler::new(&runtime, clusters, users));
+    tokio::select! {
+        () = run_controller(runtime, writer, triggers, reconciler.clone()) => {}
+        () = reconciler.revoke_abandoned() => {}
+    }
 }

@@ -14,7 +14,8 @@ use crate::api::{KafkaCluster, KafkaUser, KafkaUserStatus, validation};
 use crate::clients::{ClusterEndpoint, KafkaClients};
 use crate::cluster::GuardedCluster;
 use crate::controller::{Failure, Reconciler, is_stale_write};
-use crate::dependent::claim::{self, ADOPTION_NOT_ALLOWED};
+use crate::dependent::claim::{self, ADOPTION_NOT_ALLOWED, Claimant as _};
+use crate::dependent::ledger::ClaimLedger;
 use crate::dependent::{self, Dependent as _, Outcome, endpoint, finalizer};
 use crate::object_key::ObjectKey;
 use crate::objects::names;
@@ -92,7 +93,8 @@ pub struct UserReconciler {
     pub(super) scope: WatchScope,
     pub(super) reporter: StatusReporter,
     pub(super) clusters: Store<GuardedCluster>,
-    users: Store<DeserializeGuard<KafkaUser>>,
+    pub(super) users: Store<DeserializeGuard<KafkaUser>>,
+    pub(super) ledger: ClaimLedger<KafkaUser>,
     pub(super) clients: Arc<KafkaClients>,
     validation: ValidationCache,
 }
@@ -161,6 +163,7 @@ impl UserReconciler {
             scope: runtime.scope.clone(),
             reporter: runtime.reporter.clone(),
             clusters,
+            ledger: ClaimLedger::new(runtime.scope.client.clone(), users.clone()),
             users,
             clients: runtime.clients.clone(),
             validation: ValidationCache::default(),
@@ -174,12 +177,17 @@ impl UserReconciler {
         status: &mut KafkaUserStatus,
     ) -> Result<Outcome, Interruption> {
         let cluster = dependent::parsed(guarded, &user.cluster_key())?;
-        let rival = claim::rival(&self.users, user, cluster);
+        let claims = self.ledger.read_for(Some(cluster), user).await?;
+        let is_managing = user.has_claim(&claims);
+        if !is_managing {
+            status.username = None;
+        }
+        let rival = claim::rival(&self.users, user, cluster, &claims);
         let access = match check_access(user, cluster, rival.as_ref()) {
             Ok(access) => access,
             Err(outcome) => {
-                if user.is_managing() && rival.is_none() && dependent::is_live(guarded) {
-                    self.revoke(user, cluster).await?;
+                if is_managing && rival.is_none() && dependent::is_live(guarded) {
+                    self.revoke(user.user_name(), cluster).await?;
                 }
                 (
                     status.username,
@@ -202,7 +210,7 @@ impl UserReconciler {
             .clients
             .call(&endpoint, |client| kafka::describe(client, principals))
             .await?;
-        if !user.is_managing() && access != Access::Adopt && state.exists() {
+        if !is_managing && access != Access::Adopt && state.exists() {
             let message = format!(
                 "user {} already exists; choose another name, or ask the owner of KafkaCluster {} \
                  to set adoptExisting: true in this namespace's entry in spec.grants",
@@ -211,8 +219,11 @@ impl UserReconciler {
             );
             return Ok(Outcome::rejected(ADOPTION_NOT_ALLOWED, message));
         }
+        if let Some(refusal) = self.ledger.record(cluster, user, user.user_name()).await? {
+            return Ok(refusal);
+        }
         status.username = Some(user.principal());
-        if !user.is_managing() {
+        if !is_managing {
             return Ok(Outcome::waiting("Creating", "creating the user"));
         }
         // Rights come first, so that a problem with a Secret never delays taking one away.

@@ -5,6 +5,7 @@ use super::secret::{self, CredentialSource, ROTATION_ANNOTATION};
 use crate::api::grant::Access;
 use crate::api::{KafkaCluster, KafkaUser};
 use crate::dependent::claim;
+use crate::dependent::ledger::Claims;
 use crate::objects::test_util::{cluster, generated_ca};
 use crate::pki::{Authority, TRUSTED_KEY};
 use crate::secrets::StoredSecret;
@@ -14,6 +15,7 @@ use millrace_client::admin::{AclPermission, QuotaChange, ScramChange};
 use millrace_client::properties::Properties;
 use millrace_client::security::ScramMechanism::{Sha256, Sha512};
 use serde_json::{Value, json};
+use std::sync::Arc;
 
 fn user(namespace: &str, name: &str, mut spec: Value) -> KafkaUser {
     spec["clusterRef"] = json!({ "name": "events", "namespace": "kafka" });
@@ -78,7 +80,9 @@ fn rule_must_match_only_granted_names() {
 
 #[test]
 fn managing_object_keeps_its_user_and_one_without_a_grant_blocks_no_other() {
-    let precedes = |a: &KafkaUser, b: &KafkaUser| claim::takes_precedence(a, b, &shared_cluster());
+    let claims = Claims(Arc::new([("shop.app".into(), "shop".into())].into()));
+    let precedes =
+        |a: &KafkaUser, b: &KafkaUser| claim::takes_precedence(a, b, &shared_cluster(), &claims);
     // Without creation times, the UIDs decide the age.
     let [ungranted, older, mut newer] =
         ["bank", "kafka", "shop"].map(|it| user(it, "shop.app", json!({})));

@@ -29,11 +29,12 @@ use crate::report::HasConditions;
 use crate::runtime::ControllerRuntime;
 use crate::secrets;
 use crate::settings::{Images, Settings, UserIds};
+use crate::untrusted::{MAX_MESSAGE_BYTES, cut};
 use crate::validation_cache::ValidationCache;
 use futures_util::stream;
 use jiff::Timestamp;
-use kube::core::NamespaceResourceScope;
 use kube::core::object::HasStatus;
+use kube::core::{DeserializeGuard, NamespaceResourceScope};
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::{self, Store};
 use kube::{Client, Resource};
@@ -45,7 +46,6 @@ use std::time::Duration;
 
 /// The time between reconciles of a resource that is waiting for nothing.
 pub const POLL_INTERVAL: Duration = Duration::from_secs(15);
-const MAX_CAUSE_CHARS: usize = 1000;
 
 /// A resource whose status is written by [`WorkloadContext::report`].
 pub trait WorkloadResource:
@@ -95,8 +95,10 @@ impl WorkloadContext {
     }
 
     /// Runs a controller until shutdown.
-    pub async fn run<K>(&self, reconciler: impl Reconciler<K>)
-    where
+    pub async fn run<K, P: Reconciler<K>>(
+        &self,
+        new_reconciler: impl FnOnce(Store<DeserializeGuard<K>>) -> P,
+    ) where
         K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
         K: Clone + Debug + DeserializeOwned + Send + Sync + 'static,
     {
@@ -105,7 +107,8 @@ impl WorkloadContext {
             ready = self.clusters.wait_until_ready() => if ready.is_err() { return },
             () = self.runtime.stop.cancelled() => return,
         }
-        let (_, writer) = reflector::store();
+        let (objects, writer) = reflector::store();
+        let reconciler = new_reconciler(objects);
         let triggers = stream::pending::<ObjectKey>();
         run_controller(self.runtime.clone(), writer, triggers, Arc::new(reconciler)).await;
     }
@@ -200,12 +203,9 @@ pub fn root_cause(trace: &str) -> String {
         .rsplit_once("dev.millrace.sql.UserError: ")
         .or_else(|| trace.rsplit_once("\nCaused by: "));
     let cause = cause.map_or(trace, |(_, cause)| cause);
+    let cause = cut(cause, MAX_MESSAGE_BYTES);
     let message = cause.lines().take_while(|line| !line.starts_with('\t'));
-    Vec::from_iter(message)
-        .join("\n")
-        .chars()
-        .take(MAX_CAUSE_CHARS)
-        .collect()
+    Vec::from_iter(message).join("\n")
 }
 
 pub fn is_transient(error: &Error) -> bool {

@@ -206,18 +206,17 @@ async fn validation_counts_after_its_pod_is_gone() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn time_that_overflows_in_one_status_does_not_stop_other_streams() {
-    let mut harness = with_run().await;
+async fn latest_possible_time_in_a_status_does_not_overflow() {
+    let harness = with_run().await;
     harness.delete(CLUSTER);
     harness.delete(STREAM);
     harness.wait_for_reason(STREAM, "Deleting").await;
-    harness.allow_warning("reconcile panicked");
-    // Adding the cleanup's timeout to this time panics.
+
     let run = json!({ "since": "9999-12-30T22:00:00Z" });
     harness.patch(STREAM, json!({ "status": { "run": run } }));
     let status = |path| harness.get(path)["status"].to_string();
     harness.run_for_secs(120).await;
-    assert!(status(STREAM).contains("panicked"), "{}", status(STREAM));
+    assert!(status(STREAM).contains("Deleting"), "{}", status(STREAM));
     harness.create_dependent("kafkastreams/sums", crate::workloads::stream_spec());
     let is_reconciled = || status("kafkastreams/sums").contains("Ready");
     harness.wait_until("a condition", is_reconciled).await;

@@ -6,6 +6,7 @@
 use crate::api::cluster::{ScaleDownPhase, ScaleDownStatus};
 use crate::objects::PlannedPool;
 use crate::observed::ClusterSnapshot;
+use crate::untrusted::{MAX_MESSAGE_BYTES, cut};
 use millrace_client::admin::{BalancerNode, BrokerState};
 use std::collections::BTreeSet;
 
@@ -107,14 +108,14 @@ impl ScaleDownInputs<'_> {
         let total: i32 = self
             .leaving()
             .map(|node| node.replicas_at_drain_start.max(node.replicas))
-            .sum();
+            .fold(0, i32::saturating_add);
         let message = match (
             self.leaving().find_map(|node| node.blocker.as_ref()),
             self.remaining_replicas(),
         ) {
             (Some(blocker), left) => format!("{left} replicas are left, and {blocker}"),
             (None, 0) => "handing over the metadata votes".to_owned(),
-            (None, left) => format!("{} of {total} replicas moved", total - left),
+            (None, left) => format!("{} of {total} replicas moved", total.saturating_sub(left)),
         };
         (ScaleDownAction::Wait, status(&message))
     }
@@ -141,7 +142,7 @@ impl ScaleDownInputs<'_> {
         }
         // A StatefulSet that still counts a broker would recreate its pod and its volume.
         let is_counted = sets.values().any(|set| {
-            let ids = set.first_id..set.first_id + set.replicas;
+            let ids = set.first_id..set.first_id.saturating_add(set.replicas);
             !set.is_generation_observed || brokers.iter().any(|id| ids.contains(id))
         });
         if is_counted || pods.values().any(|pod| brokers.contains(&pod.id)) {
@@ -179,7 +180,9 @@ impl ScaleDownInputs<'_> {
     }
 
     fn remaining_replicas(&self) -> i32 {
-        self.leaving().map(|node| node.replicas).sum()
+        self.leaving()
+            .map(|node| node.replicas)
+            .fold(0, i32::saturating_add)
     }
 
     fn status(&self, phase: ScaleDownPhase, message: &str) -> Option<ScaleDownStatus> {
@@ -187,7 +190,7 @@ impl ScaleDownInputs<'_> {
             phase,
             brokers: self.recorded.brokers.clone(),
             remaining_replicas: Some(self.remaining_replicas()),
-            message: message.to_owned(),
+            message: cut(message, MAX_MESSAGE_BYTES),
         })
     }
 }

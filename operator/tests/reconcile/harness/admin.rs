@@ -5,7 +5,13 @@ use millrace_operator::http::Error;
 use parking_lot::Mutex;
 use serde_json::{Value, json};
 use std::collections::HashMap;
+use std::net::IpAddr;
 use std::sync::Arc;
+
+/// A request to a pod with this address never ends.
+pub const SILENT_IP: &str = "192.0.2.1";
+/// A request to a pod with this address panics.
+pub const PANICKING_IP: &str = "192.0.2.2";
 
 /// The response for each path. At first the partitions are healthy, and all other requests fail.
 #[derive(Clone)]
@@ -38,6 +44,14 @@ impl FakeAdmin {
             health[format!("{name}Count")] = json!(listed.len());
         }
         self.set("/cluster-health", Ok(health));
+    }
+
+    pub fn get_from(&self, ip: IpAddr, target: &str) -> AdminResponse {
+        assert_ne!(ip.to_string(), PANICKING_IP, "an injected panic");
+        if ip.to_string() == SILENT_IP {
+            return Box::pin(std::future::pending());
+        }
+        self.get(target)
     }
 
     pub fn get(&self, target: &str) -> AdminResponse {

@@ -8,6 +8,7 @@ mod objects;
 mod store;
 mod tools;
 
+pub use admin::{PANICKING_IP, SILENT_IP};
 pub use api_server::{Fault, SERVER_ERROR};
 pub use managed_fields::{field, leaf_paths};
 pub use objects::{CLUSTER, STATEFUL_SET};
@@ -101,9 +102,14 @@ impl Harness {
         };
         let admin = self.admin.clone();
         let kafka = KafkaTransport {
-            admin_get: Arc::new(move |_, path| admin.get(&path)),
+            admin_get: Arc::new(move |ip, path| admin.get_from(ip, &path)),
             thread: self.kafka_thread.clone(),
-            new_client: Arc::new(move |_| Client::new(config.clone())),
+            new_client: Arc::new(move |requested| {
+                Client::new(ClientConfig {
+                    memory_meter: requested.memory_meter,
+                    ..config.clone()
+                })
+            }),
         };
         let command = Settings::augment_args(clap::Command::new("operator"));
         let settings = Settings::from_arg_matches(&command.get_matches_from(&self.arguments))

@@ -1,0 +1,68 @@
+//! Revokes the users of a namespace that has lost its grant, even if no KafkaUser claims them.
+//!
+//! A tenant can remove its object's finalizer or status, or make the object unreadable. The ledger
+//! still has the user. A missing object alone is no evidence that the user is unwanted, so the user
+//! stays for as long as the cluster's spec grants its name.
+
+use super::reconcile::{Interruption, UserReconciler};
+use crate::api::{KafkaCluster, grant};
+use crate::dependent::{self, teardown};
+use crate::object_key::ObjectKey;
+use futures_util::future::join_all;
+use millrace_process::contain_panic;
+use std::time::Duration;
+
+const SWEEP_INTERVAL: Duration = Duration::from_secs(15);
+/// One cluster delays the next sweep of all others by at most this long.
+const SWEEP_TIMEOUT: Duration = Duration::from_secs(45);
+
+impl UserReconciler {
+    /// Never returns. The ledgers are cached, so a sweep that finds nothing sends no request.
+    pub(super) async fn revoke_abandoned(&self) {
+        let _ = self.users.wait_until_ready().await;
+        loop {
+            tokio::time::sleep(SWEEP_INTERVAL).await;
+            let mut sweeps = Vec::new();
+            for guarded in self.clusters.state() {
+                sweeps.push(async move {
+                    let Ok(cluster) = &guarded.0 else { return };
+                    let sweep = contain_panic(Box::pin(self.sweep(cluster)));
+                    if !matches!(
+                        tokio::time::timeout(SWEEP_TIMEOUT, sweep).await,
+                        Ok(Some(Ok(())))
+                    ) {
+                        let cluster = ObjectKey::of(cluster);
+                        tracing::debug!(%cluster, "cannot revoke abandoned users; will retry");
+                    }
+                });
+            }
+            join_all(sweeps).await;
+        }
+    }
+
+    async fn sweep(&self, watched: &KafkaCluster) -> Result<(), Interruption> {
+        if self.find_ungranted(watched).await?.is_none() {
+            return Ok(());
+        }
+        let key = ObjectKey::of(watched);
+        loop {
+            // A stale spec could lack the grant for a user that has just been recorded.
+            let current =
+                teardown::surviving_cluster(&self.scope.client, &self.clusters, &key).await?;
+            let cluster = dependent::parsed(current.as_ref(), &key)?;
+            match self.find_ungranted(cluster).await? {
+                Some(name) => self.revoke(&name, cluster).await?,
+                None => return Ok(()),
+            }
+        }
+    }
+
+    async fn find_ungranted(&self, cluster: &KafkaCluster) -> Result<Option<String>, kube::Error> {
+        let (claims, grants) = (self.ledger.read(cluster).await?, &cluster.spec.grants);
+        let found = claims
+            .0
+            .iter()
+            .find(|(name, namespace)| grant::access(grants, namespace, name).is_err());
+        Ok(found.map(|(name, _)| name.clone()))
+    }
+}
