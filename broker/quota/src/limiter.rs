@@ -126,7 +126,9 @@ impl QuotaLimiter {
             QuotaScope::User => (Some(client.user), None),
             QuotaScope::ClientId => (None, Some(client.client_id)),
         };
-        Some((limit, self.hasher.hash_one(key)))
+        // A tenant must not throttle an administrator by using its client ID, or by logging in
+        // under its name on a listener where that name is no super user.
+        Some((limit, self.hasher.hash_one((key, client.is_administrator))))
     }
 
     fn rates(&self, kind: QuotaKind) -> Option<&Mutex<Meters<u64, Rate>>> {
@@ -313,6 +315,18 @@ mod tests {
         assert_eq!(limiter.charge(QuotaKind::Produce, client("b"), 500.0, 0), 0);
         limiter.refund(QuotaKind::Produce, client("a"), 2_000.0, 0);
         assert_eq!(limiter.charge(QuotaKind::Produce, client("a"), 500.0, 0), 0);
+    }
+
+    #[test]
+    fn tenant_does_not_throttle_an_administrator_of_the_same_name() {
+        let (limiter, kind) = (limiter(), QuotaKind::Produce);
+        limiter.update(&client_quota(QuotaName::Default, kind, 100.0));
+        assert!(limiter.charge(kind, client("a"), 1e6, 0) > 0);
+        let administrator = ClientIdentity {
+            is_administrator: true,
+            ..client("a")
+        };
+        assert_eq!(limiter.charge(kind, administrator, 500.0, 0), 0);
     }
 
     #[test]
