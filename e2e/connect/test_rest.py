@@ -10,7 +10,7 @@ from harness.clients import TIMEOUT_S, create_topic
 from harness.connect import ConnectWorker
 from harness.server import http
 
-from .task_warnings import task_failed
+from .task_warnings import task_failed, task_reconnects
 
 SOURCE_CLASS = "org.apache.kafka.connect.file.FileStreamSourceConnector"
 SINK_CLASS = "org.apache.kafka.connect.file.FileStreamSinkConnector"
@@ -77,7 +77,7 @@ def test_api_rejects_other_sites_and_files(start_cluster, connect_worker, tmp_pa
 
 
 @pytest.mark.quick
-@pytest.mark.expect_warnings(task_failed("rest.allowed.paths"))
+@pytest.mark.expect_warnings(task_failed("rest.allowed.paths"), task_reconnects("does not exist"))
 def test_file_is_checked_again_when_it_is_opened(start_cluster, connect_worker, tmp_path):
     (tmp_path / "name").write_text("confidential")
     settings = {
@@ -89,11 +89,12 @@ def test_file_is_checked_again_when_it_is_opened(start_cluster, connect_worker, 
     worker = connect_worker(cluster, settings=settings)
     file = f"{tmp_path}/${{dir:{tmp_path}:name}}"
     config = {"connector.class": SOURCE_CLASS, "topic": TOPIC, "file": file}
-    worker.call("POST", "/connectors", {"name": "a", "config": config, "initial_state": "PAUSED"})
+    worker.call("PUT", "/connectors/a/config", config)
+    trace = wait_until("the task has an error", lambda: worker.tasks("a")[0].get("trace"))
+    assert f"{tmp_path}/******** does not exist" in trace
     (tmp_path / "confidential").symlink_to(__file__)
+    assert "rest.allowed.paths" in worker.wait_for_failure("a")
     assert worker.request("POST", "/connectors/a/restart")[0] == 400
-    worker.call("PUT", "/connectors/a/resume")
-    assert f"cannot read {tmp_path}/********" in worker.wait_for_failure("a")
 
 
 @pytest.mark.expect_warnings(task_failed("bad record"))

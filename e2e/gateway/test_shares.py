@@ -30,7 +30,7 @@ def stack():
 
 def held(gateway, pool, user="ANONYMOUS"):
     series = f'millrace_gateway_pool_held{{pool="{pool}",principal="User:{user}"}} (.*)'
-    return sum(map(int, re.findall(series, http(f"{gateway.metrics_url}/metrics"))))
+    return sum(map(int, re.findall(series, http(f"{gateway.metrics_url}/metrics").decode())))
 
 
 def start_upload(stack, api, topic, sent_bytes):
