@@ -37,8 +37,9 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(75);
 /// A connection is closed if its peer accepts no data for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Limits a request's headers, and the data that is buffered in each direction.
-const BUFFER_BYTES: usize = 64 * 1024;
+/// Limits a request's headers, and the data that is buffered in each direction. No pool covers
+/// these buffers, and a client can fill them on every connection without logging in.
+const BUFFER_BYTES: usize = 32 * 1024;
 
 const ACCEPT_BACKOFF: Duration = Duration::from_millis(100);
 
