@@ -69,7 +69,7 @@ def test_concurrent_searches_of_compressed_records_share_the_memory(start_gatewa
     assert peak_bytes(gateway) < 384 * MIB
 
 
-def test_idle_instances_give_up_their_buffers_and_lose_nothing(start_gateway, cluster, topic):
+def test_idle_instances_release_their_buffers_and_lose_nothing(start_gateway, cluster, topic):
     gateway = start_gateway(cluster)
     batching = {"compression.type": "zstd", "batch.size": 50 * MIB, "linger.ms": 1000}
     write(cluster, topic, [b"1", b"2", bytes(30 * MIB)], COMPRESSED | batching)

@@ -1,7 +1,7 @@
 //! Runs the work that untrusted input causes, and accounts for the memory of its results.
 //!
 //! Parsing, decompressing, encoding and rendering run as *jobs* in a pool that serves principals in
-//! turn. A job is bounded by `millrace_schema::cost`, and longer work is split into several jobs, so
+//! turn. A job is bounded by `millrace_schema::cost`, and longer work takes several jobs, so
 //! the number of threads bounds the memory of work in progress. A result that outlives its job is
 //! reserved in the pool of *converted data*.
 

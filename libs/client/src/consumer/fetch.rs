@@ -50,7 +50,7 @@ impl FetchTask {
     }
 
     /// The memory that a response needs is known only once it is decoded. If it does not fit, the
-    /// task drops it, waits for that much memory, and fetches again. A waiting task holds no memory.
+    /// task drops it, waits for that much memory, and fetches again. It holds none meanwhile.
     async fn run_shared(
         self: Arc<Self>,
         pools: SharedPools,

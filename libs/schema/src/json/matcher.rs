@@ -127,7 +127,7 @@ fn backtracking(
     limit: usize,
     budget: &WorkBudget,
 ) -> Result<Validator, PatternError> {
-    // The `jsonschema` crate translates the pattern itself, so it gets the original. That crate does
+    // The `jsonschema` crate translates the pattern itself, so it gets the original. It does
     // not know `\Q`, which would hide the rest of the pattern from the check.
     Pattern::checked_source(&pattern.replace(r"\Q", r"\t"), budget)?;
     let parts = pattern.matches(['(', '[', '\\', '|']).count();

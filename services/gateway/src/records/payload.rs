@@ -216,7 +216,7 @@ pub(super) struct Decoder {
 pub(super) struct Decoded {
     schema_id: i32,
     pub json: Result<(Format, String), String>,
-    /// Whether decoding was given up although the bytes may be valid.
+    /// Whether decoding was abandoned although the bytes may be valid.
     pub is_abandoned: bool,
 }
 
