@@ -15,7 +15,9 @@ use std::collections::{HashMap, HashSet, VecDeque};
 use std::mem::discriminant;
 
 const PAIR_UNITS: usize = 320;
-const STEP_UNITS: usize = 32;
+const STEP_UNITS: usize = 12;
+/// A dependency between two pairs also takes memory.
+const DEPENDENCY_STEPS: usize = 4;
 const MAX_REPORTED: usize = 50;
 
 /// A reason for a pair to fail. The message is written only if it is reported.
@@ -122,7 +124,7 @@ impl<'a> PairGraph<'a> {
     }
 
     fn depend(&mut self, parent: usize, reader: TypeId, writer: TypeId, field: Option<&'a str>) {
-        self.steps += 1;
+        self.steps += DEPENDENCY_STEPS;
         let child = self.index(reader, writer);
         self.pairs[parent].children.push((child, field));
         self.pairs[child].parents.push(parent);

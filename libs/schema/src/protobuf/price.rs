@@ -48,10 +48,10 @@ pub fn charge_message(
         budget,
         any_bytes: 0,
         has_partial_any: false,
-        is_truncated: false,
+        is_malformed: false,
     };
     walk.message(Some(descriptor), &mut bytes, 0)?;
-    let uncertain_bytes = if walk.is_truncated {
+    let uncertain_bytes = if walk.is_malformed {
         size
     } else if walk.has_partial_any {
         walk.any_bytes
@@ -69,8 +69,9 @@ struct Walk<'a> {
     /// Whether an `Any` lacks its type or its value. The decoder merges repeated occurrences of a
     /// field, so the type of a value is then uncertain, and the highest price applies.
     has_partial_any: bool,
-    /// Whether a field overruns its message. The decoder notices only after decoding that field.
-    is_truncated: bool,
+    /// Whether the input is too deep, or a field overruns its message. The decoder notices an
+    /// overrun only after decoding that field.
+    is_malformed: bool,
 }
 
 impl Walk<'_> {
@@ -83,7 +84,8 @@ impl Walk<'_> {
         depth: usize,
     ) -> Result<bool, BudgetExhausted> {
         if depth > MAX_DEPTH {
-            crate::cost::exhaust(self.budget);
+            self.is_malformed = true;
+            return Ok(false);
         }
         let declared = descriptor.map_or(0, |message| {
             message.fields().len() + message.extensions().len()
@@ -94,7 +96,7 @@ impl Walk<'_> {
         let mut is_closed = false;
         while !bytes.is_empty() {
             let Ok((number, wire_type)) = decode_key(bytes) else {
-                self.is_truncated = true;
+                self.is_malformed = true;
                 break;
             };
             let (kind, visits) =
@@ -109,7 +111,7 @@ impl Walk<'_> {
                 WireType::StartGroup => {
                     let is_closed =
                         self.message(kind.as_ref().and_then(Kind::as_message), bytes, depth + 1)?;
-                    self.is_truncated |= !is_closed;
+                    self.is_malformed |= !is_closed;
                     continue;
                 }
                 WireType::EndGroup => {
@@ -121,7 +123,7 @@ impl Walk<'_> {
                 .ok()
                 .and_then(|length| bytes.split_off(..length as usize))
             else {
-                self.is_truncated = true;
+                self.is_malformed = true;
                 break;
             };
             match (&kind, number) {
