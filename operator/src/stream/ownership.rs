@@ -140,7 +140,7 @@ fn handover_obstacle(owner: &KafkaStream, successor: &KafkaStream) -> Option<&'s
 }
 
 /// Returns whether the job's transactional IDs belong to the stream's namespace. An entry in
-/// `allowedNamespaces` admits any job name, including that of a job outside Kubernetes, but it gives
+/// `allowedNamespaces` admits any job name, including that of a job outside Kubernetes, but gives
 /// no right to transactional IDs. It therefore covers only names that start with the namespace.
 pub fn owns_transactional_ids(stream: &KafkaStream, cluster: &KafkaCluster) -> bool {
     let (namespace, name) = (stream.namespace().unwrap_or_default(), stream.job_name());
