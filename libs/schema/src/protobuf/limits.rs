@@ -13,20 +13,65 @@ const MAX_NAME_PARTS: usize = 64;
 /// Every field stores its full name, so a long prefix is multiplied.
 const MAX_FULL_NAME_BYTES: usize = 512;
 const MAX_FIELDS: usize = 10_000;
+/// The linker copies a field's name into the error for each other field that conflicts with it.
+const MAX_FIELDS_WITH_LONG_NAMES: usize = 16;
 /// The linker compares every field with every reserved range.
 const MAX_RANGES: usize = 1_000;
+
+/// A type's name with its keyword and label.
+const MAX_BLOCK_HEAD_BYTES: usize = MAX_FULL_NAME_BYTES + 16;
+const MAX_COPIED_OPTION_BYTES: usize = 128 * 1024;
+
+/// Tracks the text that the parser multiplies: it copies the name in `extend NAME {` into each
+/// field, and the options in `extensions 1, 2 to 3 [OPTIONS]` into each range.
+#[derive(Default)]
+struct CopiedText {
+    name_bytes: usize,
+    commas: usize,
+    /// The position of each open `[`, and the number of commas before it.
+    open_lists: Vec<(usize, usize)>,
+    option_bytes: usize,
+}
+
+impl CopiedText {
+    /// Takes the next byte outside strings and comments.
+    fn scan(&mut self, byte: u8, position: usize) -> Result<(), String> {
+        match byte {
+            b'{' if self.name_bytes > MAX_BLOCK_HEAD_BYTES => {
+                return Err(format!("a name is longer than {MAX_FULL_NAME_BYTES} bytes"));
+            }
+            b'{' | b'}' | b';' | b'=' | b':' | b')' => (self.name_bytes, self.commas) = (0, 0),
+            b',' => (self.name_bytes, self.commas) = (0, self.commas + 1),
+            b'[' => self.open_lists.push((position, self.commas)),
+            b']' => {
+                let (start, copies) = self.open_lists.pop().unwrap_or_default();
+                self.option_bytes += copies * (position - start);
+                self.commas = 0;
+            }
+            _ => self.name_bytes += usize::from(byte.is_ascii_alphanumeric() || byte == b'_'),
+        }
+        if self.option_bytes > MAX_COPIED_OPTION_BYTES {
+            return Err("too many ranges share these options".to_owned());
+        }
+        Ok(())
+    }
+}
 
 /// Bounds the nesting of source text before it is parsed.
 pub fn check_source(source: &str) -> Result<(), Error> {
     let bytes = source.as_bytes();
     let mut closers = Vec::new();
     let mut dots = 0;
+    let mut copied = CopiedText::default();
     let mut position = 0;
     while let Some(&byte) = bytes.get(position) {
         let fail = move |problem: &str| {
             let line = 1 + bytes[..position].iter().filter(|&&b| b == b'\n').count();
             Error(format!("line {line}: {problem}"))
         };
+        copied
+            .scan(byte, position)
+            .map_err(|problem| fail(&problem))?;
         position += 1;
         match (byte, bytes.get(position)) {
             (b'#', _) | (b'/', Some(b'/')) => {
@@ -78,6 +123,10 @@ fn string_length(bytes: &[u8], quote: u8) -> Option<usize> {
 pub fn check_file(file: &FileDescriptorProto) -> Result<(), Error> {
     let package = file.package().len();
     check_name(0, file.package())?;
+    // Each error of the linker has a copy of its file's path.
+    for path in &file.dependency {
+        check_name(0, path)?;
+    }
     for service in &file.service {
         check_name(package, service.name())?;
     }
@@ -91,6 +140,11 @@ fn check_types(
 ) -> Result<(), Error> {
     for message in messages {
         let name_bytes = check_name(prefix_bytes, message.name())?;
+        if message.field.len() > MAX_FIELDS_WITH_LONG_NAMES {
+            for field in &message.field {
+                check_name(0, field.name())?;
+            }
+        }
         let reserved = message.reserved_range.iter().map(|r| (r.start(), r.end()));
         let extensions = message.extension_range.iter().map(|r| (r.start(), r.end()));
         let ranges = reserved.chain(extensions);

@@ -73,6 +73,29 @@ fn huge_declarations_are_rejected() {
 }
 
 #[test]
+fn text_that_the_compiler_would_multiply_is_rejected() {
+    let fields = "optional bool m = 2;".repeat(100);
+    let (long, ranges) = ("M".repeat(10_000), "1,".repeat(100));
+    for (text, expected) in [
+        (
+            format!("extend {long} {{ optional bool a = 1; }}"),
+            "longer than",
+        ),
+        (
+            format!("message M {{ optional bool {long} = 1; {fields} }}"),
+            "longer than",
+        ),
+        (format!("import '{long}';"), "longer than"),
+        (
+            format!("message M {{ extensions {ranges} 2 to 3 [(a) = '{long}']; }}"),
+            "too many ranges",
+        ),
+    ] {
+        assert_rejected(&text, &[], expected);
+    }
+}
+
+#[test]
 fn long_cycles_of_messages_and_chains_of_imports_are_handled() {
     on_small_stack(|| {
         let cycle = |last: &str| {
