@@ -47,7 +47,7 @@ pub use placement::PlacementRejection;
 pub use placement::check_one as check_assignment;
 pub use quotas::{EntityQuotas, NameRecord as QuotaNameRecord};
 pub use quotas::{QuotaAlteration, QuotaEntity, QuotaName, QuotaValues, Quotas};
-pub use requester::{CommitObserver, Requester};
+pub use requester::{CommitObserver, CommittedChange, Requester};
 pub use rewind::{Rewind, RewindMode};
 pub use scram::{ScramChanged, ScramCredentials, ScramRecord};
 pub use topics::Topics;

@@ -4,13 +4,14 @@
 use super::change::{MetadataChange, MetadataSnapshot};
 use super::command::{MetadataCommand, MetadataOutput, MetadataRejection};
 use super::decide::decide_within;
-use super::{CommitObserver, MetadataImage, MetadataLimits};
+use super::{CommitObserver, CommittedChange, MetadataImage, MetadataLimits};
 use bytes::Bytes;
 use millrace_common::entry::SnapshotHeader;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{PeerId, PreparedCommand, StateMachine};
 use prost::Message as _;
 use raft::eraftpb::{Entry, EntryType};
+use std::ops::Range;
 use std::sync::Arc;
 use tokio::sync::watch;
 
@@ -27,8 +28,9 @@ pub struct MetadataStateMachine {
     pending: Option<MetadataChange>,
     limits: MetadataLimits,
     observer: Option<CommitObserver>,
-    /// The observer has received the entries up to this index before the last restart.
-    observed_index: u64,
+    /// The entries that the observer may have received before the last restart. It has received all
+    /// earlier ones.
+    replayed: Range<u64>,
 }
 
 #[derive(Debug)]
@@ -55,7 +57,7 @@ impl MetadataStateMachine {
             pending: None,
             limits: MetadataLimits::UNLIMITED,
             observer: None,
-            observed_index: 0,
+            replayed: 0..0,
         }
     }
 
@@ -64,10 +66,10 @@ impl MetadataStateMachine {
         MetadataStateMachine { limits, ..self }
     }
 
-    /// Passes each committed change after `observed_index` to `observer`, before it takes effect.
-    pub fn observe(&mut self, observer: CommitObserver, observed_index: u64) {
+    /// Passes each committed change from the start of `replayed` on to `observer`.
+    pub fn observe(&mut self, observer: CommitObserver, replayed: Range<u64>) {
         self.observer = Some(observer);
-        self.observed_index = observed_index;
+        self.replayed = replayed;
     }
 
     /// Returns the current committed image.
@@ -190,9 +192,14 @@ impl StateMachine for MetadataStateMachine {
             return Ok(());
         };
         if let Some(observer) = self.observer
-            && entry.index > self.observed_index
+            && entry.index >= self.replayed.start
         {
-            observer(entry.index, &change, &self.image());
+            observer(CommittedChange {
+                index: entry.index,
+                change: &change,
+                image: &self.image(),
+                is_replayed: self.replayed.contains(&entry.index),
+            });
         }
         let mut applied = Ok(());
         // The image's maps are only copied if a reader currently holds it.

@@ -24,8 +24,17 @@ pub struct Requester {
     pub api: String,
 }
 
-/// Receives the log index of a committed change, the change, and the image that precedes it.
-pub type CommitObserver = fn(u64, &MetadataChange, &MetadataImage);
+/// A committed change that a replica is about to apply.
+pub struct CommittedChange<'a> {
+    pub index: u64,
+    pub change: &'a MetadataChange,
+    /// The metadata before the change.
+    pub image: &'a MetadataImage,
+    /// Whether the replica may already have applied the change before its last restart.
+    pub is_replayed: bool,
+}
+
+pub type CommitObserver = fn(CommittedChange<'_>);
 
 impl MetadataImage {
     /// Returns whether the cluster's feature level lets commands and log entries name a requester.

@@ -106,7 +106,7 @@ impl EngineOptions {
             metadata_peer: SOLE_PEER,
             bootstraps_metadata: true,
             metadata_limits: millrace_metadata::MetadataLimits::UNLIMITED,
-            metadata_observer: |_, _, _| (),
+            metadata_observer: |_| (),
             network: SharedNetwork(Arc::new(NoNetwork)),
             log_dir: LogDirOptions::default(),
             column_families: millrace_rocksdb::RocksSettings::default(),

@@ -140,12 +140,11 @@ impl MetadataHost {
         let start = self.log_dir.groups.start_state(GROUP);
         let start = start.map_err(|error| storage_error(&self.path, error))?;
         // The worker applies committed entries before it stores the new commit index, so the
-        // observer has received the entries up to the stored one.
-        let stored = start.log.initial_state();
-        machine.observe(
-            self.observer,
-            stored.map_or(0, |state| state.hard_state.commit),
-        );
+        // observer has received the entries up to the stored one. That index is rarely written, so
+        // the observer may also have received any later entry in the log.
+        let commit = start.log.hard_state().commit;
+        let last = start.log.last_index().unwrap_or(commit);
+        machine.observe(self.observer, commit + 1..last + 1);
         let config = GroupConfig {
             group: GROUP,
             peer: self.peer,

@@ -11,8 +11,7 @@
 use crate::{AuditedChange, ListenerSecurity, Principal};
 use millrace_common::log_limiter::LogLimiter;
 use millrace_metadata::acls::{Operation, ResourceType};
-use millrace_metadata::change::MetadataChange;
-use millrace_metadata::{MetadataImage, Requester};
+use millrace_metadata::{CommittedChange, Requester};
 use millrace_wire::{ApiKey, ErrorCode};
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -148,16 +147,18 @@ impl AuditLog {
     }
 }
 
-/// Records a committed change of the metadata. `image` is the state before the change.
-pub fn audit_commit(metadata_index: u64, entry: &MetadataChange, image: &MetadataImage) {
+/// Records a committed change of the metadata.
+pub fn audit_commit(committed: CommittedChange<'_>) {
+    let entry = committed.change;
     if let (Some(requester), Some(record)) = (&entry.requester, &entry.kind) {
-        for change in AuditedChange::of_record(record, image) {
+        for change in AuditedChange::of_record(record, committed.image) {
             change_line!(
                 "admin",
                 requester,
                 change,
                 outcome = "ok",
-                metadata_index,
+                metadata_index = committed.index,
+                replayed = committed.is_replayed.then_some(true),
                 "{CHANGE}"
             );
         }
