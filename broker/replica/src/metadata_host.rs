@@ -15,7 +15,7 @@ use millrace_storage::seal::Checkpoint;
 use millrace_storage::writer::{LogThread, Submitter};
 use parking_lot::Mutex;
 use raft::eraftpb::Message;
-use raft::{SnapshotStatus, Storage as _};
+use raft::SnapshotStatus;
 use std::sync::Arc;
 use std::sync::mpsc::{Sender, channel};
 use std::time::Duration;
@@ -143,7 +143,7 @@ impl MetadataHost {
         // observer has received the entries up to the stored one. That index is rarely written, so
         // the observer may also have received any later entry in the log.
         let commit = start.log.hard_state().commit;
-        let last = start.log.last_index().unwrap_or(commit);
+        let last = start.log.last_index();
         machine.observe(self.observer, commit + 1..last + 1);
         let config = GroupConfig {
             group: GROUP,
