@@ -46,7 +46,7 @@ async fn write(client: &mut Client, bytes: usize) {
 #[tokio::test]
 async fn unfinished_large_frame_blocks_no_other_principal_and_can_be_released() {
     // The class of large frames has 3 MiB, so each frame below exceeds it.
-    let broker = start(&["queued.max.request.bytes=8388608"]).await;
+    let broker = start(&["millrace.memory.bytes=67108864"]).await;
     let share = (3 << 20) * 7 / 16;
     let mut admin = connect_as(&broker, "admin").await;
     admin
@@ -69,7 +69,7 @@ async fn unfinished_large_frame_blocks_no_other_principal_and_can_be_released() 
 
 #[tokio::test]
 async fn anonymous_clients_are_told_apart_by_address() {
-    let broker = Broker::start(&["queued.max.request.bytes=67108864"]).await;
+    let broker = Broker::start(&["millrace.memory.bytes=536870912"]).await;
     let mut client = broker.connect().await;
     client.create_topic("t", 1, &[]).await;
     let mut stalled = Vec::new();
