@@ -41,18 +41,20 @@ class Event(NamedTuple):
 class HttpApi:
     """Opens one connection for each request, follows no redirects and keeps no cookies.
 
-    `url` may end with a path prefix. `tls` is an ssl.SSLContext.
+    `url` may end with a path prefix. `tls` is an ssl.SSLContext. `source` is the local host and
+    port to connect from.
     """
 
-    def __init__(self, url, tls=None, headers=None, timeout_s=TIMEOUT_S):
+    def __init__(self, url, tls=None, headers=None, timeout_s=TIMEOUT_S, source=None):
         self.url, self.tls, self.headers, self.timeout_s = url, tls, headers or {}, timeout_s
+        self.source = source
 
     def with_headers(self, headers):
         """Returns a client that also sends these headers. None removes a header."""
-        return HttpApi(self.url, self.tls, self.headers | headers, self.timeout_s)
+        return HttpApi(self.url, self.tls, self.headers | headers, self.timeout_s, self.source)
 
     def below(self, prefix):
-        return HttpApi(self.url + prefix, self.tls, self.headers, self.timeout_s)
+        return HttpApi(self.url + prefix, self.tls, self.headers, self.timeout_s, self.source)
 
     def as_user(self, user, secret=None):
         login = base64.b64encode(f"{user}:{secret or password(user)}".encode()).decode()
@@ -90,9 +92,10 @@ class HttpApi:
 
     def connect(self):
         address = urlsplit(self.url).netloc
+        options = {"timeout": self.timeout_s, "source_address": self.source}
         if self.tls:
-            return http.client.HTTPSConnection(address, timeout=self.timeout_s, context=self.tls)
-        return http.client.HTTPConnection(address, timeout=self.timeout_s)
+            return http.client.HTTPSConnection(address, context=self.tls, **options)
+        return http.client.HTTPConnection(address, **options)
 
     @contextmanager
     def _send(self, method, path, body, headers, query):

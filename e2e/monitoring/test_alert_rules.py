@@ -72,6 +72,14 @@ def lag(*by_broker):
     }
 
 
+def pool(name, **held):
+    holders = {
+        series("pool_held", pool=name, principal=f"User:{user}"): amount
+        for user, amount in held.items()
+    }
+    return holders | {series("pool_capacity", pool=name): 100}
+
+
 def memory(holder, used):
     return {
         series("memory_used_bytes", holder=holder): used,
@@ -180,6 +188,16 @@ CASES = {
         memory("group_offsets", 95),
         memory("group_offsets", 85),
         memory("block_cache", 100),
+    ],
+    "PoolNearlyFull": [
+        pool("connections", a=30, b=30, c=20),
+        pool("connections", a=30, b=30),
+        pool("fetch_sessions", a=100),
+    ],
+    "PrincipalNearItsShare": [
+        pool("connections", a=40, b=5),
+        pool("connections", a=30, b=30),
+        pool("connections", ANONYMOUS=50),
     ],
     "OperatorDown": [
         {OPERATORS[0]: ENDS},

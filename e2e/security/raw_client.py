@@ -40,7 +40,8 @@ def tls_context(config):
 
 def open_socket(config):
     host, port = config["bootstrap.servers"].split(",")[0].split(":")
-    connection = socket.create_connection((host, int(port)), TIMEOUT_S)
+    source = (config["source.host"], 0) if "source.host" in config else None
+    connection = socket.create_connection((host, int(port)), TIMEOUT_S, source)
     connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     return connection
 
@@ -95,13 +96,16 @@ class Connection:
     def __exit__(self, *_):
         self.socket.close()
 
-    def request(self, api, version, body):
-        """Returns the response, or raises ConnectionError if the broker closes the connection."""
+    def send(self, api, version, body):
         frame = protocol().request(api, version, body)
         try:
             self.socket.sendall(struct.pack(">i", len(frame)) + frame)
         except ssl.SSLEOFError as error:
             raise ConnectionError("the broker closed the connection") from error
+
+    def request(self, api, version, body):
+        """Returns the response, or raises ConnectionError if the broker closes the connection."""
+        self.send(api, version, body)
         (size,) = struct.unpack(">i", self._receive(4))
         return protocol().decode_response(api, version, self._receive(size))
 

@@ -415,6 +415,34 @@ groups:
             {{ $value | humanizePercentage }} of its share.
           runbook: docs/runbooks.md#millracememoryshareexhausted
 
+      # Tenants together can fill seven eighths of a pool. Clients work without the excluded pools.
+      - alert: MillracePoolNearlyFull
+        expr: >-
+          sum without (principal) (millrace_pool_held{pool!~"fetch_session.*|telemetry_.*"})
+          / millrace_pool_capacity > 0.75
+        for: 15m
+        labels: { severity: warning }
+        annotations:
+          summary: A pool that all principals share is nearly full.
+          description: >-
+            The largest holders use {{ $value | humanizePercentage }} of {{ $labels.pool }} on
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }}.
+          runbook: docs/runbooks.md#millracepoolnearlyfull
+
+      # By default, a tenant can hold at most 44% of a pool.
+      - alert: MillracePrincipalNearItsShare
+        expr: >-
+          millrace_pool_held{pool!~"fetch_session.*|telemetry_.*", principal=~"User:.*", principal!="User:ANONYMOUS"}
+          / ignoring (principal) group_left millrace_pool_capacity > 0.35
+        for: 15m
+        labels: { severity: info }
+        annotations:
+          summary: One principal holds a large part of a shared pool.
+          description: >-
+            {{ $labels.principal }} holds {{ $value | humanizePercentage }} of {{ $labels.pool }} on
+            {{ or $labels.pod $labels.instance }} of {{ $labels.job }}.
+          runbook: docs/runbooks.md#millraceprincipalnearitsshare
+
   - name: millrace-operator
     rules:
       # Unlike `absent`, this stays quiet where no operator has been scraped, as outside Kubernetes.

@@ -1,0 +1,73 @@
+"""The hostile tenant, and the threads that keep its attacks running."""
+
+import http.client
+import socket
+import threading
+from contextlib import ExitStack, suppress
+
+from security.raw_client import LoginRejected
+
+from .tenant import Tenant
+
+# Their long names make transactions and responses large.
+LONG_TOPICS = [f"mallory-{number}-".ljust(249, "x") for number in range(64)]
+# The attacker's requests queue behind each other, and its quota delays them.
+TIMEOUT_S = 60
+PAUSE_S = 0.5
+TCP_ESTABLISHED = 1
+# An attack may fail in any way once it competes with the others, or once its user is denied.
+FAILURES = (OSError, http.client.HTTPException, LoginRejected)
+
+
+def costly_pattern(length):
+    """Each repetition folds the case of all of Unicode, and compiles to nothing."""
+    return "(?i)" + r"[\s\S]{0}" * (length // 9)
+
+
+def is_open(connection):
+    return connection.getsockopt(socket.IPPROTO_TCP, socket.TCP_INFO, 1)[0] == TCP_ESTABLISHED
+
+
+class Attacker(Tenant):
+    def __init__(self, gateway):
+        super().__init__(gateway, "mallory", "127.0.0.2", TIMEOUT_S)
+        self._stopping, self._threads, self._sockets = threading.Event(), [], ExitStack()
+
+    def close(self):
+        self._stopping.set()
+        for thread in self._threads:
+            thread.join()
+        self._sockets.close()
+        self.disconnect()
+
+    def repeat(self, action, *arguments, threads=2):
+        """Returns the result of a first call, and keeps calling `action` in the background."""
+        result = action(*arguments)
+
+        def run():
+            while not self._stopping.wait(PAUSE_S):
+                with suppress(*FAILURES):
+                    action(*arguments)
+
+        for _ in range(threads):
+            self._threads.append(threading.Thread(target=run, daemon=True))
+            self._threads[-1].start()
+        return result
+
+    def hold(self, count, open_socket, trickle=b""):
+        """Opens sockets, sends `trickle` on each twice a second, and replaces the closed ones."""
+        sockets = [open_socket() for _ in range(count)]
+        self._sockets.callback(lambda: [each.close() for each in sockets])
+
+        def maintain():
+            for index, each in enumerate(sockets):
+                if self._stopping.is_set():
+                    break
+                if not is_open(each):
+                    sockets[index] = open_socket()
+                    each.close()
+                elif trickle:
+                    with suppress(OSError):
+                        each.send(trickle)
+
+        self.repeat(maintain, threads=1)

@@ -1,0 +1,40 @@
+"""Each test has its own servers, so that their peak memory is that of its attacks."""
+
+from contextlib import ExitStack, closing
+
+import pytest
+from harness import wait_until
+from harness.security import SecuredCluster
+
+from .administrator import Administrator
+from .attacker import Attacker
+from .victim import Victim
+
+# The tenants do not follow a leader that moves.
+SETTINGS = {"millrace.balancer.enabled": "false"}
+
+
+@pytest.fixture
+def start_shared_cluster(start_cluster, start_gateway):
+    """Returns a function from a number of brokers to the administrator, attacker and victim."""
+    with ExitStack() as attackers:
+
+        def start(nodes):
+            cluster = start_cluster(SecuredCluster, nodes=nodes, users=["alice"], settings=SETTINGS)
+            gateway = start_gateway(cluster, registry=True)
+            administrator, victim = Administrator(gateway), Victim(gateway)
+            administrator.set_up_tenants()
+            # These names hash to all four partitions of each coordinator's topic.
+            names = [f"alice-{number}" for number in range(4)]
+            wait_until(
+                "the coordinators have loaded",
+                lambda: all(_is_served(victim, name) for name in names),
+            )
+            victim.use_every_pool()
+            return administrator, attackers.enter_context(closing(Attacker(gateway))), victim
+
+        yield start
+
+
+def _is_served(victim, name):
+    return victim.init_producer(name)[0] == victim.join_group(name, "none")["ErrorCode"] == 0
