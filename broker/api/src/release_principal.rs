@@ -6,12 +6,17 @@
 
 use super::api_error::ApiError;
 use super::{Reply, RequestContext, code, text};
+use futures_util::future::join_all;
 use millrace_coordinator::{OFFSETS_TOPIC, PrincipalReport, ReleaseMode, TRANSACTION_STATE_TOPIC};
 use millrace_group::placement::partition_of;
 use millrace_metadata::{ConfigResource, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::release_principal_response::PrincipalResource;
 use millrace_wire::messages::{ReleasePrincipalRequest, ReleasePrincipalResponse};
+
+/// Group configs are deleted in batches that share a sync of the metadata log. One at a time, a
+/// tenant's full share would take longer than the client waits.
+const MAX_CONCURRENT_DELETIONS: usize = 128;
 
 /// The resources that the principal holds, or that have been released so far.
 #[derive(Default)]
@@ -115,6 +120,7 @@ async fn visit_group_configs(
     report: &mut BrokerReport,
 ) -> Result<(), ApiError> {
     let image = ctx.broker.metadata.image();
+    let mut deletions = Vec::new();
     for group in Vec::from_iter(image.owners.configured_groups(owner)) {
         let mut is_shared = false;
         if let Some(topic) = image.topic(OFFSETS_TOPIC) {
@@ -125,17 +131,26 @@ async fn visit_group_configs(
             let coordinator = ctx.broker.groups.coordinator_for(group).await?;
             is_shared = coordinator.inspect(|groups| groups.is_shared(group, owner));
         }
-        if mode != ReleaseMode::Describe {
-            if is_shared {
-                continue;
-            }
+        if mode == ReleaseMode::Describe {
+            report.group_configs += 1;
+        } else if !is_shared {
+            deletions.push(group);
+        }
+    }
+    for batch in deletions.chunks(MAX_CONCURRENT_DELETIONS) {
+        let mut commits = Vec::new();
+        for &group in batch {
             let resource = ConfigResource::Group(group.to_owned());
             let configs = image.configs(&resource).into_iter().flatten();
             let changes = configs.map(|(name, _)| (name.clone(), None)).collect();
             let command = MetadataCommand::ChangeConfigs { resource, changes };
-            ctx.change_metadata(command, ctx.deadline(0)).await?;
+            commits.push(ctx.change_metadata(command, ctx.deadline(0)));
         }
-        report.group_configs += 1;
+        let results = join_all(commits).await;
+        report.group_configs += results.iter().flatten().count();
+        results
+            .into_iter()
+            .try_for_each(|result| result.map(drop))?;
     }
     Ok(())
 }
