@@ -31,8 +31,11 @@ async fn release(
             "expected User:NAME or Address:IP",
         ));
     }
-    // The peers include this replica, which would close the connection of the original request.
+    // The peers include this replica. They go first, because the release closes pooled connections
+    // from this replica to itself, and they must keep the connection of the original request.
     let is_forwarded = headers.contains_key(peers::FORWARDED_HEADER);
+    let urls = gateway.config.peers.iter().filter(|_| !is_forwarded);
+    let results = join_all(urls.map(|url| release_on_peers(&caller, url, name))).await;
     if !is_forwarded || name != &**caller.holder().name() {
         gateway
             .pools
@@ -47,8 +50,7 @@ async fn release(
         by = &**caller.holder().name(),
         "released a holder's resources"
     );
-    let urls = gateway.config.peers.iter().filter(|_| !is_forwarded);
-    for result in join_all(urls.map(|url| release_on_peers(&caller, url, name))).await {
+    for result in results {
         result.map_err(|error| {
             ApiError::Unavailable(format!("not released on all replicas: {error:#}"))
         })?;
