@@ -68,6 +68,9 @@ fn release_deletes_offsets_only_on_request_and_never_in_a_shared_group() {
 #[test]
 fn names_count_toward_the_size_limit_of_a_group_record() {
     let mut harness = Harness::new();
+    let mut settings = harness.state_machine.settings().clone();
+    settings.max_size = usize::MAX;
+    harness.state_machine.set_settings(&settings.into());
     let long = "x".repeat(32_000);
     for number in 0..270 {
         harness.run(&format!("join g m{number} range instance={number}{long}"));
