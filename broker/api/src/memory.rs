@@ -251,6 +251,17 @@ impl RequestContext {
         self.memory.lock().records = SizedReservation::new(reservation, bytes);
     }
 
+    /// Releases all but `bytes` of the memory for the records of a Fetch response.
+    pub(crate) fn shrink_records(&self, bytes: usize) {
+        let records = &mut self.memory.lock().records;
+        if bytes < records.bytes
+            && let Some(reservation) = &mut records.reservation
+        {
+            records.bytes = bytes;
+            reservation.shrink_to(bytes);
+        }
+    }
+
     /// Reserves memory that the handler is about to allocate, in addition to earlier calls.
     pub(crate) async fn reserve_response(&self, bytes: usize) -> Result<(), MemoryError> {
         self.grow_response(bytes, 0).await

@@ -29,6 +29,9 @@ const REMOVAL_BACKOFF: Duration = Duration::from_millis(10);
 /// Smaller reads are not prefetched, since reading them on demand is fast enough.
 const MIN_READ_AHEAD_BYTES: u64 = 64 << 10;
 
+/// The lowest estimate for a sealed batch, which may predate a reduction of `max.message.bytes`.
+const MIN_SEALED_BATCH_ESTIMATE_BYTES: u64 = 1 << 20;
+
 /// Maximum concurrent partition reads per request.
 const MAX_CONCURRENT_READS: usize = 4;
 
@@ -220,6 +223,24 @@ impl PartitionLookup {
         }
     }
 
+    /// Estimates the size of the next batch, if there is one. The size of a sealed batch is unknown
+    /// until it is read. Its estimate is capped, so that a generous `max.message.bytes` does not
+    /// make the topic's consumers take turns.
+    fn next_batch_bytes(&self, limits: &FetchLimits) -> Option<u64> {
+        match &self.state {
+            LookupState::Readable(replica) if self.has_records(limits) => {
+                Some(if replica.handle.is_sealed(self.offset) {
+                    u64::from(replica.topic.config.max_message_bytes)
+                        .clamp(MIN_SEALED_BATCH_ESTIMATE_BYTES, MEDIUM_CLASS_BYTES as u64)
+                } else {
+                    let next = Offset(self.offset.0 + 1);
+                    replica.handle.bytes_between(self.offset, next, 1)
+                })
+            }
+            _ => None,
+        }
+    }
+
     pub fn wait_past(
         &self,
         limits: &FetchLimits,
@@ -292,18 +313,23 @@ pub async fn read_all(
     // would deadlock.
     if readable > 0 {
         let reads = &ctx.broker.memory.fetched_records;
-        if !reads.is_available(&ctx.memory_holder, readable.min(remaining) as usize) {
+        let first_batch_bytes = partitions
+            .iter()
+            .find_map(|partition| partition.next_batch_bytes(limits))
+            .unwrap_or(0);
+        let needed = |max_bytes: u64| readable.min(max_bytes).max(first_batch_bytes) as usize;
+        if !reads.is_available(&ctx.memory_holder, needed(remaining)) {
             // The client must not wait for memory that its own prefetches hold.
             ctx.caller.read_ahead.clear();
             // Slow consumers may hold all the memory for large responses. Send a smaller response
             // instead of waiting for them.
-            if !reads.is_available(&ctx.memory_holder, readable.min(remaining) as usize)
+            if !reads.is_available(&ctx.memory_holder, needed(remaining))
                 && partitions.iter().all(PartitionLookup::has_small_batches)
             {
                 remaining = remaining.min(MEDIUM_CLASS_BYTES as u64);
             }
         }
-        ctx.reserve_records(readable.min(remaining) as usize).await;
+        ctx.reserve_records(needed(remaining)).await;
     }
     let mut progress = ResponseProgress {
         remaining,
@@ -329,6 +355,9 @@ pub async fn read_all(
             parts.push(progress.record(read.await));
         }
     }
+    // The first batch may be smaller than its estimate.
+    let read_bytes: usize = parts.iter().map(PartitionResult::record_bytes).sum();
+    ctx.shrink_records(read_bytes.max(readable.min(remaining) as usize));
     parts
 }
 
@@ -534,7 +563,7 @@ async fn read(
         max_bytes,
         ..
     } = range;
-    let fitting = |records: Bytes| {
+    let fitting = move |records: Bytes| {
         if records.len() as u64 > max_bytes && !progress.is_first {
             FramePart::default()
         } else {
@@ -556,12 +585,14 @@ async fn read(
         return Ok(fitting(records));
     }
     let handle = replica.handle.clone();
-    let work =
-        ctx.read_from_disk(move || -> Result<_, ReadError> { handle.read(from, mark, max_bytes) });
+    // A batch that does not fit has no reservation, so the reading thread drops it at once.
+    let work = ctx.read_from_disk(move || -> Result<_, ReadError> {
+        handle.read(from, mark, max_bytes).map(fitting)
+    });
     let records = work
         .await
         .map_err(|error| ApiError::new(ErrorCode::UnknownServerError, error.to_string()))??;
-    Ok(fitting(records))
+    Ok(records)
 }
 
 /// Prefetches the records that follow, if this read returned at least about half of the client's

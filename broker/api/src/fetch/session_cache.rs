@@ -103,10 +103,11 @@ impl FetchSessions {
         holder: &Holder,
     ) -> Result<FetchContext, ErrorCode> {
         let (id, epoch) = (request.session_id, request.session_epoch);
-        let is_cacheable = request
-            .topics
-            .iter()
-            .all(|topic| topic.topic.len() <= MAX_TOPIC_NAME_BYTES);
+        let forgotten = &request.forgotten_topics_data;
+        let names = request.topics.iter().map(|topic| &topic.topic);
+        let is_cacheable = names
+            .chain(forgotten.iter().map(|topic| &topic.topic))
+            .all(|name| name.len() <= MAX_TOPIC_NAME_BYTES);
         let targets = request_targets(request);
         let inner = &mut *self.inner.lock();
         let session = inner.sessions.get_mut(&id);
@@ -133,7 +134,16 @@ impl FetchSessions {
             return Err(ErrorCode::FetchSessionTopicIdError);
         }
         let old_bytes = session_bytes(session);
-        session.update(targets, &request.forgotten_topics_data);
+        // Every fetch needs this lock, and an update hashes the topic name of each partition. An
+        // update that is larger than any session of this holder is therefore not applied.
+        let forgotten_count: usize = forgotten.iter().map(|topic| topic.partitions.len()).sum();
+        let update_bytes = targets.len().max(forgotten_count) * CACHED_PARTITION_BYTES;
+        let growth_bytes = update_bytes.saturating_sub(old_bytes);
+        if !is_cacheable || inner.memory.check(holder, growth_bytes).is_err() {
+            inner.remove(id);
+            return Err(ErrorCode::FetchSessionIdNotFound);
+        }
+        session.update(targets, forgotten);
         session.epoch = next_epoch(epoch);
         session.last_used = Instant::now();
         let new_bytes = session_bytes(session);
@@ -142,7 +152,7 @@ impl FetchSessions {
             .check(holder, new_bytes.saturating_sub(old_bytes));
         inner.memory.add(holder.name(), new_bytes);
         inner.memory.subtract(holder.name(), old_bytes);
-        if fits.is_err() || !is_cacheable {
+        if fits.is_err() {
             inner.remove(id);
             return Err(ErrorCode::FetchSessionIdNotFound);
         }

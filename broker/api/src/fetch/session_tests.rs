@@ -279,3 +279,17 @@ fn throttled_fetch_discards_new_session_and_keeps_existing_one() {
     let parts = vec![part("a", 0, 7, ""), part("a", 1, 0, "")];
     assert_eq!(respond(&sessions, context, parts), ["a-0"]);
 }
+
+#[test]
+fn oversized_list_of_forgotten_partitions_ends_the_session() {
+    for (name_bytes, count) in [(MAX_TOPIC_NAME_BYTES + 1, 1), (1, 11)] {
+        let sessions = FetchSessions::new(1, 10 * CACHED_PARTITION_BYTES, ShareRule::DEFAULT);
+        let created = sessions.begin(&request(0, 0, &[("a", 0, 0)]), &administrator());
+        let id = created.expect("the session should fit").session_id;
+        let mut update = forget(request(id, 1, &[]), &"x".repeat(name_bytes), 0);
+        update.forgotten_topics_data[0].partitions = vec![0; count];
+        let error = sessions.begin(&update, &administrator()).err();
+        assert_eq!(error, Some(ErrorCode::FetchSessionIdNotFound));
+        assert_eq!((sessions.count(), sessions.used_bytes()), (0, 0));
+    }
+}

@@ -154,3 +154,23 @@ async fn unread_response_blocks_no_other_principal() {
     assert_eq!(alice.call(12, &request).await.topics.len(), 400);
     assert!(holds_memory());
 }
+
+#[tokio::test]
+async fn fetch_with_a_tiny_limit_reserves_its_first_batch() {
+    let broker = start(&["millrace.memory.bytes=1073741824"]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin
+        .create_topic("t", 1, &[("max.message.bytes", "16000000")])
+        .await;
+    admin.allow("bob", Read, Topic, "t").await;
+    // The batch exceeds the socket buffers, so the unread response keeps its reservation.
+    write(&mut admin, 12 << 20).await;
+    let mut bob = connect_as(&broker, "bob").await;
+    bob.send(12, &fetch_request("t", 0, 0).with_max_bytes(1))
+        .await;
+    let is_reserved = || held(&broker, "fetched_records", "User:bob") >= 12 << 20;
+    wait_until("the batch is reserved", is_reserved).await;
+    let response = bob.receive::<FetchRequest>(12).await;
+    let records = response.responses[0].partitions[0].records.as_ref();
+    assert!(records.unwrap().len() >= 12 << 20);
+}
