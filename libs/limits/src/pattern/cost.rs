@@ -83,7 +83,14 @@ impl Estimator<'_> {
                 group.flags().map_or(Ok(()), |flags| self.flags(flags))?;
                 self.node(&group.ast, copies)?;
             }
-            Ast::Alternation(alternation) => self.nodes(&alternation.asts, copies)?,
+            Ast::Alternation(alternation) => {
+                let ranges_before = self.ranges;
+                self.nodes(&alternation.asts, copies)?;
+                // A folded letter is a class too, and is merged with the other alternatives.
+                if self.folds_case {
+                    self.spend(alternation.asts.len() * (self.ranges - ranges_before) / 2)?;
+                }
+            }
             Ast::Concat(concat) => self.nodes(&concat.asts, copies)?,
         }
         Ok(())

@@ -44,7 +44,9 @@ fn long_list_of_names_is_accepted() {
 
 #[test]
 fn expensive_patterns_are_rejected() {
+    let scattered = String::from_iter(('\u{4E00}'..).step_by(2).take(5000));
     for source in [
+        format!("(?i)[{scattered}]{}", "|k".repeat(8000)),
         format!("(?i){}", r"[\s\S]{0}".repeat(3600)),
         format!("(?i:{})", r"[\x00-\x{10FFFF}]{0}".repeat(20)),
         format!("(?i){}", r"\P{Any}\p{Any}".repeat(5)),
