@@ -111,8 +111,8 @@ pub struct RequestThrottle {
     /// Present only while a request time quota is configured.
     timer: Option<Arc<ThreadTimer>>,
     time_charged: AtomicBool,
-    /// Set once the request has been admitted to a work pool in excess of the quota.
-    is_paced: AtomicBool,
+    /// The decision that last admitted the request to a work pool in excess of the quota.
+    pacing: Mutex<Option<Pacing>>,
 }
 
 impl RequestThrottle {
@@ -123,7 +123,7 @@ impl RequestThrottle {
             longest: Mutex::default(),
             timer: is_timed.then(Arc::default),
             time_charged: AtomicBool::new(false),
-            is_paced: AtomicBool::new(false),
+            pacing: Mutex::default(),
         }
     }
 
@@ -197,6 +197,11 @@ impl RequestContext {
         };
         let quotas = &self.broker.quotas;
         let percent = timer.take_uncharged().as_secs_f64() * 100.0;
+        if self.throttle.pacing.lock().is_some() {
+            quotas
+                .limiter
+                .spend_allowance(self.client(), percent, quotas.now_ms());
+        }
         quotas
             .limiter
             .charge(QuotaKind::Request, self.client(), percent, quotas.now_ms())
@@ -205,9 +210,9 @@ impl RequestContext {
     /// Waits until a tenant's request quota admits expensive work. Muting is not enough, because it
     /// affects only one connection. Administrators are exempt, so that they can change the quota.
     pub(super) async fn wait_for_request_quota(&self) {
-        let (quotas, is_paced) = (&self.broker.quotas, &self.throttle.is_paced);
+        let (quotas, pacing) = (&self.broker.quotas, &self.throttle.pacing);
         if self.throttle.timer.is_none()
-            || is_paced.load(Ordering::Relaxed)
+            || *pacing.lock() == Some(Pacing::Admitted)
             || self.holder().is_administrator()
         {
             return;
@@ -215,7 +220,10 @@ impl RequestContext {
         while !self.broker.stopping.is_cancelled() {
             match quotas.limiter.pace(self.client(), quotas.now_ms()) {
                 Pacing::WithinQuota => return,
-                Pacing::Admitted => return is_paced.store(true, Ordering::Relaxed),
+                admitted @ (Pacing::Admitted | Pacing::WithinAllowance) => {
+                    *pacing.lock() = Some(admitted);
+                    return;
+                }
                 Pacing::Wait(wait) => {
                     let started = Instant::now();
                     tokio::time::sleep(wait).await;

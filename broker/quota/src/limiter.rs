@@ -175,6 +175,16 @@ impl QuotaLimiter {
         rate.pace(self.windows, limit.bound, now_ms)
     }
 
+    /// See [`Rate::spend_allowance`]. The time must be charged as well.
+    pub fn spend_allowance(&self, client: ClientIdentity<'_>, percent: f64, now_ms: u64) {
+        if let Some((_, key)) = self.limit(QuotaKind::Request, client) {
+            let mut rates = self.request.lock();
+            rates
+                .get(key, now_ms, || client.holder(), Rate::default)
+                .spend_allowance(percent);
+        }
+    }
+
     /// Reverses an earlier charge.
     pub fn refund(&self, kind: QuotaKind, client: ClientIdentity<'_>, amount: f64, now_ms: u64) {
         if let Some((_, key)) = self.limit(kind, client)
