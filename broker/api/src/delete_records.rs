@@ -8,6 +8,7 @@ use futures_util::future::join_all;
 use millrace_common::ids::Offset;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::is_internal;
+use millrace_security::{AuditedChange, audit_outcome};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_records_request::DeleteRecordsPartition;
 use millrace_wire::messages::delete_records_response::{
@@ -21,6 +22,8 @@ use tokio::time::Instant;
 const HIGH_WATERMARK: i64 = -1;
 /// The low watermark reported for a partition whose deletion failed.
 const NO_LOW_WATERMARK: i64 = -1;
+/// The errors with which a partition rejects a deletion before it proposes it.
+const REJECTIONS: [ErrorCode; 2] = [ErrorCode::OffsetOutOfRange, ErrorCode::PolicyViolation];
 
 pub async fn handle(
     ctx: &RequestContext,
@@ -81,15 +84,36 @@ async fn delete(
     };
     let (index, offset) = (requested.partition_index, requested.offset);
     let change = format!("delete the records of partition {index} before offset {offset}");
-    let started = ctx.start_change(ResourceType::Topic, name, &change);
-    let handle = leader.handle.clone();
+    // A tenant can repeat a request that deletes nothing, so its audit line is rate-limited.
+    let started =
+        may_delete(&leader, before).then(|| ctx.start_change(ResourceType::Topic, name, &change));
+    let change = AuditedChange::new(ResourceType::Topic, name, change);
+    let (caller, requester) = (ctx.caller.clone(), ctx.requester());
     let deletion = Uncancellable::new(async move {
-        let deleted = handle.delete_records(before).await.map_err(ApiError::from);
-        started.finish(deleted.as_ref().err().map(|error| error.code));
+        let deleted = leader.handle.delete_records(before).await;
+        let deleted = deleted.map_err(ApiError::from);
+        let error = deleted.as_ref().err().map(|error| error.code);
+        let had_no_effect = match &deleted {
+            Ok(log_start) => *log_start == leader.positions.log_start,
+            Err(error) => REJECTIONS.contains(&error.code),
+        };
+        match started {
+            Some(started) => started.finish(error),
+            None if had_no_effect => caller.audit.without_effect(&requester, &change, error),
+            // The partition has changed since the lookup.
+            None => audit_outcome(&requester, &change, error),
+        }
         deleted
     });
     let deleted = tokio::time::timeout_at(deadline, deletion).await;
     deleted.unwrap_or_else(|_| Err(ErrorCode::RequestTimedOut.into()))
+}
+
+/// Returns whether the replica had records that the request can delete when it was looked up.
+fn may_delete(leader: &LocalReplica, before: Option<Offset>) -> bool {
+    let (start, end) = (leader.positions.log_start, leader.positions.log_end);
+    let before = before.unwrap_or(end);
+    leader.topic.config.cleanup_policy.deletes && start < before && before <= end
 }
 
 fn entry(

@@ -138,10 +138,20 @@ impl AuditLog {
     /// Records a change that the principal was allowed to attempt, but that failed. The line may be
     /// suppressed, so it must not be the only record of a change that can still take effect.
     pub fn rejected(&self, requester: &Requester, change: &AuditedChange, error: ErrorCode) {
+        self.without_effect(requester, change, Some(error));
+    }
+
+    /// Like [`AuditLog::rejected`], but also for a successful request that changed nothing.
+    pub fn without_effect(
+        &self,
+        requester: &Requester,
+        change: &AuditedChange,
+        error: Option<ErrorCode>,
+    ) {
         if let Some(suppressed) = self.failed_changes.try_acquire() {
             let change =
                 AuditedChange::new(change.kind, cut(&change.name), cut(&change.description));
-            let outcome = error.name();
+            let outcome = error.map_or("ok", |error| error.name());
             change_line!("admin", requester, change, outcome, suppressed, "{CHANGE}");
         }
     }

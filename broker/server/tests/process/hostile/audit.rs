@@ -161,6 +161,27 @@ async fn changes_outside_the_metadata_are_audited() {
     assert_eq!(server.log().matches("admin_started").count(), 3);
 }
 
+#[tokio::test]
+async fn record_deletions_without_effect_are_rate_limited() {
+    let (_brokers, server) = start_at_level(2);
+    prepare_target(&mut Client::new(server.address).await, server.address).await;
+    let mut connection = Connection::open(server.address).await;
+    // Only the first request for the high watermark deletes records.
+    for offset in [[0; 20], [i64::MAX; 20], [-1; 20]].concat() {
+        let topic = DeleteRecordsTopic::default()
+            .with_name(TopicName(text(TARGET)))
+            .with_partitions(vec![DeleteRecordsPartition::default().with_offset(offset)]);
+        let request = m::DeleteRecordsRequest::default().with_topics(vec![topic]);
+        connection.call(2, &request).await;
+    }
+    let log = server.log();
+    let lines = log.lines().flat_map(serde_json::from_str::<Value>);
+    let unlimited = lines
+        .filter(|line| line["api"] == "DeleteRecords" && line["suppressed"].is_null())
+        .map(|line| line["event"].clone());
+    assert_eq!(Vec::from_iter(unlimited), ["admin_started", "admin"]);
+}
+
 #[test]
 fn disabling_the_log_through_the_control_port_is_audited() {
     let (mut brokers, address) = (Brokers::new(1), format!("127.0.0.1:{}", free_port()));
