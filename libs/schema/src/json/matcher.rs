@@ -11,6 +11,7 @@ use jsonschema::{Draft, PatternOptions, Validator};
 use millrace_limits::{Pattern, PatternError, Syntax, WorkBudget};
 use serde_json::{Value, json};
 use std::collections::HashMap;
+use std::ops::RangeInclusive;
 
 const MAX_PATTERNS: usize = 1024;
 const MAX_PATTERN_LENGTH: usize = 4096;
@@ -45,7 +46,8 @@ pub struct Matchers {
 }
 
 enum Matcher {
-    Automaton(Pattern),
+    /// A pattern, and the number of characters that the text must have in addition.
+    Automaton(Pattern, Option<RangeInclusive<usize>>),
     /// One validator for each of [`BACKTRACK_LIMITS`].
     Backtracking(Vec<Validator>),
 }
@@ -58,7 +60,12 @@ impl Matchers {
         if self.patterns.len() == MAX_PATTERNS {
             return Err(Error("the schema has too many patterns".to_owned()));
         }
-        let matcher = match Pattern::with_budget(pattern, Syntax::Ecma, budget) {
+        // With the flag R, a dot does not match a carriage return, as in ECMA-262.
+        let (source, length) = match split_counted_class(pattern) {
+            Some((class, length)) => (format!("(?R)^{class}*$"), Some(length)),
+            None => (format!("(?R){pattern}"), None),
+        };
+        let matcher = match Pattern::with_budget(&source, Syntax::Ecma, budget) {
             Err(PatternError::Invalid(_)) if pattern.len() <= MAX_PATTERN_LENGTH => {
                 let validators = BACKTRACK_LIMITS
                     .iter()
@@ -67,7 +74,7 @@ impl Matchers {
                     .collect::<Result<_, _>>()
                     .map(Matcher::Backtracking)
             }
-            compiled => compiled.map(Matcher::Automaton),
+            compiled => compiled.map(|pattern| Matcher::Automaton(pattern, length)),
         };
         let invalid = |error| {
             Error(format!(
@@ -102,7 +109,10 @@ impl Matchers {
     ) -> Result<bool, BudgetExhausted> {
         budget.spend_bytes(pattern.len())?;
         let validators = match self.patterns.get(pattern).ok_or(BudgetExhausted)? {
-            Matcher::Automaton(pattern) => return pattern.matches(text, budget.work),
+            Matcher::Automaton(pattern, length) => {
+                let fits = |length: &RangeInclusive<usize>| length.contains(&text.chars().count());
+                return Ok(pattern.matches(text, budget.work)? && length.as_ref().is_none_or(fits));
+            }
             Matcher::Backtracking(validators) => validators,
         };
         for (limit, validator) in BACKTRACK_LIMITS.iter().zip(validators) {
@@ -120,6 +130,35 @@ impl Matchers {
         // An abandoned match is not a mismatch, which `not` would turn into a success.
         Err(BudgetExhausted)
     }
+}
+
+/// Splits a pattern such as `^\p{L}{1,255}$` into its class and its counts. An automaton would
+/// need a copy of the class for each count, which exceeds its size limit.
+fn split_counted_class(pattern: &str) -> Option<(&str, RangeInclusive<usize>)> {
+    let (class, counts) = pattern
+        .strip_prefix('^')?
+        .strip_suffix("}$")?
+        .rsplit_once('{')?;
+    let count = |digits: &str| {
+        digits
+            .parse::<usize>()
+            .ok()
+            .filter(|_| !digits.starts_with('+'))
+    };
+    let length = match counts.split_once(',').unwrap_or((counts, counts)) {
+        (min, "") => count(min)?..=usize::MAX,
+        (min, max) => count(min)?..=count(max)?,
+    };
+    let is_class = match class.as_bytes() {
+        [b'.'] | [b'\\', b'd' | b'D' | b's' | b'S' | b'w' | b'W'] => true,
+        [b'\\', b'p' | b'P', b'{', name @ .., b'}'] => !name.contains(&b'}'),
+        [b'[', .., b']'] => {
+            let unescaped = class.replace(r"\\", "_").replace(r"\]", "_");
+            unescaped.find(']') == Some(unescaped.len() - 1)
+        }
+        _ => false,
+    };
+    (is_class && !length.is_empty()).then_some((class, length))
 }
 
 fn backtracking(
