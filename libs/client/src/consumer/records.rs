@@ -20,6 +20,9 @@ use std::collections::{HashSet, VecDeque};
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
+/// Decoding a response stops after about this many batches that cannot be decompressed.
+const MAX_FAILED_BATCHES: usize = 2;
+
 /// A record that was read from a partition, with its position. A `value` of `None` is a tombstone.
 #[derive(Clone, Debug)]
 pub struct ConsumerRecord {
@@ -148,7 +151,10 @@ fn read_batch(
     if header.attributes.is_transactional() && aborted.contains(header.producer_id) {
         return Ok(ControlFlow::Continue(()));
     }
-    let records = batch.records(config.max_batch_bytes)?;
+    // A failure can be as expensive as the largest batch, and can recur in every partition.
+    let records = batch
+        .records(config.max_batch_bytes)
+        .inspect_err(|_| *decoded_bytes += config.max_decoded_bytes / MAX_FAILED_BATCHES)?;
     if header.attributes.compression()? != Compression::None {
         *decoded_bytes += records.size_bytes();
     }
@@ -335,6 +341,23 @@ mod tests {
             fetch_all(&[0, 1, 2].map(compressed_headers).concat()),
             [[0], [1], [2]]
         );
+    }
+
+    #[test]
+    fn oversized_batches_count_toward_the_limit_of_a_response() {
+        let config = ConsumerConfig {
+            max_batch_bytes: 1000,
+            ..ConsumerConfig::default()
+        };
+        let data = PartitionData::default().with_records(Some(compressed_headers(0).into()));
+        let mut decoded_bytes = 0;
+        let failures = (0..100).filter_map(|partition| {
+            let tp = TopicPartition::new("t", partition);
+            let decoded = decode_partition(&tp, 0, data.clone(), &config, &mut decoded_bytes);
+            assert_eq!(decoded.next_offset, 0);
+            decoded.error
+        });
+        assert_eq!(failures.count(), MAX_FAILED_BATCHES + 1);
     }
 
     #[test]
