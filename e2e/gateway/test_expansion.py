@@ -81,6 +81,20 @@ def test_idle_instances_release_their_buffers_and_lose_nothing(start_gateway, cl
             assert record["offset"] == offset
 
 
+def test_slow_instances_do_not_starve_another(start_gateway, cluster, topic):
+    gateway = start_gateway(cluster)
+    batching = {"compression.type": "zstd", "batch.size": 50 * MIB, "linger.ms": 1000}
+    write(cluster, topic, [b"1"] * 100 + [bytes(30 * MIB)], COMPRESSED | batching)
+    *slow, last = (Instance(gateway.rest, topic, name).assign(topic, 0) for name in "abc")
+    for offset in range(40):
+        for instance in slow:
+            (record,) = instance.poll(timeout=20_000, max_bytes=1)
+            assert record["offset"] == offset
+        if last.poll(timeout=500, max_bytes=1):
+            return
+    pytest.fail("the third instance got no record while the others kept polling")
+
+
 def test_batch_has_one_budget(gateway, rest, topic):
     schema_id = register(gateway, topic, COSTLY_DEFAULT)
     response = post_records(rest, topic, [{"value": {}}] * 300, "avro", value_schema_id=schema_id)

@@ -70,7 +70,7 @@ pub async fn run(mut config: Config, stop: CancellationToken) -> anyhow::Result<
         gateway.consumers.sweep(config.instance_timeout);
         gateway
             .consumers
-            .release_idle_buffers(&gateway.pools.fetched_records);
+            .release_buffers(&gateway.pools.fetched_records);
     }
     connections.close();
     let _ = tokio::time::timeout(SHUTDOWN_GRACE_PERIOD, connections.wait()).await;

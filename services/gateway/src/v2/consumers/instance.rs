@@ -30,6 +30,8 @@ pub struct Instance {
     pub group: GroupConfig,
     /// The subscribed topics. Empty for a subscription to a pattern.
     pub topics: Vec<String>,
+    /// Whether the last poll returned records, and the buffer has not been released since.
+    pub has_polled_records: bool,
     client: Client,
     tokens: watch::Sender<Password>,
     config: ConsumerConfig,
@@ -61,6 +63,7 @@ impl Instance {
             poll_timeout,
             group,
             topics: Vec::new(),
+            has_polled_records: false,
             client: Client::new(kafka),
             tokens,
             config,
@@ -198,11 +201,13 @@ impl Instance {
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>> {
         self.auto_commit(self.group.auto_commit.unwrap_or_default())
             .await;
-        Ok(match &mut self.mode {
+        let records = match &mut self.mode {
             Mode::Idle => return Err(illegal_state("subscribe or assign partitions first")),
             Mode::Subscribed(consumer) => consumer.poll(wait).await?,
             Mode::Assigned(consumer) => consumer.poll(wait).await?,
-        })
+        };
+        self.has_polled_records = !records.is_empty();
+        Ok(records)
     }
 
     /// Puts polled records back, so that the next poll returns them and they are not committed.
@@ -215,6 +220,7 @@ impl Instance {
     }
 
     pub fn release_buffer(&mut self) {
+        self.has_polled_records = false;
         match &mut self.mode {
             Mode::Idle => {}
             Mode::Subscribed(consumer) => consumer.release_buffer(),

@@ -125,17 +125,22 @@ impl ConsumerInstances {
         self.0.lock().remove(key);
     }
 
-    /// Frees the records that idle instances have fetched ahead, if their principal lacks memory.
-    /// Otherwise a few abandoned instances would block its other consumers.
-    pub fn release_idle_buffers(&self, fetched_records: &Pool) {
+    /// Frees the records that instances have fetched ahead, if other fetches lack that memory.
+    /// Otherwise a few slow or abandoned instances would block the other consumers. An active
+    /// instance keeps its records until it has polled some, so that it makes progress.
+    pub fn release_buffers(&self, fetched_records: &Pool) {
         let instances = self.0.lock();
-        let idle = instances
-            .values()
-            .filter(|entry| entry.used_at.elapsed() >= BUFFER_IDLE_TIME);
-        let idle = idle.filter(|entry| !fetched_records.is_available(&entry.holder, 1));
-        let idle = Vec::from_iter(idle.flat_map(|entry| entry.instance.clone().try_lock_owned()));
+        let blocking = instances.values().filter(|entry| {
+            !fetched_records.is_available(&entry.holder, 1)
+                || fetched_records.is_blocked_by(&entry.holder)
+        });
+        let releasable = Vec::from_iter(blocking.filter_map(|entry| {
+            let instance = entry.instance.clone().try_lock_owned().ok()?;
+            let is_idle = entry.used_at.elapsed() >= BUFFER_IDLE_TIME;
+            (is_idle || instance.has_polled_records).then_some(instance)
+        }));
         drop(instances);
-        for mut instance in idle {
+        for mut instance in releasable {
             instance.release_buffer();
         }
     }
