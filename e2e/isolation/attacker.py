@@ -32,6 +32,8 @@ class Attacker(Tenant):
     def __init__(self, gateway):
         super().__init__(gateway, "mallory", "127.0.0.2", TIMEOUT_S)
         self._stopping, self._threads, self._sockets = threading.Event(), [], ExitStack()
+        # Suspends repeated requests, behind which the first request of a new attack would queue.
+        self.is_paused = False
 
     def close(self):
         self._stopping.set()
@@ -40,18 +42,11 @@ class Attacker(Tenant):
         self._sockets.close()
         self.disconnect()
 
-    def repeat(self, action, *arguments, threads=2):
-        """Returns the result of a first call, and keeps calling `action` in the background."""
+    def repeat(self, action, *arguments):
+        """Returns the result of a first call, and keeps calling `action` on two threads."""
         result = action(*arguments)
-
-        def run():
-            while not self._stopping.wait(PAUSE_S):
-                with suppress(*FAILURES):
-                    action(*arguments)
-
-        for _ in range(threads):
-            self._threads.append(threading.Thread(target=run, daemon=True))
-            self._threads[-1].start()
+        for _ in range(2):
+            self._run_periodically(lambda: self.is_paused or action(*arguments))
         return result
 
     def hold(self, count, open_socket, trickle=b""):
@@ -70,4 +65,13 @@ class Attacker(Tenant):
                     with suppress(OSError):
                         each.send(trickle)
 
-        self.repeat(maintain, threads=1)
+        self._run_periodically(maintain)
+
+    def _run_periodically(self, action):
+        def run():
+            while not self._stopping.wait(PAUSE_S):
+                with suppress(*FAILURES):
+                    action()
+
+        self._threads.append(threading.Thread(target=run, daemon=True))
+        self._threads[-1].start()

@@ -80,9 +80,11 @@ def test_all_attacks_together_cause_no_error_for_another_tenant(start_shared_clu
     administrator, attacker, victim = start_shared_cluster(nodes=3)
     duration_s = 120 if is_long else 20
     print(f"\nthe victim before the attacks: {measure(victim, duration_s)}")
+    attacker.is_paused = True
     with victim.steady_load():
         for attack in ATTACKS:
             launch(attack, administrator, attacker, victim)
+    attacker.is_paused = False
     print(f"the victim during the attacks: {measure(victim, duration_s)}")
     print(f"the attacker holds {administrator.pools_held_by('User:mallory')}")
     with victim.steady_load():
