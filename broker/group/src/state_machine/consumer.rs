@@ -144,7 +144,8 @@ impl GroupStateMachine {
             None => {}
         }
         let id = Name::from(group);
-        let consumer_group = ConsumerGroup::new(id.clone(), request.client.owner.clone());
+        let owner = self.creator_or(group, &request.client.owner);
+        let consumer_group = ConsumerGroup::new(id.clone(), owner);
         self.groups.insert(id, Group::Consumer(consumer_group));
         Ok(())
     }

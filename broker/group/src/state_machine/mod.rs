@@ -155,6 +155,7 @@ impl GroupStateMachine {
             let response = JoinResult::failed(ErrorCode::InvalidSessionTimeout, join.member_id);
             return effects.respond_to_join(join.ticket, response);
         }
+        let owner = self.creator_or(group, &join.client.owner);
         if let Some(Group::Consumer(existing)) = self.groups.get(group) {
             if existing.state() == GroupState::Empty {
                 // A new member replaces the empty consumer group with a classic one. A request that
@@ -177,7 +178,7 @@ impl GroupStateMachine {
                 return effects.respond_to_join(join.ticket, response);
             }
             let id = Name::from(group);
-            let group = ClassicGroup::new(id.clone(), join.client.owner.clone(), now.wall_ms);
+            let group = ClassicGroup::new(id.clone(), owner, now.wall_ms);
             self.groups.insert(id, Group::Classic(group));
         }
         match self.group_with_context(now, effects, group) {

@@ -49,6 +49,12 @@ impl GroupStateMachine {
         counts
     }
 
+    /// Returns the principal that created the group, or `caller` if the group is new. A group keeps
+    /// its creator when it changes its protocol, so that it stays shared.
+    pub(super) fn creator_or(&self, id: &str, caller: &Name) -> Name {
+        self.groups.get(id).map_or(caller, Group::owner).clone()
+    }
+
     /// Returns true if a principal other than `owner`, or an unknown one, has a part in the group.
     pub fn is_shared(&self, id: &str, owner: &str) -> bool {
         self.groups.get(id).is_some_and(|group| {

@@ -66,6 +66,29 @@ fn release_deletes_offsets_only_on_request_and_never_in_a_shared_group() {
 }
 
 #[test]
+fn empty_group_stays_shared_when_another_principal_changes_its_protocol() {
+    for script in [
+        "commit g - -1 t/0=1 as=alice
+         beat g m 0 topics=t as=mallory
+         commit g m 2 t/0=2 v=9 as=mallory",
+        "beat g a 0 topics=t as=alice
+         commit g a 2 t/0=1 v=9 as=alice
+         quit g a -1
+         join g m range as=mallory
+         advance 3000
+         sync g m 1
+         commit g m 1 t/0=2 as=mallory",
+    ] {
+        let mut harness = Harness::new();
+        harness.run("topics t=1");
+        harness.run(script);
+        assert_eq!(harness.state_machine.count_owned("mallory").offsets, 1);
+        assert_eq!(release(&mut harness, true), (1, 0));
+        assert!(harness.state_machine.offsets().get("g", "t", 0).is_some());
+    }
+}
+
+#[test]
 fn names_count_toward_the_size_limit_of_a_group_record() {
     let mut harness = Harness::new();
     let mut settings = harness.state_machine.settings().clone();
