@@ -193,15 +193,21 @@ impl<K: Recorded> ClaimLedger<K> {
             .get_opt(&name)
             .await?
             .and_then(|map| map.data?.remove(DATA_KEY));
+        let mut is_stored = false;
         if let Some(text) = &stored {
-            ledger.claims.0 = serde_json::from_str(text).map_err(kube::Error::SerdeError)?;
+            let stored: Entries = serde_json::from_str(text).map_err(kube::Error::SerdeError)?;
+            // A ConfigMap from a backup lacks the claims that were recorded after that backup.
+            let mut merged = stored.clone();
+            merged.extend(Entries::clone(&ledger.claims.0));
+            is_stored = merged == stored;
+            ledger.claims.0 = Arc::new(merged);
         } else if ledger.cluster_uid.is_none() {
             ledger.claims.0 = Arc::new(self.claimed(cluster, |object| {
                 let created_at = object.creation_timestamp();
                 created_at.is_some_and(|time| time < self.started_at) && object.is_granted(cluster)
             }));
         }
-        (ledger.cluster_uid, ledger.is_stored) = (cluster.uid(), stored.is_some());
+        (ledger.cluster_uid, ledger.is_stored) = (cluster.uid(), is_stored);
         Ok(ledger)
     }
 

@@ -108,7 +108,8 @@ impl StreamReconciler {
     fn may_inherit(&self, other: &KafkaStream, deleted: &KafkaStream) -> bool {
         let grant = self.check_grant_to(&other.namespace().unwrap_or_default(), deleted);
         other.namespace() == deleted.namespace()
-            || has_run(other)
+            // The run may be forged, so it only protects state that it could be using.
+            || (has_run(other) && shares_storage(other, deleted))
             || !matches!(grant, Err(Outcome::Rejected { .. }))
     }
 

@@ -7,6 +7,7 @@ use serde_json::json;
 
 const TENANT_USER: &str = "shop:kafkausers/billing";
 const DENIED_USER: &str = "bank:kafkausers/billing";
+const LEDGER: &str = "configmaps/events-kafkausers-claims";
 const TENANT_TOPIC: &str = "shop:kafkatopics/orders";
 
 async fn with_ready_user(path: &str) -> Harness {
@@ -75,7 +76,6 @@ async fn withdrawn_grant_revokes_a_user_whose_object_no_longer_claims_it() {
 
 #[tokio::test(start_paused = true)]
 async fn claim_from_before_the_upgrade_is_kept() {
-    const LEDGER: &str = "configmaps/events-kafkausers-claims";
     let mut harness = with_ready_user(TENANT_USER).await;
     let metadata = json!({ "creationTimestamp": "2020-01-01T00:00:00Z" });
     harness.patch(TENANT_USER, json!({ "metadata": metadata }));
@@ -85,6 +85,22 @@ async fn claim_from_before_the_upgrade_is_kept() {
     harness.delete(TENANT_USER);
     harness.wait_for_deletion(TENANT_USER).await;
     assert_eq!(passwords_and_acls(&harness).await, (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_that_is_newer_than_a_restored_backup_is_kept() {
+    let harness = with_ready_user(TENANT_USER).await;
+    let (spec, claims) = (
+        harness.get(CLUSTER)["spec"].take(),
+        harness.get(LEDGER)["data"].take(),
+    );
+    harness.delete(CLUSTER);
+    harness.wait_for_reason(TENANT_USER, "NoCluster").await;
+    harness.patch(LEDGER, json!({ "data": { "claims.json": "{}" } }));
+    harness.create(CLUSTER, spec);
+    harness.run_for_secs(20).await;
+    assert_eq!(harness.get(TENANT_USER)["status"]["username"], "billing");
+    assert_eq!(harness.get(LEDGER)["data"], claims);
 }
 
 #[tokio::test(start_paused = true)]

@@ -48,7 +48,11 @@ async fn deletion_aborts(access: Value, deleted_job: &str, open_job: &str) -> bo
     let harness = with_ready_topic("Retain").await;
     harness.patch_spec(CLUSTER, access);
     start_tenant_job(&harness, deleted_job).await;
-    begin_transaction(&harness, format!("{open_job}.sql.orders-0-1")).await;
+    is_aborted_by_deletion(&harness, open_job).await
+}
+
+async fn is_aborted_by_deletion(harness: &Harness, open_job: &str) -> bool {
+    begin_transaction(harness, format!("{open_job}.sql.orders-0-1")).await;
     harness.delete(TENANT_STREAM);
     let is_cleaning_up = || harness.list("jobs").concat().contains("cleanup");
     harness.wait_until("the cleanup", is_cleaning_up).await;
@@ -69,6 +73,21 @@ async fn deletion_spares_a_job_whose_name_extends_its_own() {
     let access = || json!({ "grants": [{ "namespace": "shop", "prefixes": ["sums"] }] });
     assert!(deletion_aborts(access(), "sums", "sums").await);
     assert!(!deletion_aborts(access(), "sums", "sums.sqlite").await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn forged_run_does_not_keep_a_deleted_jobs_transactions_open() {
+    const FORGED: &str = "bank:kafkastreams/totals";
+    let harness = with_ready_topic("Retain").await;
+    harness.patch_spec(CLUSTER, json!({ "allowedNamespaces": ["shop"] }));
+    start_tenant_job(&harness, "shop.sums").await;
+    harness.create_dependent(FORGED, spec_of("shop.sums"));
+    harness.patch(
+        FORGED,
+        json!({ "status": harness.get(TENANT_STREAM)["status"] }),
+    );
+    harness.wait_for_reason(FORGED, "NotAllowed").await;
+    assert!(is_aborted_by_deletion(&harness, "shop.sums").await);
 }
 
 #[tokio::test(start_paused = true)]
