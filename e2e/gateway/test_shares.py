@@ -4,6 +4,7 @@ import json
 import re
 import resource
 import socket
+import time
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from urllib.parse import urlsplit
@@ -91,6 +92,24 @@ def test_unread_responses_make_way_for_others(start_gateway, cluster, topic, sta
         assert stack.enter_context(connection.getresponse()).status == 200
         assert 0 < held(gateway, "responses") <= 64 * MIB
     assert len(gateway.rest.get(path)["records"]) == 70
+
+
+def test_slow_consumers_lose_no_records_while_others_wait(start_gateway, cluster, topic, stack):
+    gateway = start_gateway(cluster)
+    compressed = {"compression.type": "zstd", "message.max.bytes": 10 * MIB}
+    write(cluster, topic, [bytes(6 * MIB)], compressed)
+    connections, accept = [], {"Accept": media_type("binary")}
+    for number in range(9):
+        instance = Instance(gateway.rest, topic, str(number), "binary").assign(topic, 0)
+        connection = stack.enter_context(closing(gateway.rest.connect()))
+        connection.request("GET", f"{instance.path}/records?timeout=30000", headers=accept)
+        connections.append(connection)
+    wait_until("a response waits", lambda: held(gateway, "queued_responses"))
+    # Any other response of this size would lose its connection after seven seconds.
+    time.sleep(8)
+    with ThreadPoolExecutor(len(connections)) as readers:
+        for records in readers.map(lambda sent: json.load(sent.getresponse()), connections):
+            assert [record["offset"] for record in records] == [0]
 
 
 def test_subscriptions_and_parsed_bodies_are_bounded(rest, name):

@@ -15,13 +15,17 @@ use bytes::Bytes;
 use futures_util::{FutureExt as _, StreamExt as _};
 use millrace_limits::Reservation;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 /// How long a response may keep its memory while other responses wait for it, in addition to
 /// the time for sending it at the minimum rate.
 const SEND_GRACE_PERIOD: Duration = Duration::from_secs(3);
 const MIN_BYTES_PER_SECOND: usize = 2 << 20;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
+
+/// Further time for a consumer instance's records. The instance has moved past them, so its client
+/// cannot repeat the request.
+const CONSUMED_GRACE_PERIOD: Duration = Duration::from_secs(60);
 
 /// A response extension for a body that the middleware must not charge, because it is static or
 /// because its handler has reserved its memory.
@@ -40,10 +44,20 @@ impl AsRef<[u8]> for ChargedBytes {
 }
 
 impl ResponseMemory {
-    pub async fn reserve(
+    /// Reserves memory for records that count as consumed once they are in the response.
+    pub async fn reserve_consumed(
         gateway: &Gateway,
         context: &RequestContext,
         bytes: usize,
+    ) -> Result<ResponseMemory> {
+        ResponseMemory::reserve(gateway, context, bytes, CONSUMED_GRACE_PERIOD).await
+    }
+
+    async fn reserve(
+        gateway: &Gateway,
+        context: &RequestContext,
+        bytes: usize,
+        extra_time: Duration,
     ) -> Result<ResponseMemory> {
         if bytes <= UNRESERVED_BYTES {
             return Ok(ResponseMemory::default());
@@ -73,9 +87,12 @@ impl ResponseMemory {
         );
         tokio::spawn(async move {
             tokio::time::sleep(Duration::from_secs((bytes / MIN_BYTES_PER_SECOND) as u64)).await;
+            let deadline = Instant::now() + extra_time;
             while watched.strong_count() > 0 {
                 tokio::time::sleep(SEND_GRACE_PERIOD).await;
-                if watched.upgrade().is_some_and(|memory| memory.has_waiters()) {
+                if Instant::now() >= deadline
+                    && watched.upgrade().is_some_and(|memory| memory.has_waiters())
+                {
                     return closed.cancel();
                 }
             }
@@ -110,7 +127,7 @@ pub async fn charge(
     let charged = async {
         let memory = match response.extensions_mut().remove() {
             Some(memory) => memory,
-            None => ResponseMemory::reserve(gateway, context, size).await?,
+            None => ResponseMemory::reserve(gateway, context, size, Duration::ZERO).await?,
         };
         let (parts, body) = response.into_parts();
         let bytes = axum::body::to_bytes(body, size).await;
@@ -133,7 +150,8 @@ fn charge_chunks(gateway: Arc<Gateway>, context: Arc<RequestContext>, body: Body
         let (gateway, context) = (gateway.clone(), context.clone());
         async move {
             let chunk = chunk?;
-            let memory = ResponseMemory::reserve(&gateway, &context, chunk.len()).await?;
+            let memory =
+                ResponseMemory::reserve(&gateway, &context, chunk.len(), Duration::ZERO).await?;
             Ok::<_, axum::BoxError>(memory.attach(chunk))
         }
     }))

@@ -122,7 +122,8 @@ pub async fn fetch(
         let (count, json, failure) = request.caller.work(convert).await;
         let json = json.map_err(|error| ApiError::Internal(error.to_string()))?;
         // The records count as consumed only once the response is certain to have its memory.
-        let memory = ResponseMemory::reserve(gateway, &request.caller.context, json.len()).await?;
+        let memory =
+            ResponseMemory::reserve_consumed(gateway, &request.caller.context, json.len()).await?;
         polled.records.drain(..count);
         drop(polled);
         match (failure.filter(|_| count == 0), schemas) {
