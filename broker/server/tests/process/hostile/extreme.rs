@@ -18,23 +18,21 @@ const CONCURRENT_REQUESTS: usize = 4;
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn extreme_requests_stay_within_the_memory_limit() {
     let is_full = std::env::var_os("MILLRACE_TEST_FULL").is_some();
-    let (plan, limit_bytes) = if is_full {
-        (MemoryPlan::DEFAULT, 512 << 20)
+    let (plan, limit_bytes, env): (_, _, &[_]) = if is_full {
+        (MemoryPlan::DEFAULT, 512 << 20, &[])
     } else {
-        // Allow for the memory of an idle broker, and for the allocator's reserves.
-        (
-            MemoryPlan {
-                total_bytes: 64 << 20,
-            },
-            192 << 20,
-        )
+        // The allocator keeps freed pages for a second by default, and they would outweigh so small
+        // a setting. The limit allows for the memory of an idle broker.
+        let total_bytes = 64 << 20;
+        let env = &[("MIMALLOC_PURGE_DELAY", "0")];
+        (MemoryPlan { total_bytes }, 112 << 20, env)
     };
     let directory = tempfile::tempdir().expect("create temporary directory");
     let settings = format!(
         "{SETTINGS}millrace.memory.bytes={}\ngroup.initial.rebalance.delay.ms=0\n",
         plan.total_bytes
     );
-    let server = ServerProcess::start(directory.path(), &settings);
+    let server = ServerProcess::start_with_env(directory.path(), &settings, env);
     let address = server.address;
     let (mut admin, mut good_client) = (Client::new(address).await, Client::new(address).await);
     let stop = CancellationToken::new();

@@ -19,9 +19,14 @@ pub struct ServerProcess {
 impl ServerProcess {
     /// Starts the broker and waits until it is serving. Its data and log file go in `directory`.
     pub fn start(directory: &Path, settings: &str) -> ServerProcess {
+        Self::start_with_env(directory, settings, &[])
+    }
+
+    /// Like [`Self::start`], with additional environment variables.
+    pub fn start_with_env(directory: &Path, settings: &str, env: &[(&str, &str)]) -> ServerProcess {
         let deadline = Instant::now() + TIMEOUT;
         loop {
-            match Self::try_start(directory, settings, deadline) {
+            match Self::try_start(directory, settings, env, deadline) {
                 Ok(server) => return server,
                 // While the broker was down, an unrelated client connection may have briefly taken
                 // its port.
@@ -36,9 +41,10 @@ impl ServerProcess {
     fn try_start(
         directory: &Path,
         settings: &str,
+        env: &[(&str, &str)],
         deadline: Instant,
     ) -> Result<ServerProcess, String> {
-        let mut server = ServerProcess::spawn(directory, settings);
+        let mut server = Self::spawn_with_env(directory, settings, env);
         loop {
             let log = server.log();
             if log.contains("\"message\":\"serving\"") {
@@ -64,6 +70,10 @@ impl ServerProcess {
 
     /// Starts the broker without waiting for it to be ready.
     pub fn spawn(directory: &Path, settings: &str) -> ServerProcess {
+        Self::spawn_with_env(directory, settings, &[])
+    }
+
+    fn spawn_with_env(directory: &Path, settings: &str, env: &[(&str, &str)]) -> ServerProcess {
         let log_dirs = if settings.contains("log.dirs=") {
             String::new()
         } else {
@@ -88,6 +98,7 @@ millrace.min.free.bytes=0
             }
         }
         let child = program
+            .envs(env.iter().copied())
             .arg("server")
             .arg(&settings)
             .stdin(Stdio::null())
