@@ -112,6 +112,29 @@ def test_slow_consumers_lose_no_records_while_others_wait(start_gateway, cluster
             assert [record["offset"] for record in records] == [0]
 
 
+@pytest.mark.parametrize("is_subscribed", [False, True])
+@pytest.mark.parametrize("next_request", ["fetch", "commit", "delete"])
+def test_records_of_an_interrupted_response_are_not_skipped(
+    rest, cluster, topic, is_subscribed, next_request
+):
+    compressed = {"compression.type": "zstd", "message.max.bytes": 10 * MIB}
+    write(cluster, topic, [bytes(9 * MIB)], compressed)
+    instance = Instance(rest, topic, "first", "binary", {"auto.commit.enable": True})
+    instance = instance.subscribe(topic) if is_subscribed else instance.assign(topic, 0)
+    with closing(rest.connect()) as connection:
+        connection.request("GET", f"{instance.path}/records?timeout=30000")
+        with connection.getresponse() as response:
+            assert response.length > 9 * MIB
+    if next_request == "commit":
+        instance.commit()
+    if next_request != "fetch":
+        instance.delete()
+        instance = Instance(rest, topic, "second", "binary").assign(topic, 0)
+    assert [record["offset"] for record in instance.poll(timeout=10_000)] == [0]
+    assert instance.poll() == []
+    instance.delete()
+
+
 def test_subscriptions_and_parsed_bodies_are_bounded(rest, name):
     instance = Instance(rest, name)
     for body, status in [

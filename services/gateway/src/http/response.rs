@@ -23,12 +23,12 @@ const SEND_GRACE_PERIOD: Duration = Duration::from_secs(3);
 const MIN_BYTES_PER_SECOND: usize = 2 << 20;
 const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Further time for a consumer instance's records. The instance has moved past them, so its client
-/// cannot repeat the request.
+/// Further time for a consumer instance's records. A client that is cut off gets the same records
+/// again, so a slow one would otherwise make no progress.
 const CONSUMED_GRACE_PERIOD: Duration = Duration::from_secs(60);
 
 /// A response extension for a body that the middleware must not charge, because it is static or
-/// because its handler has reserved its memory.
+/// because its handler has attached a reservation to it.
 #[derive(Clone, Default)]
 pub struct ResponseMemory(Option<Arc<Reservation>>);
 
@@ -100,7 +100,8 @@ impl ResponseMemory {
         Ok(ResponseMemory(Some(memory)))
     }
 
-    fn attach(self, bytes: Bytes) -> Bytes {
+    /// Returns the same bytes, which keep the reservation until they are dropped.
+    pub fn attach(self, bytes: Bytes) -> Bytes {
         match self.0 {
             Some(_) => Bytes::from_owner(ChargedBytes {
                 bytes,
@@ -116,8 +117,11 @@ pub async fn charge(
     gateway: &Arc<Gateway>,
     context: &Arc<RequestContext>,
     method: &Method,
-    mut response: Response,
+    response: Response,
 ) -> Response {
+    if response.extensions().get::<ResponseMemory>().is_some() {
+        return response;
+    }
     let size = match response.body().size_hint().exact() {
         Some(size) if size as usize <= UNRESERVED_BYTES => return response,
         Some(size) => size as usize,
@@ -125,10 +129,7 @@ pub async fn charge(
     };
     let status = response.status();
     let charged = async {
-        let memory = match response.extensions_mut().remove() {
-            Some(memory) => memory,
-            None => ResponseMemory::reserve(gateway, context, size, Duration::ZERO).await?,
-        };
+        let memory = ResponseMemory::reserve(gateway, context, size, Duration::ZERO).await?;
         let (parts, body) = response.into_parts();
         let bytes = axum::body::to_bytes(body, size).await;
         let bytes = bytes.map_err(|error| ApiError::Internal(error.to_string()))?;

@@ -4,6 +4,7 @@
 //! Assigning partitions gives it a plain [`Consumer`], and the group then only stores its offsets.
 //! As in Kafka's consumer, switching between the two requires unsubscribing first.
 
+use super::delivery::{DeliveryReceipt, PendingDelivery};
 use crate::auth::{Caller, Credentials};
 use crate::error::{ApiError, Result};
 use crate::v2::EmbeddedFormat;
@@ -22,6 +23,9 @@ use tokio::sync::watch;
 /// How soon a subscription finds new topics and partitions.
 const METADATA_MAX_AGE: Duration = Duration::from_secs(30);
 
+/// How long a request that uses the positions waits for the previous fetch's response to be sent.
+const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
+
 /// A consumer that a client controls over HTTP. It has broker connections of its own, which are
 /// logged in as the caller that created it.
 pub struct Instance {
@@ -39,6 +43,7 @@ pub struct Instance {
     /// Covers the subscription or the assignment.
     memory: Option<Reservation>,
     committed_at: Instant,
+    delivery: Option<PendingDelivery>,
 }
 
 enum Mode {
@@ -70,6 +75,7 @@ impl Instance {
             mode: Mode::Idle,
             memory: None,
             committed_at: Instant::now(),
+            delivery: None,
         })
     }
 
@@ -108,6 +114,7 @@ impl Instance {
         partitions: Vec<TopicPartition>,
         memory: Reservation,
     ) -> Result<()> {
+        self.finish_delivery(DELIVERY_TIMEOUT).await;
         let positions = match &self.mode {
             Mode::Subscribed(_) => {
                 return Err(illegal_state(
@@ -149,6 +156,7 @@ impl Instance {
 
     /// Commits if auto-commit is enabled, and leaves the group or drops the assignment.
     pub async fn unsubscribe(&mut self) {
+        self.finish_delivery(DELIVERY_TIMEOUT).await;
         self.auto_commit(Duration::ZERO).await;
         self.topics = Vec::new();
         let memory = self.memory.take();
@@ -190,6 +198,9 @@ impl Instance {
     }
 
     pub fn seek(&mut self, partition: &TopicPartition, offset: i64) {
+        if let Some(delivery) = &mut self.delivery {
+            delivery.first_offsets.remove(partition);
+        }
         match &mut self.mode {
             Mode::Idle => {}
             Mode::Subscribed(consumer) => consumer.seek(partition, offset),
@@ -199,6 +210,7 @@ impl Instance {
 
     /// Auto-commit covers the records of earlier polls, so call this once for each response.
     pub async fn poll(&mut self, wait: Duration) -> Result<Vec<ConsumerRecord>> {
+        self.finish_delivery(DELIVERY_TIMEOUT).await;
         self.auto_commit(self.group.auto_commit.unwrap_or_default())
             .await;
         let records = match &mut self.mode {
@@ -219,6 +231,32 @@ impl Instance {
         }
     }
 
+    /// Starts to track the response that contains these polled records.
+    pub fn start_delivery(&mut self, records: &[ConsumerRecord]) -> DeliveryReceipt {
+        let (delivery, receipt) = PendingDelivery::new(records);
+        self.delivery = Some(delivery);
+        receipt
+    }
+
+    /// Waits for the last response, and returns to its records if it is not sent in time.
+    pub async fn finish_delivery(&mut self, timeout: Duration) {
+        self.delivery.take_if(|delivery| delivery.is_complete());
+        if self.delivery.is_some() {
+            // Other consumers cannot reclaim this memory while the instance is locked.
+            self.release_buffer();
+        }
+        // The delivery stays in the instance during the wait, because the request may be cancelled.
+        let Some(delivery) = &mut self.delivery else {
+            return;
+        };
+        let is_sent = delivery.wait(timeout).await;
+        if let Some(failed) = self.delivery.take().filter(|_| !is_sent) {
+            for (partition, offset) in failed.first_offsets {
+                self.seek(&partition, offset);
+            }
+        }
+    }
+
     pub fn release_buffer(&mut self) {
         self.has_polled_records = false;
         match &mut self.mode {
@@ -233,6 +271,9 @@ impl Instance {
         &mut self,
         mut offsets: BTreeMap<TopicPartition, CommittedOffset>,
     ) -> Result<()> {
+        if offsets.is_empty() {
+            self.finish_delivery(DELIVERY_TIMEOUT).await;
+        }
         match &mut self.mode {
             Mode::Subscribed(consumer) if offsets.is_empty() => {
                 return Ok(consumer.commit().await?);

@@ -5,6 +5,7 @@
 //! If that replica dies, the client gets [`ApiError::InstanceNotFound`], creates the instance
 //! again, and resumes from the group's committed offsets.
 
+mod delivery;
 mod handlers;
 mod instance;
 mod records;
@@ -182,7 +183,9 @@ impl ConsumerInstances {
 }
 
 async fn close(instance: SharedInstance) {
-    instance.lock().await.unsubscribe().await;
+    let mut instance = instance.lock().await;
+    instance.finish_delivery(Duration::ZERO).await;
+    instance.unsubscribe().await;
 }
 
 fn name_is_taken() -> ApiError {

@@ -5,8 +5,10 @@
 //! makes the next fetch fail, so that it is never skipped silently.
 //!
 //! **Invariant:** a polled record is either in the response or put back, also on cancellation.
-//! A client that disconnects during a long poll therefore loses no record.
+//! A client that disconnects during a long poll therefore loses no record. [`super::delivery`]
+//! covers a connection that closes while the response is being sent.
 
+use super::delivery::DeliveryReceipt;
 use super::instance::Instance;
 use super::routing::InstanceRequest;
 use crate::auth::Caller;
@@ -15,10 +17,12 @@ use crate::http::{Operation, Output, Query, ResponseMemory};
 use crate::registry::RecordSchemas;
 use crate::v2::EmbeddedFormat;
 use axum::Extension;
-use axum::http::header::{ACCEPT, CONTENT_TYPE};
+use axum::body::Body;
+use axum::http::header::{ACCEPT, CONTENT_LENGTH, CONTENT_TYPE};
 use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use bytes::Bytes;
 use millrace_client::consumer::ConsumerRecord;
 use millrace_limits::WorkBudget;
 use millrace_schema::cost::MAX_OPERATION_UNITS;
@@ -56,15 +60,25 @@ struct FetchedRecord {
     offset: i64,
 }
 
-/// The format, which determines the media type, the records in JSON, and their reservation.
-pub struct FetchResponse(EmbeddedFormat, Vec<u8>, ResponseMemory);
+/// The fetched records. Their format determines the media type.
+pub struct FetchResponse {
+    format: EmbeddedFormat,
+    /// The body, which owns the reservation for its memory.
+    json: Bytes,
+    /// Absent if there are no records.
+    receipt: Option<DeliveryReceipt>,
+}
 
 impl IntoResponse for FetchResponse {
     fn into_response(self) -> Response {
         (
-            [(CONTENT_TYPE, self.0.media_type())],
-            Extension(self.2),
-            self.1,
+            [(CONTENT_TYPE, self.format.media_type())],
+            [(CONTENT_LENGTH, self.json.len())],
+            Extension(ResponseMemory::default()),
+            match self.receipt {
+                Some(receipt) => Body::from_stream(receipt.track(self.json)),
+                None => Body::from(self.json),
+            },
         )
             .into_response()
     }
@@ -104,11 +118,11 @@ pub async fn fetch(
     loop {
         let wait = deadline.saturating_duration_since(Instant::now());
         let Some(polled) = gateway.stop.run_until_cancelled(instance.poll(wait)).await else {
-            return Ok(FetchResponse(
+            return Ok(FetchResponse {
                 format,
-                "[]".into(),
-                ResponseMemory::default(),
-            ));
+                json: "[]".into(),
+                receipt: None,
+            });
         };
         let mut polled = UndeliveredRecords {
             records: polled?,
@@ -124,6 +138,8 @@ pub async fn fetch(
         // The records count as consumed only once the response is certain to have its memory.
         let memory =
             ResponseMemory::reserve_consumed(gateway, &request.caller.context, json.len()).await?;
+        let json = memory.attach(json.into());
+        let receipt = (count > 0).then(|| polled.instance.start_delivery(&polled.records[..count]));
         polled.records.drain(..count);
         drop(polled);
         match (failure.filter(|_| count == 0), schemas) {
@@ -134,7 +150,13 @@ pub async fn fetch(
             }
             (Some(error), _) => return Err(error),
             (None, _) if count == 0 && Instant::now() < deadline => {}
-            (None, _) => return Ok(FetchResponse(format, json, memory)),
+            (None, _) => {
+                return Ok(FetchResponse {
+                    format,
+                    json,
+                    receipt,
+                });
+            }
         }
     }
 }
