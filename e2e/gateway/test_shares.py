@@ -135,6 +135,19 @@ def test_records_of_an_interrupted_response_are_not_skipped(
     instance.delete()
 
 
+def test_replica_without_free_memory_forwards_consumed_records(cluster, tmp_path, topic, stack):
+    owner, proxy = stack.enter_context(gateway_replicas(cluster, tmp_path, registry=False))
+    compressed = {"compression.type": "zstd", "message.max.bytes": 10 * MIB}
+    write(cluster, topic, [bytes(6 * MIB - 100)], compressed)
+    for number in range(9):
+        stalled = Instance(proxy.rest, topic, str(number), "binary").assign(topic, 0)
+        connection = stack.enter_context(closing(proxy.rest.connect()))
+        connection.request("GET", f"{stalled.path}/records?timeout=30000")
+    wait_until("a response waits", lambda: held(proxy, "queued_responses"))
+    instance = Instance(owner.rest, topic, "remote", "binary").assign(topic, 0).use(proxy.rest)
+    assert [record["offset"] for record in instance.read(1)] == [0]
+
+
 def test_subscriptions_and_parsed_bodies_are_bounded(rest, name):
     instance = Instance(rest, name)
     for body, status in [

@@ -9,7 +9,9 @@ use super::instance::Instance;
 use crate::Gateway;
 use crate::auth::{Caller, digest};
 use crate::error::{ApiError, Result};
-use crate::http::{Input, Operation, PathParams, parse_body, parse_json, read_body, require_json};
+use crate::http::{
+    Input, Operation, PathParams, ResponseMemory, parse_body, parse_json, read_body, require_json,
+};
 use crate::peers;
 use axum::extract::{FromRequest, FromRequestParts as _, Request};
 use axum::http::header::{ACCEPT, CONTENT_TYPE};
@@ -144,6 +146,7 @@ async fn forward(caller: &Caller, key: &str, parts: &Parts, body: Bytes) -> Resu
         chunk.map(|chunk| chunk.zip(Some(response)))
     });
     let mut response = (status, axum::body::Body::from_stream(chunks)).into_response();
+    response.extensions_mut().insert(ResponseMemory::default());
     response
         .headers_mut()
         .extend(content_type.map(|value| (CONTENT_TYPE, value)));
