@@ -106,6 +106,9 @@ class Connection:
     def request(self, api, version, body):
         """Returns the response, or raises ConnectionError if the broker closes the connection."""
         self.send(api, version, body)
+        return self.receive(api, version)
+
+    def receive(self, api, version):
         (size,) = struct.unpack(">i", self._receive(4))
         return protocol().decode_response(api, version, self._receive(size))
 

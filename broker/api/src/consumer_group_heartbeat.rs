@@ -85,8 +85,11 @@ async fn process(
         input.matches = Some(matches.await?);
     }
     let owner = ctx.state_owner();
-    let growth = coordinator.inspect(|groups| groups.heartbeat_growth(&owner, group, &input));
+    let growth = || coordinator.inspect(|groups| groups.heartbeat_growth(&owner, group, &input));
     admit_member(ctx, &owner, growth).await.map_err(|code| {
+        if code == ErrorCode::NotCoordinator {
+            return code.into();
+        }
         let message = "This principal's share of the broker's memory for group members is full; \
              remove members or raise millrace.memory.bytes.";
         GroupRejection::new(code, message)

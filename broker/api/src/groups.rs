@@ -60,10 +60,18 @@ impl RequestContext {
 pub async fn admit_member(
     ctx: &RequestContext,
     owner: &Holder,
-    growth: MemberGrowth,
+    measure: impl Fn() -> MemberGrowth,
 ) -> Result<(), ErrorCode> {
-    if growth.record_bytes > 0 && ctx.reserve_response(growth.record_bytes).await.is_err() {
-        return Err(ErrorCode::CoordinatorLoadInProgress);
+    let mut growth = measure();
+    if growth.record_bytes > 0 {
+        let reserved = ctx.reserve_response(growth.record_bytes).await;
+        reserved.map_err(|_| ErrorCode::CoordinatorLoadInProgress)?;
+        // The member that this request replaces may have been removed during the wait.
+        growth = measure();
+    }
+    // A request that was waiting when its principal was released must not add a member afterwards.
+    if growth.state_bytes > 0 && ctx.caller.closing.is_cancelled() {
+        return Err(ErrorCode::NotCoordinator);
     }
     ctx.broker.groups.admit_members(owner, growth.state_bytes)
 }

@@ -68,13 +68,16 @@ async fn join(ctx: &RequestContext, request: JoinGroupRequest) -> Result<JoinRes
         supports_member_id_required: ctx.version >= FIRST_VERSION_REQUIRING_MEMBER_ID,
         can_skip_assignment: ctx.version >= FIRST_VERSION_WITH_SKIP_ASSIGNMENT,
     };
-    ctx.release_request(request);
     let owner = ctx.state_owner();
-    let growth = coordinator.inspect(|groups| groups.join_growth(&owner, &group, &join));
+    let growth = || coordinator.inspect(|groups| groups.join_growth(&owner, &group, &join));
     admit_member(ctx, &owner, growth).await?;
-    let reply = coordinator.step_deferred(|state_machine, now, effects, ticket| {
-        state_machine.join(now, effects, &group, JoinParams { ticket, ..join });
-    });
+    ctx.release_request(request);
+    let reply = coordinator.step_deferred(
+        || ctx.release_response(),
+        |state_machine, now, effects, ticket| {
+            state_machine.join(now, effects, &group, JoinParams { ticket, ..join });
+        },
+    );
     let reply = reply.await;
     ctx.record_wait(started.elapsed());
     match reply? {

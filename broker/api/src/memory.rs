@@ -240,6 +240,13 @@ impl RequestContext {
         memory.request = SizedReservation::default();
     }
 
+    /// Releases the memory from [`Self::reserve_response`], before a wait for other clients.
+    pub(crate) fn release_response(&self) {
+        let mut memory = self.memory.lock();
+        memory.response = SizedReservation::default();
+        memory.response_bytes = 0;
+    }
+
     /// Reserves memory for the records of a Fetch response.
     pub(crate) async fn reserve_records(&self, bytes: usize) {
         let reservation = self
@@ -321,13 +328,15 @@ impl RequestContext {
         let take = || std::mem::take(&mut *self.memory.lock());
         let mut memory = take();
         let reserved = memory.request.bytes + memory.records.bytes + memory.response.bytes;
-        if frame_bytes > reserved + UNRESERVED_BYTES {
+        // A pipelined response must not wait, because the responses behind it could hold the memory
+        // that it waits for. Its handler keeps it within the request's cost.
+        let is_pipelined = crate::can_pipeline(self.api as i16);
+        if frame_bytes > reserved + UNRESERVED_BYTES && !is_pipelined {
             drop(memory);
             self.grow_response(frame_bytes, frame_bytes).await?;
             memory = take();
         }
-        let is_queued =
-            crate::can_pipeline(self.api as i16) && frame_bytes > UNRESERVED_PIPELINED_BYTES;
+        let is_queued = is_pipelined && frame_bytes > UNRESERVED_PIPELINED_BYTES;
         let frame = memory.frame.filter(|_| is_queued);
         let held = [
             frame,

@@ -55,9 +55,12 @@ async fn sync(ctx: &RequestContext, request: SyncGroupRequest) -> Result<SyncRes
     ctx.broker
         .groups
         .admit_members(&ctx.state_owner(), growth)?;
-    let reply = coordinator.step_deferred(|state_machine, now, effects, ticket| {
-        state_machine.sync(now, effects, &group, SyncParams { ticket, ..sync });
-    });
+    let reply = coordinator.step_deferred(
+        || ctx.release_response(),
+        |state_machine, now, effects, ticket| {
+            state_machine.sync(now, effects, &group, SyncParams { ticket, ..sync });
+        },
+    );
     let reply = reply.await;
     ctx.record_wait(started.elapsed());
     match reply? {

@@ -190,9 +190,10 @@ impl<M: CoordinatorMachine> Coordinator<M> {
     }
 
     /// Runs a step whose response may be produced by a later step (JoinGroup, SyncGroup), and waits
-    /// for that response.
+    /// for that response. Calls `on_deferred` if it has to wait for such a step.
     pub async fn step_deferred(
         &self,
+        on_deferred: impl FnOnce(),
         step: impl FnOnce(&mut M, Now, &mut M::Effects, Ticket),
     ) -> Result<DeferredResponse, ErrorCode> {
         let (response, _) = self.run_step(|inner, now, effects| {
@@ -207,6 +208,9 @@ impl<M: CoordinatorMachine> Coordinator<M> {
             step(&mut inner.state_machine, now, effects, ticket);
             response
         });
+        if response.is_empty() {
+            on_deferred();
+        }
         // A coordinator that resigns drops the senders of all waiting requests.
         let not_coordinator = ErrorCode::NotCoordinator;
         let (response, barrier) = response.await.map_err(|_| not_coordinator)?;

@@ -48,8 +48,9 @@ const FIRST_VERSION_WITH_TOPIC_IDS: i16 = 13;
 /// for longer and refreshes its metadata.
 const NEW_LEADER_WAIT_TIMEOUT: Duration = Duration::from_millis(250);
 
-/// The maximum number of invalid records that one response lists, over all partitions.
-const MAX_RECORD_ERRORS: usize = 1000;
+/// The maximum number of invalid records that one response lists, over all partitions. Their
+/// messages fit in the part of a response that needs no reservation.
+const MAX_RECORD_ERRORS: usize = 100;
 
 /// The state of one partition's append: rejected, or submitted and awaiting its result.
 enum AppendState {
