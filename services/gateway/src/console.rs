@@ -6,7 +6,7 @@
 
 use crate::Gateway;
 use crate::error::{ApiError, Result};
-use crate::http::ResponseMemory;
+use crate::http::Uncharged;
 use axum::extract::State;
 use axum::http::Uri;
 use axum::http::header::{CACHE_CONTROL, CONTENT_TYPE};
@@ -59,7 +59,7 @@ async fn serve(State(gateway): State<Arc<Gateway>>, uri: Uri) -> Result<Response
         "no-cache"
     };
     let headers = [(CONTENT_TYPE, content_type), (CACHE_CONTROL, caching)];
-    Ok((headers, Extension(ResponseMemory::default()), content).into_response())
+    Ok((headers, Extension(Uncharged), content).into_response())
 }
 
 async fn read(gateway: &Gateway, path: &str) -> Option<Cow<'static, [u8]>> {

@@ -20,7 +20,7 @@ pub use body::{parse_body, read_body, reserve_body};
 pub use extract::{Body, Name, NoContent, PathParams, Query, parse_json, require_json};
 pub use guard::{CONSOLE_HEADER, RequestContext};
 pub use outbound::{Endpoint, Outbound, read_response};
-pub use response::ResponseMemory;
+pub use response::{ResponseMemory, Uncharged};
 pub use routes::{Input, Operation, Output, Routes};
 pub use server::{Listener, load_certificates};
 

@@ -27,9 +27,13 @@ const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 /// again, so a slow one would otherwise make no progress.
 const CONSUMED_GRACE_PERIOD: Duration = Duration::from_secs(60);
 
-/// A response extension for a body that the middleware must not charge, because it is static or
-/// because its handler has attached a reservation to it.
-#[derive(Clone, Default)]
+/// A response extension for a body that the middleware must not charge: one that is static, is
+/// forwarded from another replica, or already has a reservation from its handler.
+#[derive(Clone)]
+pub struct Uncharged;
+
+/// The reservation for a response's body. A small body needs none.
+#[derive(Default)]
 pub struct ResponseMemory(Option<Arc<Reservation>>);
 
 struct ChargedBytes {
@@ -119,7 +123,7 @@ pub async fn charge(
     method: &Method,
     response: Response,
 ) -> Response {
-    if response.extensions().get::<ResponseMemory>().is_some() {
+    if response.extensions().get::<Uncharged>().is_some() {
         return response;
     }
     let size = match response.body().size_hint().exact() {

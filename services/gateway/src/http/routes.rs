@@ -4,7 +4,7 @@
 //! Every argument type implements [`Input`], and every result type implements [`Output`]. When a
 //! handler is added to [`Routes`], each of its types adds its part to the route's [`Operation`].
 
-use super::ResponseMemory;
+use super::Uncharged;
 use crate::Gateway;
 use crate::error::{ErrorBody, Result};
 use axum::extract::State;
@@ -245,7 +245,7 @@ impl Routes {
         let serve = || async {
             (
                 [(CONTENT_TYPE, "application/json")],
-                Extension(ResponseMemory::default()),
+                Extension(Uncharged),
                 document,
             )
         };

@@ -175,7 +175,11 @@ impl RecordView {
         let decoded = decoded.map(|decoded| decoded.json).transpose();
         let error = decoded.as_ref().err().map(|error| format!("{error:.1000}"));
         self.size_bytes += error.as_ref().map_or(0, String::len);
-        let (encoding, data) = match (decoded, encoding, printable(bytes)) {
+        let text = match (&decoded, encoding) {
+            (Ok(None) | Err(_), Encoding::Auto) => printable(bytes),
+            _ => None,
+        };
+        let (encoding, data) = match (decoded, encoding, text) {
             (Ok(Some((format, json))), ..) => {
                 self.grow(escaped_bytes(json.as_bytes()))?;
                 let encoding = match format {

@@ -26,7 +26,7 @@ impl PendingDelivery {
     pub fn new(records: &[ConsumerRecord]) -> (PendingDelivery, DeliveryReceipt) {
         let mut first_offsets = BTreeMap::new();
         for run in records.chunk_by(|a, b| (&a.topic, a.partition) == (&b.topic, b.partition)) {
-            let partition = TopicPartition::new(&*run[0].topic, run[0].partition);
+            let partition = TopicPartition::new(run[0].topic.clone(), run[0].partition);
             first_offsets.entry(partition).or_insert(run[0].offset);
         }
         let (sender, completion) = oneshot::channel();

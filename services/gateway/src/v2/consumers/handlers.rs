@@ -208,8 +208,7 @@ pub async fn create(
 
 pub async fn delete(mut request: InstanceRequest) -> Result<NoContent> {
     request.caller.gateway.consumers.remove(&request.key);
-    request.instance.finish_delivery(Duration::ZERO).await;
-    request.instance.unsubscribe().await;
+    request.instance.close().await;
     Ok(NoContent)
 }
 

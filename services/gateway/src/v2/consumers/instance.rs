@@ -171,6 +171,12 @@ impl Instance {
         }
     }
 
+    /// Unsubscribes without waiting for a response that is still being sent.
+    pub async fn close(&mut self) {
+        self.finish_delivery(Duration::ZERO).await;
+        self.unsubscribe().await;
+    }
+
     pub fn is_subscribed(&self) -> bool {
         matches!(self.mode, Mode::Subscribed(_))
     }
@@ -239,7 +245,7 @@ impl Instance {
     }
 
     /// Waits for the last response, and returns to its records if it is not sent in time.
-    pub async fn finish_delivery(&mut self, timeout: Duration) {
+    async fn finish_delivery(&mut self, timeout: Duration) {
         self.delivery.take_if(|delivery| delivery.is_complete());
         if self.delivery.is_some() {
             // Other consumers cannot reclaim this memory while the instance is locked.

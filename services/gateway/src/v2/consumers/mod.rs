@@ -183,9 +183,7 @@ impl ConsumerInstances {
 }
 
 async fn close(instance: SharedInstance) {
-    let mut instance = instance.lock().await;
-    instance.finish_delivery(Duration::ZERO).await;
-    instance.unsubscribe().await;
+    instance.lock().await.close().await;
 }
 
 fn name_is_taken() -> ApiError {

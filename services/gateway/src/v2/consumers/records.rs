@@ -13,7 +13,7 @@ use super::instance::Instance;
 use super::routing::InstanceRequest;
 use crate::auth::Caller;
 use crate::error::{ApiError, Result};
-use crate::http::{Operation, Output, Query, ResponseMemory};
+use crate::http::{Operation, Output, Query, ResponseMemory, Uncharged};
 use crate::registry::RecordSchemas;
 use crate::v2::EmbeddedFormat;
 use axum::Extension;
@@ -74,7 +74,7 @@ impl IntoResponse for FetchResponse {
         (
             [(CONTENT_TYPE, self.format.media_type())],
             [(CONTENT_LENGTH, self.json.len())],
-            Extension(ResponseMemory::default()),
+            Extension(Uncharged),
             match self.receipt {
                 Some(receipt) => Body::from_stream(receipt.track(self.json)),
                 None => Body::from(self.json),

@@ -10,7 +10,7 @@ use crate::Gateway;
 use crate::auth::{Caller, digest};
 use crate::error::{ApiError, Result};
 use crate::http::{
-    Input, Operation, PathParams, ResponseMemory, parse_body, parse_json, read_body, require_json,
+    Input, Operation, PathParams, Uncharged, parse_body, parse_json, read_body, require_json,
 };
 use crate::peers;
 use axum::extract::{FromRequest, FromRequestParts as _, Request};
@@ -146,7 +146,7 @@ async fn forward(caller: &Caller, key: &str, parts: &Parts, body: Bytes) -> Resu
         chunk.map(|chunk| chunk.zip(Some(response)))
     });
     let mut response = (status, axum::body::Body::from_stream(chunks)).into_response();
-    response.extensions_mut().insert(ResponseMemory::default());
+    response.extensions_mut().insert(Uncharged);
     response
         .headers_mut()
         .extend(content_type.map(|value| (CONTENT_TYPE, value)));

@@ -37,8 +37,8 @@ pub async fn to_pattern(
     source: String,
 ) -> Result<(TopicSubscription, Reservation)> {
     let (work, holder) = (caller.gateway.work.clone(), caller.holder().clone());
-    let (pattern, _) = work
-        .run(&holder, move || Pattern::new(&source, Syntax::Java))
+    let pattern = caller
+        .work(move || Pattern::new(&source, Syntax::Java))
         .await;
     let pattern = pattern.map_err(|error| ApiError::invalid("topic_pattern", error))?;
     let memory = reserve(caller, pattern.memory_bytes())?;
