@@ -37,7 +37,8 @@ pub struct CommittedChange<'a> {
 pub type CommitObserver = fn(CommittedChange<'_>);
 
 impl MetadataImage {
-    /// Returns whether the cluster's feature level lets commands and log entries name a requester.
+    /// Returns whether `millrace.version` is high enough for the metadata log to record which
+    /// principal requested each change.
     pub fn records_requesters(&self) -> bool {
         self.level(MILLRACE_VERSION.name) >= MillraceVersion::Principals.level()
     }

@@ -77,7 +77,8 @@ fn is_private(name: &str) -> bool {
             .any(|domain| relative.ends_with(domain))
 }
 
-/// Prevents cross-site request forgery. A request without any of the browsers' headers is accepted.
+/// Prevents cross-site request forgery. A request without `Sec-Fetch-Site`, `Origin` or `Referer`
+/// is accepted, because clients other than browsers do not send them.
 pub fn check_origin(headers: &HeaderMap) -> Result<(), String> {
     let origin = headers.get(header::ORIGIN).or(headers.get(header::REFERER));
     let is_same_origin = match (first_item(headers, "sec-fetch-site"), origin) {

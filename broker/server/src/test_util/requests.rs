@@ -10,7 +10,8 @@ use millrace_wire::check::schema::{Field, Kind};
 /// The array elements that enclose a value, outermost first: each array and the index in it.
 pub type ElementPath = [(&'static Field, usize)];
 
-/// The source of a request's values. `None` is null, and is allowed only if `is_nullable`.
+/// Supplies the value of each field of a generated request. A method returns `None` to encode null,
+/// which it may do only if `is_nullable` is true.
 pub trait FieldValues {
     fn array_length(&mut self, field: &Field, is_nullable: bool) -> Option<usize>;
     /// Returns an integer, a boolean or the bits of a float, which is truncated to `bytes`.

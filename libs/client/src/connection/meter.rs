@@ -1,7 +1,9 @@
 //! Lets a program that does not trust its brokers limit the memory that they make it allocate.
 //!
-//! A client charges each connection, each response frame and each decoded response before it
-//! allocates them. Nothing is refunded, because callers and caches can keep any part of a response.
+//! A client charges each connection once it is established, and each response frame and decoded
+//! response before it allocates them. Nothing is refunded, because callers and caches can keep any
+//! part of a response.
+//!
 //! The sum of the charges therefore bounds what the client holds, until the client is dropped.
 
 use crate::Error;

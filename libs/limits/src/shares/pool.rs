@@ -119,7 +119,8 @@ impl Pool {
         })))
     }
 
-    /// Reserves `amount` if it fits in the holder's share. This never takes an overdraft.
+    /// Reserves `amount` if it fits in the holder's share. Unlike [`Self::reserve`], it neither
+    /// waits nor lets one large reservation exceed the share.
     pub fn try_reserve(
         &self,
         holder: &Holder,
