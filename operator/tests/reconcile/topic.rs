@@ -1,7 +1,9 @@
 //! KafkaTopics, and the topics that result on a real broker.
 
 use crate::harness::{CLUSTER, Harness, SERVER_ERROR};
-use millrace_client::admin::TopicRef;
+use millrace_client::admin::{
+    AclBinding, AclEntry, AclFilter, AclOperation, AclPermission, ResourcePattern, TopicRef,
+};
 use millrace_client::{TopicSelection, uuid};
 use serde_json::json;
 
@@ -239,4 +241,42 @@ async fn setting_can_be_removed_before_the_id_has_reached_the_status() {
     harness.patch_spec(TOPIC, json!({ "config": null }));
     harness.api.clear_faults();
     harness.wait_for_reason(TOPIC, "Ready").await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn failure_to_prepare_a_reassignment_is_reported_and_retried() {
+    const DENIED: &str = "lacks permission for this cluster operation";
+    let mut harness =
+        Harness::with_two_brokers(&["super.users=", "allow.everyone.if.no.acl.found=true"]);
+    harness.allow_warning(DENIED);
+    harness.create_ready_cluster(json!({ "replicas": 2 })).await;
+    harness.create_dependent(TOPIC, json!({ "partitions": 1, "replicas": 1 }));
+    harness.wait_for_reason(TOPIC, "Ready").await;
+
+    // Listing reassignments needs Describe on the cluster, and describing the topic does not.
+    let acls = [
+        (AclOperation::All, AclPermission::Allow),
+        (AclOperation::Describe, AclPermission::Deny),
+    ]
+    .map(|(operation, permission)| AclBinding {
+        pattern: ResourcePattern::cluster(),
+        entry: AclEntry {
+            principal: "User:*".to_owned(),
+            host: "*".to_owned(),
+            operation,
+            permission,
+        },
+    });
+    harness
+        .kafka(async move |client| client.create_acls(&acls).await)
+        .await;
+    harness.patch_spec(TOPIC, json!({ "replicas": 2 }));
+    let message = harness.wait_for_reason(TOPIC, "ClusterDoesNotAnswer").await;
+    assert!(message.contains(DENIED), "{message}");
+
+    harness
+        .kafka(async |client| client.delete_acls(&[AclFilter::ANY]).await)
+        .await;
+    let has_reassigned = || harness.count_in_log("action=Reassign") > 0;
+    harness.wait_until("the reassignment", has_reassigned).await;
 }

@@ -47,6 +47,8 @@ pub struct Harness {
     pub arguments: Vec<&'static str>,
     operator: Option<JoinHandle<anyhow::Result<()>>>,
     stop: CancellationToken,
+    /// Declared first so that it stops while its controller is still running.
+    second_broker: Option<Broker>,
     broker: Option<Broker>,
     kafka_thread: LocalPoolHandle,
     allowed_warnings: Vec<&'static str>,
@@ -65,6 +67,14 @@ impl Harness {
         Harness::new(Some(Broker::start()))
     }
 
+    /// Starts an operator and a cluster of two real brokers with these `name=value` settings.
+    pub fn with_two_brokers(settings: &[&str]) -> Harness {
+        let [first, second] = Broker::start_pair(settings);
+        let mut harness = Harness::new(Some(first));
+        harness.second_broker = Some(second);
+        harness
+    }
+
     fn new(broker: Option<Broker>) -> Harness {
         let log = NamedTempFile::new().expect("a temporary file");
         let subscriber = tracing_subscriber::fmt()
@@ -76,6 +86,7 @@ impl Harness {
             arguments: vec!["operator"],
             operator: None,
             stop: CancellationToken::new(),
+            second_broker: None,
             broker,
             kafka_thread: LocalPoolHandle::new(1),
             allowed_warnings: Vec::new(),
