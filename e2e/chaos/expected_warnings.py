@@ -6,6 +6,8 @@ from harness.faults import BROKER_DOWN, DISK_REPLACED, MOVE_INTERRUPTED
 REPLICAS_MOVED = (
     "snapshot transfer to a follower failed",
     r"cannot campaign at term \d+ since there are still \d+ pending configuration changes",
+    # A replica moves back to a broker that has not yet deleted the copy that moved away.
+    "deleted the data of a replica that was replaced",
 )
 
 # Work that needs the failed node, as a replica or as the active controller, is delayed.

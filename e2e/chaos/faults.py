@@ -211,7 +211,7 @@ def reassign(nemesis, _targets, random):
         move(REPLICATION_FACTOR)
 
 
-@fault(weight=2, duration_s=(0, 8))
+@fault(weight=2, duration_s=(0, 8), warnings=(*warnings.NODE_FAILED, *warnings.REPLICAS_MOVED))
 def drain(nemesis, targets, random):
     """Drains the targets and later uncordons them, so that the balancer moves replicas back.
 
