@@ -98,6 +98,8 @@ def test_recreated_cluster_adopts_its_objects_and_its_gateway(kafka, gateway):
     eventually("a schema is registered", lambda: register(gateway.service(REGISTRY), "adopted"))
 
 
+# A SCRAM user has one password, so an old pod cannot open new connections until it is replaced.
+@pytest.mark.expect_warnings("cannot read the schemas: Authentication failed")
 def test_new_password_of_the_registry_restarts_only_the_gateway(kafka, gateway):
     pods = gateway.pods()
     with kafka.no_restarts():
