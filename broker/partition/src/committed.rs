@@ -1,5 +1,5 @@
 //! The committed state of a partition and its snapshot format. Every replica derives the same state
-//! from the same committed entries.
+//! from the same committed entries, except that it may forget other idle producers.
 //!
 //! **Invariant:** this code never reads a clock, rejects a client request, or depends on which
 //! replica is the leader.

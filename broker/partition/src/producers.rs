@@ -11,6 +11,9 @@ use std::collections::{BTreeMap, VecDeque};
 /// idle longest is evicted as if it had expired. Producers with an open transaction are never
 /// evicted, because the last stable offset depends on them. They do not count either, so that they
 /// leave room for the other producers. Their coordinators limit their number.
+///
+/// Like [expiration](IdleProducers), eviction may differ between replicas, so a change of this rule
+/// needs no feature level. No offset or aborted transaction depends on an evicted producer.
 pub const MAX_PRODUCERS: usize = 10_000;
 
 const VERSION: u8 = 1;
@@ -330,6 +333,27 @@ mod tests {
     }
 
     proptest! {
+        /// Releases at level 1 count open transactions toward the limit.
+        #[test]
+        fn replicas_with_different_eviction_rules_agree_on_transactions(
+            steps in prop::collection::vec((0i64..8, any::<bool>(), any::<bool>()), 0..100),
+        ) {
+            let (mut older, mut newer) = (ProducerStates::default(), ProducerStates::default());
+            for (offset, (id, is_marker, is_transactional)) in (0..).zip(steps) {
+                if is_marker {
+                    let marker = marker(id, offset);
+                    prop_assert_eq!(older.end_transaction(&marker), newer.end_transaction(&marker));
+                } else {
+                    older.record(&batch(id, offset, is_transactional));
+                    newer.record(&batch(id, offset, is_transactional));
+                }
+                older.evict_beyond(3);
+                newer.evict_beyond(3 + newer.open.len());
+                prop_assert_eq!(&older.open, &newer.open);
+                prop_assert!(older.iter().all(|(id, _)| newer.get(id).is_some()));
+            }
+        }
+
         #[test]
         fn encoding_round_trips(steps in prop::collection::vec((0i64..6, any::<bool>(), any::<bool>()), 0..60)) {
             let mut before = ProducerStates::default();
