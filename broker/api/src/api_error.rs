@@ -160,6 +160,8 @@ fn partition_code(rejection: &PartitionRejection) -> ErrorCode {
         PartitionRejection::Producer(rejection) => producer_code(rejection),
         // The retry is verified again, which tells whether the transaction has ended.
         PartitionRejection::TransactionNotVerified { .. } => ErrorCode::NotEnoughReplicas,
+        // Every client retries this error.
+        PartitionRejection::TooManyProducers => ErrorCode::NotEnoughReplicas,
         PartitionRejection::StaleMarker { .. } => ErrorCode::InvalidProducerEpoch,
         PartitionRejection::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,
         PartitionRejection::DeletionNotAllowed => ErrorCode::PolicyViolation,

@@ -2,18 +2,23 @@
 //!
 //! A partition forgets a producer after [`MAX_PRODUCERS`] others have written, and would then
 //! append a retried batch twice. The log does not name principals, so the replicas cannot choose
-//! fairly which producer to forget. Instead, the leader tracks the recent writers in the same
-//! order, and delays a tenant's new producer while it would displace an active producer of a
-//! principal that has fewer. A principal that is alone in a partition is never delayed.
+//! fairly which producer to forget. Instead, the leader tracks the recent writers in the order of
+//! its log. A tenant's new producer must fit in the tenant's share, or else displace the oldest
+//! writer, and waits if that writer belongs to a principal with fewer producers. A principal that
+//! is alone in a partition is therefore never delayed, and still leaves room for the next.
 
 use crate::producers::MAX_PRODUCERS;
-use millrace_limits::{Holder, Holdings};
+use millrace_limits::{Holder, Holdings, ShareRule};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 /// How long a producer may retry a batch. This is the default of `delivery.timeout.ms`.
 const ACTIVE_PERIOD: Duration = Duration::from_secs(120);
+
+/// A tenant's share is larger than in other pools, because one principal often stands for a whole
+/// fleet of producers. The first tenant gets 7,875 producers and the second 788.
+const TENANT_PERCENT: usize = 90;
 
 #[derive(Debug)]
 struct LastWrite {
@@ -22,7 +27,7 @@ struct LastWrite {
     at: Instant,
 }
 
-/// The producers that have sent a batch to this leader within [`ACTIVE_PERIOD`].
+/// The producers that have appended a batch through this leader within [`ACTIVE_PERIOD`].
 #[derive(Debug, Default)]
 pub(super) struct ActiveProducers {
     /// Each producer's last write by its serial number, so the first is displaced next.
@@ -69,7 +74,8 @@ impl ActiveProducers {
     }
 
     fn make_room_for(&mut self, holder: &Holder) -> bool {
-        if self.writes.len() < MAX_PRODUCERS {
+        let rule = ShareRule::new(TENANT_PERCENT);
+        if self.counts.check(rule, MAX_PRODUCERS, holder, 1).is_ok() {
             return true;
         }
         let own_count = self.counts.held_by(holder.name());
@@ -98,6 +104,7 @@ mod tests {
     use super::*;
 
     const FULL: i64 = MAX_PRODUCERS as i64;
+    const SHARE: i64 = 7_875;
 
     #[test]
     fn flood_displaces_its_own_and_idle_producers_only() {
@@ -105,9 +112,20 @@ mod tests {
         let (alice, mallory) = (Holder::tenant("alice"), Holder::tenant("mallory"));
         assert!((1..=2 * FULL).all(|id| active.admit(&mallory, id, now)));
         assert!(active.admit(&alice, 0, now));
-        assert!((1..FULL).all(|id| active.admit(&mallory, id, now)));
+        assert!((1..=SHARE).all(|id| active.admit(&mallory, id, now)));
         assert!(!active.admit(&mallory, FULL, now));
         assert!(active.admit(&mallory, 1, now), "known producers continue");
         assert!(active.admit(&mallory, FULL, now + ACTIVE_PERIOD));
+    }
+
+    #[test]
+    fn flood_leaves_room_for_other_tenants_behind_an_idle_producer() {
+        let (mut active, now) = (ActiveProducers::default(), Instant::now());
+        assert!(active.admit(&Holder::tenant("alice"), 0, now));
+        for id in 1..=FULL {
+            active.admit(&Holder::tenant("mallory"), id, now);
+        }
+        assert!((1..=700).all(|id| active.admit(&Holder::tenant("bob"), FULL + id, now)));
+        assert!(active.serial_by_producer.contains_key(&0));
     }
 }

@@ -61,6 +61,7 @@ impl Append {
             now_ms,
             origin,
             guard: TransactionGuard::None,
+            holder: None,
         })
     }
 }

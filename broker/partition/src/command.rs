@@ -5,6 +5,7 @@ use super::producer::ProducerRejection;
 use super::verification::TransactionGuard;
 use bytes::Bytes;
 use millrace_common::ids::Offset;
+use millrace_limits::Holder;
 use millrace_wire::features::MillraceVersion;
 
 #[derive(Clone, Debug)]
@@ -45,11 +46,18 @@ pub struct Append {
     pub(super) now_ms: i64,
     pub(super) origin: AppendOrigin,
     pub(super) guard: TransactionGuard,
+    /// The principal to which the batches' producers are charged, if any.
+    pub(super) holder: Option<Holder>,
 }
 
 impl Append {
     pub fn with_guard(self, guard: TransactionGuard) -> Append {
         Append { guard, ..self }
+    }
+
+    pub fn charged_to(self, holder: Holder) -> Append {
+        let holder = Some(holder);
+        Append { holder, ..self }
     }
 }
 
@@ -122,6 +130,8 @@ pub enum PartitionRejection {
         "an earlier batch of producer {producer_id} was just rejected and must be retried first"
     )]
     AwaitingEarlierBatch { producer_id: i64 },
+    #[error("this principal has too many active producers in the partition; reuse producers")]
+    TooManyProducers,
     #[error(
         "the transaction of producer {producer_id} must be verified with its coordinator again"
     )]

@@ -261,7 +261,7 @@ impl PartitionView {
 
     /// Returns false if the producer must retry its batch later, because the partition would forget
     /// an active producer of another principal.
-    pub fn admit_producer(&self, holder: &Holder, producer_id: i64) -> bool {
+    pub(super) fn admit_producer(&self, holder: &Holder, producer_id: i64) -> bool {
         let mut active = self.shared.active_producers.lock();
         active.admit(holder, producer_id, Instant::now())
     }

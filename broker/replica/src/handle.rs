@@ -9,6 +9,7 @@ use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Ack, GroupId, PeerId};
+use millrace_limits::Holder;
 use millrace_metadata::BrokerId;
 use millrace_partition::producer::Producer;
 use millrace_partition::timestamps::{TimestampAndOffset, first_record_at_or_after};
@@ -173,6 +174,40 @@ impl PartitionHandle {
         ack: Ack,
         callback: impl FnOnce(Result<AppendInfo, AppendError>) + Send + 'static,
     ) {
+        let complete = |append: Append| append.with_guard(guard);
+        self.submit_append(origin, batches, now_ms, ack, complete, callback);
+    }
+
+    /// Like [`PartitionHandle::append_from`] for a client, whose producer is charged to `holder`.
+    pub fn append_as(
+        &self,
+        holder: Holder,
+        guard: TransactionGuard,
+        batches: Bytes,
+        now_ms: i64,
+        ack: Ack,
+        callback: impl FnOnce(Result<AppendInfo, AppendError>) + Send + 'static,
+    ) {
+        let complete = |append: Append| append.with_guard(guard).charged_to(holder);
+        self.submit_append(
+            AppendOrigin::Client,
+            batches,
+            now_ms,
+            ack,
+            complete,
+            callback,
+        );
+    }
+
+    fn submit_append(
+        &self,
+        origin: AppendOrigin,
+        batches: Bytes,
+        now_ms: i64,
+        ack: Ack,
+        complete: impl FnOnce(Append) -> Append,
+        callback: impl FnOnce(Result<AppendInfo, AppendError>) + Send + 'static,
+    ) {
         if let Some(corruption) = self.fault() {
             let failure = RaftError::Faulty(corruption.to_string().into());
             return callback(Err(AppendError::Failed(failure)));
@@ -199,7 +234,7 @@ impl PartitionHandle {
             Err(rejection) => return callback(Err(RaftError::Rejected(rejection).into())),
         };
         let view = self.view().clone();
-        let command = Command::Append(append.with_guard(guard));
+        let command = Command::Append(complete(append));
         self.shared.command(command, ack, move |result| {
             view.record_result(&result);
             callback(match result {

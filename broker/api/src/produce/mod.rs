@@ -18,9 +18,10 @@ use super::{Reply, RequestContext};
 use bytes::Bytes;
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::ports::Ack;
+use millrace_limits::Holder;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::is_internal;
-use millrace_partition::{AppendInfo, AppendOrigin, TransactionGuard};
+use millrace_partition::{AppendInfo, TransactionGuard};
 use millrace_process::clock;
 use millrace_quota::QuotaKind;
 use millrace_raft::RaftError;
@@ -120,6 +121,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
                 now_ms = clock::now_ms();
             }
             let params = AppendParams {
+                holder: ctx.memory_holder.clone(),
                 acks,
                 now_ms,
                 timeout,
@@ -206,8 +208,8 @@ fn unacknowledged(
 }
 
 /// The request parameters that apply to all partitions.
-#[derive(Clone, Copy)]
 struct AppendParams {
+    holder: Holder,
     acks: i16,
     now_ms: i64,
     timeout: Duration,
@@ -287,8 +289,8 @@ fn append(
     let (counters, bytes) = (leader_replica.topic.counters.clone(), batch.len());
     leader_replica.handle.count_produced(bytes);
     let is_replicated = leader_replica.handle.members().len() > 1;
-    leader_replica.handle.append_from(
-        AppendOrigin::Client,
+    leader_replica.handle.append_as(
+        params.holder,
         guard,
         batch,
         params.now_ms,
@@ -358,9 +360,6 @@ fn check(
             ));
         }
     }
-    if let Ok(batch) = &batch {
-        admit_producer(ctx, &leader_replica, batch)?;
-    }
     let ack = match acks {
         0 => Ack::Proposed,
         1 => Ack::Persisted,
@@ -368,20 +367,6 @@ fn check(
         _ => Ack::Committed { voters: min_isr },
     };
     Ok((leader_replica, batch, ack))
-}
-
-fn admit_producer(
-    ctx: &RequestContext,
-    leader_replica: &LocalReplica,
-    batch: &Batch,
-) -> Result<(), ProduceRejection> {
-    let (header, view) = (batch.header(), leader_replica.handle.view());
-    if !header.has_producer_id() || view.admit_producer(&ctx.holder(), header.producer_id) {
-        return Ok(());
-    }
-    // Every client retries this error.
-    let reason = "This principal has too many active producers in the partition; reuse producers.";
-    Err(ProduceRejection::without_log_start(ErrorCode::NotEnoughReplicas, reason).with_message())
 }
 
 async fn finish_append(index: i32, mut state: AppendState) -> PartitionProduceResponse {

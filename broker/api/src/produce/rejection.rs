@@ -215,6 +215,7 @@ impl From<AppendError> for ProduceRejection {
                 | PartitionRejection::OffsetOutOfRange { .. }
                 | PartitionRejection::FeatureNotFinalized { .. }
                 | PartitionRejection::DeletionNotAllowed => (true, false),
+                PartitionRejection::TooManyProducers => (false, true),
                 PartitionRejection::UnsupportedCompression { .. } => (true, true),
             },
             AppendError::Failed(RaftError::Overloaded)

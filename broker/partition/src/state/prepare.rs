@@ -1,5 +1,5 @@
 //! Turns a command into a raft entry, or into a result that needs no new entry. This code does not
-//! modify the partition.
+//! modify the partition's committed state or its tail.
 
 use super::Partition;
 use super::coalesce::may_grow;
@@ -168,6 +168,18 @@ impl Partition {
         Err(PartitionRejection::TransactionNotVerified { producer_id })
     }
 
+    /// Counts the producer as active. This must be the last check of a batch, because the replicas
+    /// count only the batches that are appended.
+    fn admit_producer(&self, append: &Append, producer_id: i64) -> Result<(), PartitionRejection> {
+        if let Some(holder) = &append.holder
+            && !self.view.admit_producer(holder, producer_id)
+        {
+            self.view.record_retriable_rejection();
+            return Err(PartitionRejection::TooManyProducers);
+        }
+        Ok(())
+    }
+
     fn check_marker_guard(
         &self,
         tail: &UncommittedTail,
@@ -228,6 +240,7 @@ impl Partition {
                             producer.check_first_sequence(batch)?;
                         }
                     }
+                    self.admit_producer(append, batch.producer_id)?;
                     producer.record(batch);
                 }
                 BatchEffect::Marker(marker) => {

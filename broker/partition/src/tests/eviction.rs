@@ -2,6 +2,7 @@
 
 use super::*;
 use crate::producers::MAX_PRODUCERS;
+use millrace_limits::Holder;
 
 const PRODUCER_ID: i64 = 0;
 
@@ -56,4 +57,27 @@ fn open_transactions_leave_room_for_idempotent_producers() {
     let first = leader.submit(write()).unwrap();
     leader.apply_all();
     assert_eq!(offsets(&leader.submit(write()).unwrap()), offsets(&first));
+}
+
+#[test]
+fn duplicate_and_rejected_batches_do_not_let_a_flood_evict_an_active_producer() {
+    let mut leader = Replica::leader();
+    let write = |tenant: &str, producer_id, sequence| {
+        let batch = idempotent(producer_id, 0, sequence, 1);
+        let append = Append::new(batch, NOW_MS, AppendOrigin::Client, &TopicConfig::default());
+        Command::Append(append.unwrap().charged_to(Holder::tenant(tenant)))
+    };
+    let first = leader.submit(write("alice", PRODUCER_ID, 0)).unwrap();
+    let mut last_result = Ok(());
+    for producer_id in (1..).take(MAX_PRODUCERS + 1) {
+        if producer_id == 5_000 {
+            leader.submit(write("alice", PRODUCER_ID, 0)).unwrap();
+            leader.submit(write("alice", PRODUCER_ID, 7)).unwrap_err();
+        }
+        last_result = leader.submit(write("mallory", producer_id, 0)).map(drop);
+    }
+    assert_eq!(last_result, Err(PartitionRejection::TooManyProducers));
+    leader.apply_all();
+    let retried = leader.submit(write("alice", PRODUCER_ID, 0)).unwrap();
+    assert_eq!(offsets(&retried), offsets(&first));
 }

@@ -1,13 +1,15 @@
 //! One principal cannot use up the memory or the connections that all clients share.
 
 use super::{connect_as, start};
-use crate::harness::{Broker, Client, batch, error, fetch_request, name};
+use crate::harness::{
+    Broker, Client, batch, batch_with, error, fetch_request, name, produce_request,
+};
 use crate::quotas;
 use millrace_metadata::acls::Operation::{Alter, Read, Write};
 use millrace_metadata::acls::ResourceType::{Cluster, Topic};
-use millrace_wire::ErrorCode;
 use millrace_wire::messages::metadata_request::MetadataRequestTopic;
 use millrace_wire::messages::{FetchRequest, MetadataRequest};
+use millrace_wire::{BatchSettings, ErrorCode};
 use std::time::{Duration, Instant};
 use tokio::net::TcpSocket;
 
@@ -173,4 +175,51 @@ async fn fetch_with_a_tiny_limit_reserves_its_first_batch() {
     let response = bob.receive::<FetchRequest>(12).await;
     let records = response.responses[0].partitions[0].records.as_ref();
     assert!(records.unwrap().len() >= 12 << 20);
+}
+
+/// Appends the first batch of each producer to partition 0, in one request.
+async fn write_as_producers(client: &mut Client, ids: std::ops::Range<i64>) -> Vec<ErrorCode> {
+    let mut request = produce_request("t", 0, batch(&["v"]), -1);
+    let partition = request.topic_data[0].partition_data.remove(0);
+    for producer_id in ids {
+        let settings = BatchSettings {
+            producer_id,
+            producer_epoch: 0,
+            base_sequence: 0,
+            ..BatchSettings::default()
+        };
+        let records = Some(batch_with(settings, &["v"]));
+        let partitions = &mut request.topic_data[0].partition_data;
+        partitions.push(partition.clone().with_records(records));
+    }
+    let response = client.call(9, &request).await;
+    let results = response.responses[0].partition_responses.iter();
+    results.map(|result| error(result.error_code)).collect()
+}
+
+#[tokio::test]
+async fn duplicates_do_not_let_a_flood_of_producers_evict_another_principals() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin.create_topic("t", 1, &[]).await;
+    admin.allow("*", Write, Topic, "t").await;
+    let mut alice = connect_as(&broker, "alice").await;
+    let mut bob = connect_as(&broker, "bob").await;
+    let mut results = Vec::new();
+    for first in (1..=10_001).step_by(250) {
+        // Only the first of these batches is appended, and the others are duplicates.
+        assert_eq!(
+            write_as_producers(&mut alice, 0..1).await,
+            [ErrorCode::None]
+        );
+        results.extend(write_as_producers(&mut bob, first..first + 250).await);
+    }
+    assert_eq!(results.last(), Some(&ErrorCode::NotEnoughReplicas));
+    assert_eq!(
+        write_as_producers(&mut alice, 0..1).await,
+        [ErrorCode::None]
+    );
+    let appended = results.iter().filter(|result| **result == ErrorCode::None);
+    let end_offset = admin.list_offset("t", 0, -1).await.offset;
+    assert_eq!(end_offset, 1 + appended.count() as i64);
 }
