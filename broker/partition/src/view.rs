@@ -14,13 +14,10 @@ use millrace_raft::RaftError;
 use parking_lot::Mutex;
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
-use tokio::sync::{Notify, Semaphore};
-
-/// The maximum number of fetches waiting on one partition. Further waits fail immediately, and
-/// those fetches must return the data that is available.
-pub const MAX_WAITERS: usize = 10_000;
+use tokio::sync::Notify;
 
 /// How long a retry of a rejected batch is expected. It matches the time producers wait for a
 /// response before retrying (`request.timeout.ms`).
@@ -142,8 +139,6 @@ pub enum WaitError {
     LeaderChanged,
     #[error("the partition is closed")]
     Closed,
-    #[error("more than {MAX_WAITERS} fetches are waiting on this partition")]
-    TooManyWaiters,
 }
 
 /// State that rarely changes and is rarely read. Its lock is held only long enough to copy data.
@@ -185,10 +180,11 @@ impl RoleChanges {
 #[derive(Debug)]
 struct Shared {
     positions: Mutex<Positions>,
-    /// Signaled when the positions change or the partition is closed.
+    /// Signaled when the positions change or the partition is closed. A connection waits here at
+    /// most once, so the limit and the shares of connections also bound the waiters.
     moved: Notify,
     history: Mutex<History>,
-    waiters: Semaphore,
+    is_closed: AtomicBool,
     /// The subscriber to role changes.
     role_changes: OnceLock<(GroupId, Arc<RoleChanges>)>,
     retry_guard: Mutex<RetryOrderGuard>,
@@ -219,7 +215,7 @@ impl PartitionView {
                     aborted,
                     aborted_from: positions.high_watermark,
                 }),
-                waiters: Semaphore::new(MAX_WAITERS),
+                is_closed: AtomicBool::new(false),
                 role_changes: OnceLock::new(),
                 retry_guard: Mutex::default(),
                 active_producers: Mutex::default(),
@@ -322,13 +318,6 @@ impl PartitionView {
         if before.at(isolation) > offset {
             return Ok(before);
         }
-        let Ok(_permit) = self.shared.waiters.try_acquire() else {
-            return Err(if self.shared.waiters.is_closed() {
-                WaitError::Closed
-            } else {
-                WaitError::TooManyWaiters
-            });
-        };
         loop {
             // Register for notifications before checking, so that no wakeup is lost.
             let mut moved = pin!(self.shared.moved.notified());
@@ -337,7 +326,7 @@ impl PartitionView {
             if now.at(isolation) > offset {
                 return Ok(now);
             }
-            if self.shared.waiters.is_closed() {
+            if self.is_closed() {
                 return Err(WaitError::Closed);
             }
             if (now.role, now.term) != (before.role, before.term) {
@@ -358,12 +347,12 @@ impl PartitionView {
     }
 
     pub fn is_closed(&self) -> bool {
-        self.shared.waiters.is_closed()
+        self.shared.is_closed.load(Ordering::SeqCst)
     }
 
     /// Ends all current and future waits. Called before the replica is deleted from this broker.
     pub fn close(&self) {
-        self.shared.waiters.close();
+        self.shared.is_closed.store(true, Ordering::SeqCst);
         self.shared.moved.notify_waiters();
     }
 
@@ -385,9 +374,7 @@ impl PartitionView {
         if role_changed && let Some((group, role_changes)) = self.shared.role_changes.get() {
             role_changes.insert(*group);
         }
-        // A waiter takes its permit before it reads the positions under the lock, so it either sees
-        // this change or is counted here.
-        if has_moved && self.shared.waiters.available_permits() < MAX_WAITERS {
+        if has_moved {
             self.shared.moved.notify_waiters();
         }
     }
@@ -419,7 +406,7 @@ mod tests {
     use super::*;
     use std::future::Future;
     use std::pin::pin;
-    use std::sync::atomic::{AtomicUsize, Ordering};
+    use std::sync::atomic::AtomicUsize;
     use std::task::{Context, Poll, Wake, Waker};
 
     struct Wakes(AtomicUsize);
@@ -504,23 +491,22 @@ mod tests {
     }
 
     #[test]
-    fn waiters_are_bounded_and_a_dropped_wait_releases_its_permit() {
+    fn many_waiters_do_not_keep_another_from_waiting() {
         let view = view();
         let mut context = Context::from_waker(Waker::noop());
-        let mut waits: Vec<_> = (0..MAX_WAITERS)
+        let mut waits: Vec<_> = (0..20_000)
             .map(|_| Box::pin(view.wait_past(FetchIsolation::HighWatermark, Offset(0))))
             .collect();
         for wait in &mut waits {
             assert!(wait.as_mut().poll(&mut context).is_pending());
         }
-        let mut late = pin!(view.wait_past(FetchIsolation::HighWatermark, Offset(0)));
-        assert_eq!(
-            late.as_mut().poll(&mut context),
-            Poll::Ready(Err(WaitError::TooManyWaiters))
-        );
-        waits.pop();
-        let mut late = pin!(view.wait_past(FetchIsolation::HighWatermark, Offset(0)));
-        assert!(late.as_mut().poll(&mut context).is_pending());
+        commit(&view, 1);
+        for wait in &mut waits {
+            assert!(matches!(
+                wait.as_mut().poll(&mut context),
+                Poll::Ready(Ok(_))
+            ));
+        }
     }
 
     #[test]

@@ -253,9 +253,6 @@ impl PartitionLookup {
                 Some(async move {
                     match handle.wait_past(mark, seen).await {
                         Ok(positions) => Ok(positions),
-                        // The partition has too many waiters, so this fetch checks again at its
-                        // deadline.
-                        Err(WaitError::TooManyWaiters) => std::future::pending().await,
                         // An immediate retry could still find the replica and spin, starving the
                         // task that removes it.
                         Err(ended) => {
