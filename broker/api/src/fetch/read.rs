@@ -32,6 +32,14 @@ const MIN_READ_AHEAD_BYTES: u64 = 64 << 10;
 /// The lowest estimate for a sealed batch, which may predate a reduction of `max.message.bytes`.
 const MIN_SEALED_BATCH_ESTIMATE_BYTES: u64 = 1 << 20;
 
+/// A read may exceed its estimate by this much, because entries without records count toward its
+/// limit.
+const ESTIMATE_MARGIN_BYTES: u64 = 1 << 10;
+
+/// A response ends once this many bytes have been read and discarded because they did not fit. The
+/// partitions that were left out come first in the client's next fetch (KIP-74).
+const MAX_DISCARDED_BYTES: u64 = 4 << 20;
+
 /// Maximum concurrent partition reads per request.
 const MAX_CONCURRENT_READS: usize = 4;
 
@@ -223,19 +231,11 @@ impl PartitionLookup {
         }
     }
 
-    /// Estimates the size of the next batch, if there is one. The size of a sealed batch is unknown
-    /// until it is read. Its estimate is capped, so that a generous `max.message.bytes` does not
-    /// make the topic's consumers take turns.
+    /// Estimates the size of the next batch, if there is one.
     fn next_batch_bytes(&self, limits: &FetchLimits) -> Option<u64> {
         match &self.state {
             LookupState::Readable(replica) if self.has_records(limits) => {
-                Some(if replica.handle.is_sealed(self.offset) {
-                    u64::from(replica.topic.config.max_message_bytes)
-                        .clamp(MIN_SEALED_BATCH_ESTIMATE_BYTES, MEDIUM_CLASS_BYTES as u64)
-                } else {
-                    let next = Offset(self.offset.0 + 1);
-                    replica.handle.bytes_between(self.offset, next, 1)
-                })
+                Some(batch_bytes_at(replica, self.offset))
             }
             _ => None,
         }
@@ -297,24 +297,53 @@ pub fn readable_bytes(partitions: &[PartitionLookup], limits: &FetchLimits, enou
     bytes
 }
 
+/// Like [`readable_bytes`], and lowers the limit of each counted partition to its estimate, so that
+/// the response stays within its reservation even if more records arrive before the read.
+fn limit_to_estimates(partitions: &mut [PartitionLookup], limits: &FetchLimits) -> u64 {
+    let mut bytes = 0;
+    for partition in partitions {
+        let estimate = partition.readable_bytes(limits);
+        partition.max_bytes = partition.max_bytes.min(estimate + ESTIMATE_MARGIN_BYTES);
+        bytes += estimate;
+        if bytes > limits.max_bytes {
+            break;
+        }
+    }
+    bytes
+}
+
+/// Estimates the size of the batch at `offset`. The size of a sealed batch is unknown until it is
+/// read. Its estimate is capped, so that a generous `max.message.bytes` does not make the topic's
+/// consumers take turns.
+fn batch_bytes_at(replica: &LocalReplica, offset: Offset) -> u64 {
+    if replica.handle.is_sealed(offset) {
+        u64::from(replica.topic.config.max_message_bytes)
+            .clamp(MIN_SEALED_BATCH_ESTIMATE_BYTES, MEDIUM_CLASS_BYTES as u64)
+    } else {
+        replica.handle.bytes_between(offset, offset + 1, 1)
+    }
+}
+
 /// Reads the partitions in order until the request's byte limit is reached. The first batch of the
 /// first non-empty partition is returned even if it exceeds the limit (KIP-74).
 pub async fn read_all(
     ctx: &RequestContext,
-    partitions: Vec<PartitionLookup>,
+    mut partitions: Vec<PartitionLookup>,
     limits: &FetchLimits,
 ) -> Vec<PartitionResult> {
     let mut remaining = limits.max_bytes;
-    let readable = readable_bytes(&partitions, limits, remaining);
+    let readable = limit_to_estimates(&mut partitions, limits);
     // Reserve memory for all partitions at once. Two requests that each hold some and wait for more
     // would deadlock.
     if readable > 0 {
         let reads = &ctx.broker.memory.fetched_records;
-        let first_batch_bytes = partitions
+        // Each partition's next batch is read whole, even if it then does not fit.
+        let batch_bytes = partitions
             .iter()
-            .find_map(|partition| partition.next_batch_bytes(limits))
+            .filter_map(|partition| partition.next_batch_bytes(limits))
+            .max()
             .unwrap_or(0);
-        let needed = |max_bytes: u64| readable.min(max_bytes).max(first_batch_bytes) as usize;
+        let needed = |max_bytes: u64| readable.min(max_bytes).max(batch_bytes) as usize;
         if !reads.is_available(&ctx.memory_holder, needed(remaining)) {
             // The client must not wait for memory that its own prefetches hold.
             ctx.caller.read_ahead.clear();
@@ -330,6 +359,7 @@ pub async fn read_all(
     }
     let mut progress = ResponseProgress {
         remaining,
+        discarded_bytes: 0,
         is_first: true,
         has_deferred_records: false,
         is_oversubscribed: readable > remaining && partitions.len() > 1,
@@ -352,7 +382,7 @@ pub async fn read_all(
             parts.push(progress.record(read.await));
         }
     }
-    // The first batch may be smaller than its estimate.
+    // The largest batch may have been discarded, or be smaller than its estimate.
     let read_bytes: usize = parts.iter().map(PartitionResult::record_bytes).sum();
     ctx.shrink_records(read_bytes.max(readable.min(remaining) as usize));
     parts
@@ -362,6 +392,7 @@ pub async fn read_all(
 #[derive(Clone, Copy)]
 struct ResponseProgress {
     remaining: u64,
+    discarded_bytes: u64,
     /// No earlier partition returned records.
     is_first: bool,
     /// An earlier partition's records are deferred, so later ones in the shared log will be too.
@@ -376,6 +407,24 @@ struct PartitionRead {
     /// The response is nearly full and this partition's next batch did not fit. The remaining
     /// partitions are then not read.
     fills_response: bool,
+    discarded_bytes: u64,
+}
+
+/// The records that a read adds to the response.
+#[derive(Default)]
+struct FetchedRecords {
+    records: FramePart,
+    /// The size of a batch that was read but did not fit.
+    discarded_bytes: u64,
+}
+
+impl From<FramePart> for FetchedRecords {
+    fn from(records: FramePart) -> FetchedRecords {
+        FetchedRecords {
+            records,
+            discarded_bytes: 0,
+        }
+    }
 }
 
 impl ResponseProgress {
@@ -396,12 +445,14 @@ impl ResponseProgress {
         PartitionRead {
             part,
             fills_response,
+            discarded_bytes,
         }: PartitionRead,
     ) -> PartitionResult {
         let bytes = part.record_bytes() as u64;
         self.has_deferred_records |= matches!(part.records, FramePart::Deferred(_));
         self.is_first &= bytes == 0;
-        self.remaining = if fills_response {
+        self.discarded_bytes += discarded_bytes;
+        self.remaining = if fills_response || self.discarded_bytes >= MAX_DISCARDED_BYTES {
             0
         } else {
             self.remaining.saturating_sub(bytes)
@@ -439,7 +490,7 @@ async fn read_partition(
     data.records = Some(Bytes::new());
     // Only `read_committed` consumers get this list.
     data.aborted_transactions = None;
-    let (mut records, mut fills_response) = (FramePart::default(), false);
+    let (mut fetched, mut fills_response) = (FetchedRecords::default(), false);
     match state {
         LookupState::Failed(error) => set_error(&mut data, error),
         LookupState::Diverges {
@@ -477,7 +528,7 @@ async fn read_partition(
             };
             match read_records(ctx, &replica, range, progress, &mut data).await {
                 Ok((read, is_truncated)) => {
-                    records = read;
+                    fetched = read;
                     fills_response =
                         is_truncated && progress.remaining < limits.max_bytes / NEARLY_FULL_DIVISOR
                 }
@@ -499,10 +550,11 @@ async fn read_partition(
             }
         }
     }
-    let part = PartitionResult { key, data, records };
+    let records = fetched.records;
     PartitionRead {
-        part,
+        part: PartitionResult { key, data, records },
         fills_response,
+        discarded_bytes: fetched.discarded_bytes,
     }
 }
 
@@ -514,7 +566,7 @@ async fn read_records(
     mut range: read_ahead::ReadRange,
     progress: ResponseProgress,
     data: &mut PartitionData,
-) -> Result<(FramePart, bool), ApiError> {
+) -> Result<(FetchedRecords, bool), ApiError> {
     let (from, limit) = (range.from, replica.positions.at(range.mark));
     if limit <= from {
         return Ok(Default::default());
@@ -527,10 +579,11 @@ async fn read_records(
     }
     let is_limited = progress.remaining < range.max_bytes;
     range.max_bytes = range.max_bytes.min(progress.remaining);
-    let records = read(ctx, replica, range, progress).await?;
+    let fetched = read(ctx, replica, range, progress).await?;
+    let records = &fetched.records;
     replica.topic.counters.fetched(records.remaining_bytes());
     replica.handle.count_fetched(records.remaining_bytes());
-    let to = match &records {
+    let to = match records {
         FramePart::Deferred(records) => records.end_offset(),
         FramePart::Ready(records) => {
             if !progress.is_oversubscribed {
@@ -542,7 +595,7 @@ async fn read_records(
     if range.mark == FetchIsolation::LastStable {
         data.aborted_transactions = Some(aborted_transactions(ctx, replica, from, to).await?);
     }
-    Ok((records, is_limited && to < limit))
+    Ok((fetched, is_limited && to < limit))
 }
 
 /// Takes records from the tail cache, defers their read, takes them from a prefetch, or else reads
@@ -553,7 +606,7 @@ async fn read(
     replica: &LocalReplica,
     range: read_ahead::ReadRange,
     progress: ResponseProgress,
-) -> Result<FramePart, ApiError> {
+) -> Result<FetchedRecords, ApiError> {
     let read_ahead::ReadRange {
         from,
         mark,
@@ -562,9 +615,12 @@ async fn read(
     } = range;
     let fitting = move |records: Bytes| {
         if records.len() as u64 > max_bytes && !progress.is_first {
-            FramePart::default()
+            FetchedRecords {
+                records: FramePart::default(),
+                discarded_bytes: records.len() as u64,
+            }
         } else {
-            FramePart::Ready(records)
+            FramePart::Ready(records).into()
         }
     };
     let prefetch = ctx.caller.read_ahead.take(range);
@@ -576,13 +632,13 @@ async fn read(
     if let Some(records) = replica.handle.defer_read(from, mark, max_bytes)
         && (progress.is_oversubscribed || records.end_offset() >= replica.positions.at(mark))
     {
-        return Ok(FramePart::Deferred(Box::new(records)));
+        return Ok(FramePart::Deferred(Box::new(records)).into());
     }
     if let Some(records) = prefetch.await {
         return Ok(fitting(records));
     }
     let handle = replica.handle.clone();
-    // A batch that does not fit has no reservation, so the reading thread drops it at once.
+    // The reading thread drops a batch that does not fit, so that it takes memory only briefly.
     let work = ctx.read_from_disk(move || -> Result<_, ReadError> {
         handle.read(from, mark, max_bytes).map(fitting)
     });
@@ -615,9 +671,9 @@ fn prefetch(ctx: &RequestContext, replica: &LocalReplica, range: read_ahead::Rea
         && replica.handle.bytes_between(range.from, limit, threshold) >= threshold
     {
         let memory = &ctx.broker.memory.fetched_records;
-        ctx.caller
-            .read_ahead
-            .start(&replica.handle, range, memory, &ctx.memory_holder);
+        let bytes = range.max_bytes.max(batch_bytes_at(replica, range.from));
+        let reserve = || memory.try_reserve_spare(&ctx.memory_holder, bytes as usize);
+        ctx.caller.read_ahead.start(&replica.handle, range, reserve);
     }
 }
 

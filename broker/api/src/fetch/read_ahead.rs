@@ -10,7 +10,7 @@
 use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use millrace_limits::{Holder, MemoryBudget, Reservation};
+use millrace_limits::Reservation;
 use millrace_partition::FetchIsolation;
 use millrace_replica::PartitionHandle;
 use parking_lot::Mutex;
@@ -53,13 +53,12 @@ struct Prefetch {
 }
 
 impl ReadAhead {
-    /// Starts a prefetch on a blocking thread, if spare memory is available.
+    /// Starts a prefetch on a blocking thread, if `reserve` finds spare memory for it.
     pub fn start(
         &self,
         handle: &PartitionHandle,
         range: ReadRange,
-        memory: &MemoryBudget,
-        holder: &Holder,
+        reserve: impl FnOnce() -> Option<Reservation>,
     ) {
         let mut prefetches = self.0.lock();
         let is_same_partition = |prefetch: &Prefetch| prefetch.range.group == range.group;
@@ -68,7 +67,7 @@ impl ReadAhead {
         {
             return;
         }
-        let Some(reservation) = memory.try_reserve_spare(holder, range.max_bytes as usize) else {
+        let Some(reservation) = reserve() else {
             return;
         };
         let handle = handle.clone();

@@ -41,8 +41,7 @@ async fn announce(mut client: Client, bytes: u32) -> Client {
 }
 
 async fn write(client: &mut Client, bytes: usize) {
-    let response = client.produce("t", 0, batch(&[&"x".repeat(bytes)])).await;
-    assert_eq!(error(response.error_code), ErrorCode::None);
+    write_to(client, "t", 0, bytes).await;
 }
 
 #[tokio::test]
@@ -222,4 +221,87 @@ async fn duplicates_do_not_let_a_flood_of_producers_evict_another_principals() {
     let appended = results.iter().filter(|result| **result == ErrorCode::None);
     let end_offset = admin.list_offset("t", 0, -1).await.offset;
     assert_eq!(end_offset, 1 + appended.count() as i64);
+}
+
+/// Builds a fetch of the first `partitions` partitions of topic `t`.
+fn fetch_of(partitions: i32, partition_max_bytes: i32) -> FetchRequest {
+    let mut request = fetch_request("t", 0, 0);
+    let first = request.topics[0].partitions.remove(0);
+    let first = first.with_partition_max_bytes(partition_max_bytes);
+    let all = (0..partitions).map(|index| first.clone().with_partition(index));
+    request.topics[0].partitions.extend(all);
+    request
+}
+
+async fn write_to(client: &mut Client, topic: &str, partition: i32, bytes: usize) {
+    let records = batch(&[&"x".repeat(bytes)]);
+    let response = client.produce(topic, partition, records).await;
+    assert_eq!(error(response.error_code), ErrorCode::None);
+}
+
+async fn receive_record_bytes(client: &mut Client) -> Vec<usize> {
+    let response = client.receive::<FetchRequest>(12).await;
+    let partitions = response.responses[0].partitions.iter();
+    let records = partitions.map(|partition| partition.records.as_ref().unwrap());
+    records.map(|records| records.len()).collect()
+}
+
+/// Starts a broker with the topics `t` and `large`, and returns an administrator's connection, and
+/// one of bob's whose unread response exceeds his share of the memory for large responses.
+async fn start_with_unread_response() -> (Broker, Client, Client) {
+    let broker = start(&["millrace.memory.bytes=268435456"]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    for topic in ["t", "large"] {
+        let configs = [("max.message.bytes", "16000000")];
+        admin.create_topic(topic, 2, &configs).await;
+    }
+    admin.allow("bob", Read, Topic, "*").await;
+    write_to(&mut admin, "large", 0, 12 << 20).await;
+    let mut bob = connect_as(&broker, "bob").await;
+    bob.send(12, &fetch_request("large", 0, 0)).await;
+    let is_reserved = || held(&broker, "fetched_records", "User:bob") > 0;
+    wait_until("the response is reserved", is_reserved).await;
+    let is_handled = || held(&broker, "waiting_fetches", "User:bob") == 0;
+    wait_until("the response is complete", is_handled).await;
+    (broker, admin, bob)
+}
+
+#[tokio::test]
+async fn fetch_that_waits_for_memory_reads_no_more_than_it_reserved() {
+    let (broker, mut admin, unread) = start_with_unread_response().await;
+    write(&mut admin, 3 << 20).await;
+    let mut bob = connect_as(&broker, "bob").await;
+    bob.send(12, &fetch_of(1, 8 << 20)).await;
+    let is_waiting = || held(&broker, "waiting_fetches", "User:bob") > 0;
+    wait_until("the fetch waits", is_waiting).await;
+    write(&mut admin, 3 << 20).await;
+    drop(unread);
+    assert_eq!(receive_record_bytes(&mut bob).await[0] >> 20, 3);
+}
+
+#[tokio::test]
+async fn fetch_reserves_memory_for_a_batch_that_it_discards() {
+    let (broker, mut admin, _unread) = start_with_unread_response().await;
+    write_to(&mut admin, "t", 0, 1).await;
+    write_to(&mut admin, "t", 1, 3 << 20).await;
+    let mut bob = connect_as(&broker, "bob").await;
+    bob.send(12, &fetch_of(2, 1_000)).await;
+    assert_eq!(receive_record_bytes(&mut bob).await[1], 0);
+    // The fetch has waited until the broker closed the connection with the unread response.
+    assert!(held(&broker, "fetched_records", "User:bob") < 1 << 20);
+}
+
+#[tokio::test]
+async fn fetch_with_a_tiny_limit_stops_after_discarding_a_few_batches() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    let sizes = [[1].as_slice(), &[1_000_000; 8], &[1]].concat();
+    admin.create_topic("t", 10, &[]).await;
+    for (partition, bytes) in (0..).zip(sizes) {
+        write_to(&mut admin, "t", partition, bytes).await;
+    }
+    admin.send(12, &fetch_of(10, 1_000)).await;
+    let bytes = receive_record_bytes(&mut admin).await;
+    assert!(bytes[0] > 0);
+    assert_eq!(bytes[1..], [0; 9], "the last partition is not read");
 }
