@@ -140,6 +140,8 @@ pub struct Caller {
     pub closing: CancellationToken,
     /// Pauses reading from the connection while the client is throttled.
     pub mute: Mute,
+    /// True while a request of this connection waits for the request quota.
+    pub waits_for_quota: tokio::sync::watch::Sender<bool>,
     /// Records prefetched for the client's next Fetch request.
     pub read_ahead: ReadAhead,
     /// Orders this connection's transactional appends.

@@ -7,15 +7,21 @@
 
 use super::api_error::ApiError;
 use super::{Broker, RequestContext, ResponseFuture, observe};
-use millrace_quota::{ClientIdentity, Pacing, QuotaKind, QuotaLimiter};
+use futures_util::future::poll_immediate;
+use millrace_quota::{ClientIdentity, Pacing, PacingQueue, QuotaKind, QuotaLimiter};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages as m;
 use parking_lot::Mutex;
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
+
+/// A request that was admitted in excess of the request quota waits for the quota again after this
+/// much thread time. Otherwise one ListOffsets could decompress a batch of every partition.
+const ADMITTED_THREAD_TIME: Duration = Duration::from_millis(20);
 
 /// A broker's quota limiter, and the clock that it uses.
 #[derive(Debug)]
@@ -111,8 +117,9 @@ pub struct RequestThrottle {
     /// Present only while a request time quota is configured.
     timer: Option<Arc<ThreadTimer>>,
     time_charged: AtomicBool,
-    /// The decision that last admitted the request to a work pool in excess of the quota.
-    pacing: Mutex<Option<Pacing>>,
+    /// Present once the request has entered a work pool in excess of the quota. It holds the thread
+    /// time up to which the request may start further turns without waiting for the quota again.
+    admitted_until: Mutex<Option<Duration>>,
 }
 
 impl RequestThrottle {
@@ -123,7 +130,7 @@ impl RequestThrottle {
             longest: Mutex::default(),
             timer: is_timed.then(Arc::default),
             time_charged: AtomicBool::new(false),
-            pacing: Mutex::default(),
+            admitted_until: Mutex::default(),
         }
     }
 
@@ -197,7 +204,7 @@ impl RequestContext {
         };
         let quotas = &self.broker.quotas;
         let percent = timer.take_uncharged().as_secs_f64() * 100.0;
-        if self.throttle.pacing.lock().is_some() {
+        if self.throttle.admitted_until.lock().is_some() {
             quotas
                 .limiter
                 .spend_allowance(self.client(), percent, quotas.now_ms());
@@ -210,27 +217,42 @@ impl RequestContext {
     /// Waits until a tenant's request quota admits expensive work. Muting is not enough, because it
     /// affects only one connection. Administrators are exempt, so that they can change the quota.
     pub(super) async fn wait_for_request_quota(&self) {
-        let (quotas, pacing) = (&self.broker.quotas, &self.throttle.pacing);
-        if self.throttle.timer.is_none()
-            || *pacing.lock() == Some(Pacing::Admitted)
+        let Some(timer) = &self.throttle.timer else {
+            return;
+        };
+        let admitted_until = *self.throttle.admitted_until.lock();
+        if admitted_until.is_some_and(|until| timer.elapsed() < until)
             || self.holder().is_administrator()
         {
             return;
         }
-        while !self.broker.stopping.is_cancelled() {
+        let quotas = &self.broker.quotas;
+        let Some(queue) = quotas.limiter.pacing_queue(self.client(), quotas.now_ms()) else {
+            return;
+        };
+        let mut passed = pin!(self.pass_pacer(queue, timer));
+        if poll_immediate(&mut passed).await.is_none() {
+            let started = Instant::now();
+            self.caller.waits_for_quota.send_replace(true);
+            self.broker.stopping.run_until_cancelled(passed).await;
+            self.caller.waits_for_quota.send_replace(false);
+            self.record_wait(started.elapsed());
+        }
+    }
+
+    async fn pass_pacer(&self, queue: PacingQueue, timer: &ThreadTimer) {
+        // Only this principal's requests use the queue, so it may be locked in a work pool.
+        let _first_in_queue = queue.lock().await;
+        let quotas = &self.broker.quotas;
+        let granted = loop {
             match quotas.limiter.pace(self.client(), quotas.now_ms()) {
                 Pacing::WithinQuota => return,
-                admitted @ (Pacing::Admitted | Pacing::WithinAllowance) => {
-                    *pacing.lock() = Some(admitted);
-                    return;
-                }
-                Pacing::Wait(wait) => {
-                    let started = Instant::now();
-                    tokio::time::sleep(wait).await;
-                    self.record_wait(started.elapsed());
-                }
+                Pacing::Admitted => break ADMITTED_THREAD_TIME,
+                Pacing::WithinAllowance => break Duration::ZERO,
+                Pacing::Wait(wait) => tokio::time::sleep(wait).await,
             }
-        }
+        };
+        *self.throttle.admitted_until.lock() = Some(timer.elapsed() + granted);
     }
 
     /// Returns whether the request has exceeded a quota so far.

@@ -4,6 +4,7 @@
 //! - [`QuotaTable`] finds the quota for a user and client ID.
 //! - [`Rate`] and [`TokenBucket`] measure usage, and [`meters`] keeps one per recently active
 //!   client.
+//! - `pacer.rs` spaces out the expensive requests of a principal that exceeds its request quota.
 //! - [`QuotaLimiter`] is the entry point for request handlers. It is cheap when no quotas are set.
 //!
 //! Time is always passed in, as milliseconds of any monotonic clock. This module only computes
@@ -12,6 +13,7 @@
 mod kind;
 mod limiter;
 pub mod meters;
+mod pacer;
 mod rate;
 pub mod rules;
 mod table;
@@ -20,6 +22,7 @@ mod token_bucket;
 
 pub use kind::QuotaKind;
 pub use limiter::QuotaLimiter;
-pub use rate::{Pacing, QuotaWindows, Rate};
+pub use pacer::{Pacing, PacingQueue};
+pub use rate::{QuotaWindows, Rate};
 pub use table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
 pub use token_bucket::TokenBucket;

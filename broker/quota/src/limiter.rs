@@ -2,7 +2,8 @@
 
 use super::kind::QuotaKind;
 use super::meters::Meters;
-use super::rate::{Pacing, QuotaWindows, Rate};
+use super::pacer::{Pacer, Pacing, PacingQueue};
+use super::rate::{QuotaWindows, Rate};
 use super::table::{ClientIdentity, QuotaLimit, QuotaScope, QuotaTable};
 use super::token_bucket::TokenBucket;
 use millrace_limits::{Holder, Ledger, ShareRule};
@@ -31,6 +32,7 @@ pub struct QuotaLimiter {
     produce: Mutex<Meters<u64, Rate>>,
     fetch: Mutex<Meters<u64, Rate>>,
     request: Mutex<Meters<u64, Rate>>,
+    pacers: Mutex<Meters<u64, Pacer>>,
     mutations: Mutex<Meters<u64, TokenBucket>>,
     addresses: Mutex<Meters<IpAddr, Rate>>,
 }
@@ -56,6 +58,7 @@ impl QuotaLimiter {
             produce: Mutex::new(Meters::new(windows, rule)),
             fetch: Mutex::new(Meters::new(windows, rule)),
             request: Mutex::new(Meters::new(windows, rule)),
+            pacers: Mutex::new(Meters::new(windows, rule)),
             mutations: Mutex::new(Meters::new(controller_windows, rule)),
             addresses: Mutex::new(Meters::new(windows, rule)),
         }
@@ -100,7 +103,10 @@ impl QuotaLimiter {
         match kind {
             QuotaKind::Produce => self.produce.lock().clear(),
             QuotaKind::Fetch => self.fetch.lock().clear(),
-            QuotaKind::Request => self.request.lock().clear(),
+            QuotaKind::Request => {
+                self.request.lock().clear();
+                self.pacers.lock().clear();
+            }
             QuotaKind::ControllerMutation => self.mutations.lock().clear(),
             QuotaKind::ConnectionCreation => self.addresses.lock().clear(),
         }
@@ -167,22 +173,56 @@ impl QuotaLimiter {
 
     /// Decides whether the client's request quota admits expensive work, on any of its connections.
     pub fn pace(&self, client: ClientIdentity<'_>, now_ms: u64) -> Pacing {
-        let Some((limit, key)) = self.limit(QuotaKind::Request, client) else {
+        let Some((bound, throttle_ms)) = self.exceeded_request_quota(client, now_ms) else {
             return Pacing::WithinQuota;
         };
-        let mut rates = self.request.lock();
-        let rate = rates.get(key, now_ms, || client.holder(), Rate::default);
-        rate.pace(self.windows, limit.bound, now_ms)
+        let pace = |pacer: &mut Pacer| pacer.pace(self.windows, bound, throttle_ms, now_ms);
+        self.with_pacer(client, now_ms, pace)
+            .unwrap_or(Pacing::WithinQuota)
     }
 
-    /// See [`Rate::spend_allowance`]. The time must be charged as well.
+    /// Returns the queue for [`QuotaLimiter::pace`], if the client exceeds its request quota.
+    pub fn pacing_queue(&self, client: ClientIdentity<'_>, now_ms: u64) -> Option<PacingQueue> {
+        self.exceeded_request_quota(client, now_ms)?;
+        self.with_pacer(client, now_ms, |pacer| pacer.queue.clone())
+    }
+
+    /// Deducts the time of a request that passed in excess of the quota. The time must be charged as
+    /// well.
     pub fn spend_allowance(&self, client: ClientIdentity<'_>, percent: f64, now_ms: u64) {
-        if let Some((_, key)) = self.limit(QuotaKind::Request, client) {
-            let mut rates = self.request.lock();
-            rates
-                .get(key, now_ms, || client.holder(), Rate::default)
-                .spend_allowance(percent);
-        }
+        self.with_pacer(client, now_ms, |pacer| pacer.spend_allowance(percent));
+    }
+
+    /// Returns the request quota and the throttle time, if the client exceeds that quota.
+    fn exceeded_request_quota(
+        &self,
+        client: ClientIdentity<'_>,
+        now_ms: u64,
+    ) -> Option<(f64, u64)> {
+        let (limit, key) = self.limit(QuotaKind::Request, client)?;
+        let mut rates = self.request.lock();
+        let rate = rates.get(key, now_ms, || client.holder(), Rate::default);
+        let excess_ms = rate.excess_ms(self.windows, limit.bound, now_ms);
+        (excess_ms > 0).then_some((limit.bound, excess_ms.min(self.windows.length_ms)))
+    }
+
+    /// Users that share a quota by client ID have a pacer each, so that the backlog of one user does
+    /// not delay another.
+    fn with_pacer<T>(
+        &self,
+        client: ClientIdentity<'_>,
+        now_ms: u64,
+        visit: impl FnOnce(&mut Pacer) -> T,
+    ) -> Option<T> {
+        let (_, quota_key) = self.limit(QuotaKind::Request, client)?;
+        let key = self.hasher.hash_one((quota_key, client.user));
+        let mut pacers = self.pacers.lock();
+        Some(visit(pacers.get(
+            key,
+            now_ms,
+            || client.holder(),
+            Pacer::default,
+        )))
     }
 
     /// Reverses an earlier charge.
@@ -359,6 +399,23 @@ mod tests {
             limiter.charge(QuotaKind::Request, client("a"), 100_000.0, 0),
             1_000
         );
+    }
+
+    #[test]
+    fn users_that_share_a_request_quota_are_paced_apart_while_it_is_exceeded() {
+        let limiter = limiter();
+        limiter.update(&client_quota(QuotaName::Default, QuotaKind::Request, 1.0));
+        let [alice, mallory] = ["alice", "mallory"].map(|user| ClientIdentity {
+            user,
+            ..client("a")
+        });
+        assert_eq!(limiter.pace(mallory, 0), Pacing::WithinQuota);
+        limiter.charge(QuotaKind::Request, mallory, 100.0, 0);
+        assert_eq!(limiter.pace(mallory, 0), Pacing::Admitted);
+        limiter.spend_allowance(mallory, 5.0, 0);
+        assert!(matches!(limiter.pace(mallory, 400), Pacing::Wait(_)));
+        assert_eq!(limiter.pace(alice, 400), Pacing::Admitted);
+        assert_eq!(limiter.pace(mallory, 11_000), Pacing::WithinQuota);
     }
 
     #[test]

@@ -1,19 +1,5 @@
 //! A per-second rate over sliding windows, equivalent to Kafka's `Rate` over a `SampledStat`.
 
-use std::time::Duration;
-
-/// Whether a client may start expensive work.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pacing {
-    WithinQuota,
-    /// The quota is exceeded, but the first request of each throttle time may run to its end.
-    Admitted,
-    /// The quota is exceeded, but paced requests have been cheap, so this one may take a turn.
-    WithinAllowance,
-    /// The request must try again after this time.
-    Wait(Duration),
-}
-
 /// The windows over which a rate is measured (`quota.window.num`, `quota.window.size.seconds`).
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct QuotaWindows {
@@ -47,10 +33,6 @@ impl QuotaWindows {
 pub struct Rate {
     samples: Vec<Sample>,
     current: usize,
-    /// The end of the current throttle time of [`Rate::pace`].
-    paced_until_ms: u64,
-    /// The usage that paced requests may still cause in this throttle time. A debt is negative.
-    allowance: f64,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -121,35 +103,6 @@ impl Rate {
         } else {
             0
         }
-    }
-
-    /// Above `limit`, admits one request in each throttle time, as one muted connection would.
-    /// Further requests pass while the paced requests alone stay within `limit`. Otherwise a user's
-    /// busy producers would make the cheap requests of its other clients time out.
-    pub fn pace(&mut self, windows: QuotaWindows, limit: f64, now_ms: u64) -> Pacing {
-        let throttle_ms = self
-            .excess_ms(windows, limit, now_ms)
-            .min(windows.length_ms);
-        if throttle_ms == 0 {
-            Pacing::WithinQuota
-        } else if now_ms >= self.paced_until_ms {
-            let usage_in = |ms: u64| limit * ms as f64 / 1_000.0;
-            // A debt lasts no longer than a sample, and is also repaid while no request is paced.
-            let carried = self.allowance.max(-usage_in(windows.span_ms()))
-                + usage_in(now_ms - self.paced_until_ms);
-            self.allowance = carried.min(0.0) + usage_in(throttle_ms);
-            self.paced_until_ms = now_ms + throttle_ms;
-            Pacing::Admitted
-        } else if self.allowance > 0.0 {
-            Pacing::WithinAllowance
-        } else {
-            Pacing::Wait(Duration::from_millis(self.paced_until_ms - now_ms))
-        }
-    }
-
-    /// Deducts the usage of a request that [`Rate::pace`] admitted in excess of the limit.
-    pub fn spend_allowance(&mut self, amount: f64) {
-        self.allowance -= amount;
     }
 
     /// Returns whether all samples have expired.
@@ -244,34 +197,5 @@ mod tests {
                 prop_assert!(period_ms >= 1);
             }
         }
-    }
-
-    #[test]
-    fn cheap_requests_share_a_throttle_time() {
-        let (mut rate, windows) = (Rate::default(), QuotaWindows::new(11, 1));
-        rate.record(windows, 100.0, 0);
-        assert_eq!(rate.pace(windows, 1.0, 0), Pacing::Admitted);
-        for _ in 0..128 {
-            assert_eq!(rate.pace(windows, 1.0, 0), Pacing::WithinAllowance);
-            rate.spend_allowance(1.0 / 128.0);
-        }
-        assert_eq!(
-            rate.pace(windows, 1.0, 0),
-            Pacing::Wait(Duration::from_secs(1))
-        );
-    }
-
-    #[test]
-    fn one_expensive_request_starts_in_each_throttle_time() {
-        let (mut rate, windows) = (Rate::default(), QuotaWindows::new(11, 1));
-        assert_eq!(rate.pace(windows, 1.0, 0), Pacing::WithinQuota);
-        rate.record(windows, 100.0, 0);
-        assert_eq!(rate.pace(windows, 1.0, 0), Pacing::Admitted);
-        rate.spend_allowance(5.0);
-        let wait = Pacing::Wait(Duration::from_millis(600));
-        assert_eq!(
-            [400, 1_000, 1_400, 11_000].map(|now_ms| rate.pace(windows, 1.0, now_ms)),
-            [wait, Pacing::Admitted, wait, Pacing::WithinQuota]
-        );
     }
 }

@@ -25,8 +25,8 @@ use tokio_util::sync::CancellationToken;
 const MAX_IN_FLIGHT: usize = 32;
 
 /// Serves a connection until the client disconnects, an error occurs or [`Caller::closing`] is
-/// canceled. Requests in flight still get their responses. Returns the reason for closing, if it
-/// should be logged.
+/// canceled. Requests in flight still get their responses, unless they wait for the request quota.
+/// Returns the reason for closing, if it should be logged.
 pub async fn serve(
     stream: ClientStream,
     broker: Arc<Broker>,
@@ -72,7 +72,13 @@ async fn serve_halves<R: AsyncRead + Unpin>(
     match futures_util::future::select(reads, writes).await {
         futures_util::future::Either::Left((result, writes)) => {
             // The queue is closed. Finish writing the responses that are still in it.
-            match writes.await {
+            let mut waits_for_quota = caller.waits_for_quota.subscribe();
+            let written = tokio::select! {
+                written = writes => written,
+                // The request of a client that is gone would delay the principal's other requests.
+                _ = waits_for_quota.wait_for(|waits| *waits), if result.is_err() => Ok(()),
+            };
+            match written {
                 Err(reason) => Some(reason),
                 Ok(()) => loggable_reason(result),
             }

@@ -100,6 +100,7 @@ pub async fn run(
         sasl: session.map(tokio::sync::Mutex::new),
         closing,
         mute: Default::default(),
+        waits_for_quota: Default::default(),
         read_ahead: Default::default(),
         deferred_appends: Default::default(),
         software: handshake.software,

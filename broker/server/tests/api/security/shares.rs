@@ -13,13 +13,13 @@ use millrace_wire::{BatchSettings, ErrorCode};
 use std::time::{Duration, Instant};
 use tokio::net::TcpSocket;
 
-fn held(broker: &Broker, pool: &str, holder: &str) -> usize {
+pub fn held(broker: &Broker, pool: &str, holder: &str) -> usize {
     let pools = broker.server.broker.pools();
     let (_, ledger) = pools.iter().find(|(name, _)| *name == pool).unwrap();
     ledger.holdings().held_by(holder)
 }
 
-async fn wait_until(expected: &str, condition: impl Fn() -> bool) {
+pub async fn wait_until(expected: &str, condition: impl Fn() -> bool) {
     let deadline = Instant::now() + Duration::from_secs(20);
     while !condition() {
         assert!(Instant::now() < deadline, "timed out before {expected}");
