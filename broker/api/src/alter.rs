@@ -90,7 +90,7 @@ pub async fn alter(
     }
     let has_changes = requested.iter().any(|(.., alteration)| alteration.is_ok());
     if has_changes {
-        ctx.broker.metadata_barrier().await;
+        ctx.metadata_barrier().await;
     }
     let mut results = Vec::with_capacity(requested.len());
     for (kind, name, alteration) in requested {

@@ -5,6 +5,7 @@ use super::config_locks::ConfigLocks;
 use super::fetch::FetchSessions;
 use super::init_producer_id::ProducerIds;
 use super::memory::MemoryPools;
+use super::metadata_barrier;
 use super::metadata_changes;
 use super::net::ConnectionLimits;
 use super::pools;
@@ -26,11 +27,7 @@ use millrace_tls::Certificates;
 use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::time::Duration;
 use tokio_util::sync::CancellationToken;
-
-/// Maximum time that a request waits for the metadata read barrier.
-const METADATA_BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The components from which a [`Broker`] is built.
 pub struct BrokerParts {
@@ -78,6 +75,8 @@ pub struct Broker {
     pub(super) config_locks: ConfigLocks,
     /// The metadata commands of clients that have been submitted and have not completed.
     pub(super) metadata_commands: Pool,
+    /// The metadata read barriers of clients that are in flight.
+    pub metadata_barriers: Pool,
     pub stopping: CancellationToken,
 }
 
@@ -94,6 +93,7 @@ impl Broker {
         Broker {
             quotas: Quotas::new(QuotaLimiter::new(windows, controller_windows, rule)),
             metadata_commands: Pool::new(metadata_changes::COMMAND_POOL_BYTES, rule),
+            metadata_barriers: Pool::new(metadata_barrier::MAX_BARRIERS, rule),
             effective: Mutex::new(EffectiveConfig::new(parts.config.clone())),
             static_config: parts.config,
             log_filter: parts.log_filter,
@@ -132,27 +132,6 @@ impl Broker {
             .iter()
             .filter_map(|listener| listener.certificates.clone());
         clients.chain(self.replicas.cluster().peers().certificates().cloned())
-    }
-
-    /// Runs [`metadata::MetadataHandle::read_barrier`] with a timeout.
-    ///
-    /// Each broker validates requests against its own image, so without the barrier it could miss a
-    /// change that another broker has already acknowledged. Returns true if the barrier passed.
-    pub async fn metadata_barrier(&self) -> bool {
-        let barrier = self.metadata.read_barrier();
-        let result = tokio::time::timeout(METADATA_BARRIER_TIMEOUT, barrier).await;
-        matches!(result, Ok(Ok(_)))
-    }
-
-    /// Like [`Broker::metadata_barrier`], but for the hosted topics, which follow the image.
-    pub(super) async fn hosted_topics_barrier(&self) -> bool {
-        if !self.metadata_barrier().await {
-            return false;
-        }
-        let version = self.metadata.image().version;
-        tokio::time::timeout(METADATA_BARRIER_TIMEOUT, self.replicas.as_of(version))
-            .await
-            .is_ok()
     }
 
     /// Checks that the cluster's feature level enables the consumer group protocol (KIP-848).

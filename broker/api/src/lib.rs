@@ -63,6 +63,7 @@ mod list_transactions;
 mod loggers;
 mod memory;
 mod metadata;
+mod metadata_barrier;
 mod metadata_changes;
 mod names;
 pub mod net;

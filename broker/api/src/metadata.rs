@@ -118,7 +118,7 @@ async fn authorize<'a>(
     };
     if ctx.caller.access.is_restricted() && topics.iter().any(is_denied_id) {
         // Rule out that an unknown topic is merely new. A hidden one must take just as long.
-        ctx.broker.metadata_barrier().await;
+        ctx.metadata_barrier().await;
         image = ctx.broker.metadata.image();
     }
     let (mut denied, mut missing) = (Vec::new(), Vec::new());

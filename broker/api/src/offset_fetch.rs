@@ -141,9 +141,7 @@ async fn fetch(
     // Offsets outlive their topic if the coordinator missed the deletion. A broker whose metadata
     // lags sees the same for a new topic, and hiding those offsets would reset its consumers.
     if has_unknown_topic(&hosting, &committed)
-        && *is_current
-            .get_or_init(|| ctx.broker.hosted_topics_barrier())
-            .await
+        && *is_current.get_or_init(|| ctx.hosted_topics_barrier()).await
     {
         hosting = ctx.broker.replicas.hosted();
         committed.retain(|name, _| hosting.topic(name).is_some());

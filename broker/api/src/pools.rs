@@ -16,6 +16,7 @@ impl Broker {
         pools.extend(self.sessions.pools());
         pools.extend(self.quotas.limiter.pools(self.quotas.now_ms()));
         pools.push(("disk_reads", self.disk_reads.ledger()));
+        pools.push(("metadata_barriers", self.metadata_barriers.ledger()));
         pools
     }
 

@@ -11,7 +11,7 @@
 //! The further rule `names()` rejects a request whose [names](crate::names) are too long to keep.
 //!
 //! An API marked `after metadata_barrier` validates against the cluster metadata, so it first waits
-//! for [`crate::Broker::metadata_barrier`].
+//! for [`RequestContext::metadata_barrier`].
 
 use super::denied::Denied;
 use super::{
@@ -74,7 +74,7 @@ macro_rules! apis {
                     let reply = match denial {
                         Some(response) => Reply::Response(response),
                         None => {
-                            $(ctx.broker.$barrier().await;)?
+                            $(ctx.$barrier().await;)?
                             ctx.offload_by_api().await;
                             super::$module::handle(&ctx, request).await
                         }

@@ -5,10 +5,11 @@ use crate::harness::{
     Broker, Client, batch, batch_with, error, fetch_request, name, produce_request,
 };
 use crate::quotas;
-use millrace_metadata::acls::Operation::{Alter, Read, Write};
+use millrace_limits::Holder;
+use millrace_metadata::acls::Operation::{Alter, Describe, Read, Write};
 use millrace_metadata::acls::ResourceType::{Cluster, Topic};
 use millrace_wire::messages::metadata_request::MetadataRequestTopic;
-use millrace_wire::messages::{FetchRequest, MetadataRequest};
+use millrace_wire::messages::{DescribeAclsRequest, FetchRequest, MetadataRequest};
 use millrace_wire::{BatchSettings, ErrorCode};
 use std::time::{Duration, Instant};
 use tokio::net::TcpSocket;
@@ -304,4 +305,19 @@ async fn fetch_with_a_tiny_limit_stops_after_discarding_a_few_batches() {
     let bytes = receive_record_bytes(&mut admin).await;
     assert!(bytes[0] > 0);
     assert_eq!(bytes[1..], [0; 9], "the last partition is not read");
+}
+
+#[tokio::test]
+async fn metadata_barrier_waits_for_the_callers_share() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin.allow("bob", Describe, Cluster, "kafka-cluster").await;
+    let barriers = &broker.server.broker.metadata_barriers;
+    let _share = barriers
+        .try_reserve(&Holder::tenant("User:bob"), 56)
+        .unwrap();
+    let mut bob = connect_as(&broker, "bob").await;
+    let started = Instant::now();
+    bob.call(3, &DescribeAclsRequest::default()).await;
+    assert!(started.elapsed() >= Duration::from_secs(2));
 }

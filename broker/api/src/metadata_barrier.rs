@@ -1,0 +1,40 @@
+//! The read barrier that precedes a request which is validated against the cluster metadata.
+//!
+//! Each broker validates requests against its own image, so without the barrier it could miss a
+//! change that another broker has already acknowledged.
+
+use super::RequestContext;
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Barriers share the controller's queue, and the requests in flight to it, with metadata changes.
+pub(crate) const MAX_BARRIERS: usize = 128;
+
+/// Maximum time that a request waits for the metadata read barrier.
+const METADATA_BARRIER_TIMEOUT: Duration = Duration::from_secs(2);
+
+impl RequestContext {
+    /// Runs [`millrace_metadata::MetadataHandle::read_barrier`] within the caller's share of the
+    /// barriers. Returns true if the barrier passed in time.
+    pub(super) async fn metadata_barrier(&self) -> bool {
+        let broker = &self.broker;
+        let barrier = async {
+            let _slot = broker
+                .metadata_barriers
+                .reserve(&self.memory_holder, 1)
+                .await;
+            broker.metadata.read_barrier().await
+        };
+        matches!(timeout(METADATA_BARRIER_TIMEOUT, barrier).await, Ok(Ok(())))
+    }
+
+    /// Like [`RequestContext::metadata_barrier`], but for the hosted topics, which follow the image.
+    pub(super) async fn hosted_topics_barrier(&self) -> bool {
+        if !self.metadata_barrier().await {
+            return false;
+        }
+        let version = self.broker.metadata.image().version;
+        let hosted = self.broker.replicas.as_of(version);
+        timeout(METADATA_BARRIER_TIMEOUT, hosted).await.is_ok()
+    }
+}
