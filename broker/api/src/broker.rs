@@ -65,7 +65,7 @@ pub struct Broker {
     /// The blocking threads that read from disk for requests.
     pub(super) disk_reads: Pool,
     pub quotas: Quotas,
-    /// Rate-limits log lines about slow requests.
+    /// Rate-limits log lines about slow requests, rejected names and failed auto-creation of topics.
     pub(super) log_limiter: LogLimiter,
     pub sessions: FetchSessions,
     pub(super) producer_ids: ProducerIds,

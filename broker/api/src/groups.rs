@@ -9,7 +9,6 @@ use millrace_group::{GroupRejection, Name};
 use millrace_limits::Holder;
 use millrace_metadata::Topic;
 use millrace_wire::ErrorCode;
-use millrace_wire::features::{MILLRACE_VERSION, MillraceVersion};
 use millrace_wire::messages::{GroupId, StrBytes, TopicName, Uuid};
 use std::sync::Arc;
 
@@ -41,17 +40,12 @@ impl RequestContext {
     /// case below level 2 of `millrace.version`, and in a cluster without access control.
     pub(super) fn state_owner(&self) -> Holder {
         let holder = self.holder();
-        let is_open = holder.is_administrator() && &**holder.name() == "User:ANONYMOUS";
-        if is_open || !self.stores_owners() {
+        let is_open = holder.is_administrator() && self.caller.access.principal().is_anonymous();
+        if is_open || !self.broker.metadata.image().records_requesters() {
             Holder::administrator(Name::default())
         } else {
             holder
         }
-    }
-
-    pub(super) fn stores_owners(&self) -> bool {
-        let level = self.broker.metadata.image().level(MILLRACE_VERSION.name);
-        level >= MillraceVersion::Principals.level()
     }
 }
 

@@ -84,7 +84,7 @@ async fn visit_state(
     mode: ReleaseMode,
     report: &mut BrokerReport,
 ) -> Result<(), ApiError> {
-    if !ctx.stores_owners() {
+    if !ctx.broker.metadata.image().records_requesters() {
         let message = "Groups and transactions have owners only from level 2 of millrace.version; \
              upgrade that feature.";
         return Err(ApiError::new(ErrorCode::UnsupportedVersion, message));

@@ -110,7 +110,8 @@ impl MemoryPlan {
         self.total_bytes / 4
     }
 
-    /// Returns how many connections could use as much memory again as the plan divides.
+    /// Returns the default limit on connections. Their memory belongs to no pool, and at this limit
+    /// it is at most `total_bytes` in addition to the pools.
     pub fn max_connections(self) -> usize {
         self.total_bytes / CONNECTION_BYTES
     }
