@@ -222,7 +222,7 @@ impl RequestContext {
         };
         let admitted_until = *self.throttle.admitted_until.lock();
         if admitted_until.is_some_and(|until| timer.elapsed() < until)
-            || self.holder().is_administrator()
+            || self.memory_holder.is_administrator()
         {
             return;
         }
