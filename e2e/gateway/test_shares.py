@@ -3,10 +3,11 @@
 import json
 import re
 import resource
+import signal
 import socket
 import time
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing
+from contextlib import ExitStack, closing, contextmanager
 from urllib.parse import urlsplit
 
 import pytest
@@ -14,7 +15,7 @@ from harness import wait_until
 from harness.clients import create_topic
 from harness.gateway import create_user, gateway_replicas
 from harness.server import http
-from harness.topic_data import write
+from harness.topic_data import committed, write
 
 from .rest_proxy import Instance, create_instance, media_type, post_values, text_record
 
@@ -32,6 +33,17 @@ def stack():
 def held(gateway, pool, user="ANONYMOUS"):
     series = f'millrace_gateway_pool_held{{pool="{pool}",principal="User:{user}"}} (.*)'
     return sum(map(int, re.findall(series, http(f"{gateway.metrics_url}/metrics").decode())))
+
+
+@contextmanager
+def paused(cluster):
+    """Keeps the gateway's requests to a cluster with one broker waiting."""
+    (broker,) = cluster.nodes.values()
+    broker.process.send_signal(signal.SIGSTOP)
+    try:
+        yield
+    finally:
+        broker.process.send_signal(signal.SIGCONT)
 
 
 def start_upload(stack, api, topic, sent_bytes):
@@ -133,6 +145,40 @@ def test_records_of_an_interrupted_response_are_not_skipped(
     assert [record["offset"] for record in instance.poll(timeout=10_000)] == [0]
     assert instance.poll() == []
     instance.delete()
+
+
+@pytest.mark.parametrize("is_subscribed", [False, True])
+def test_commit_excludes_a_response_that_is_being_sent(rest, cluster, topic, is_subscribed):
+    compressed = {"compression.type": "zstd", "message.max.bytes": 10 * MIB}
+    write(cluster, topic, [b"small"])
+    instance = Instance(rest, topic, data_format="binary")
+    instance = instance.subscribe(topic) if is_subscribed else instance.assign(topic, 0)
+    instance.read(1)
+    write(cluster, topic, [bytes(9 * MIB)], compressed)
+    with closing(rest.connect()) as connection:
+        connection.request("GET", f"{instance.path}/records?timeout=30000")
+        with connection.getresponse() as response:
+            instance.commit()
+            assert committed(cluster, topic, topic) == 1
+            assert [record["offset"] for record in json.load(response)] == [1]
+    instance.commit()
+    assert committed(cluster, topic, topic) == 2
+    instance.delete()
+
+
+def test_cancelled_deletion_of_an_instance_still_commits(start_cluster, start_gateway, name):
+    cluster = start_cluster(nodes=1)
+    gateway = start_gateway(cluster)
+    create_topic(cluster, name)
+    write(cluster, name, [b"1"])
+    instance = Instance(gateway.rest, name, settings={"auto.commit.enable": True}).assign(name, 0)
+    instance.read(1)
+    with paused(cluster), closing(gateway.rest.connect()) as connection:
+        connection.request("DELETE", instance.path)
+        wait_until("the deletion has begun", lambda: not held(gateway, "consumer_instances"))
+        connection.sock.shutdown(socket.SHUT_WR)
+        assert connection.sock.recv(1) == b""
+    wait_until("the record is committed", lambda: committed(cluster, name, name) == 1, 20)
 
 
 def test_replica_without_free_memory_forwards_consumed_records(cluster, tmp_path, topic, stack):

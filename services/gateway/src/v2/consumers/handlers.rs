@@ -208,7 +208,11 @@ pub async fn create(
 
 pub async fn delete(mut request: InstanceRequest) -> Result<NoContent> {
     request.caller.gateway.consumers.remove(&request.key);
-    request.instance.close().await;
+    // A client that disconnects must not interrupt the final commit or leaving the group.
+    let closing = tokio::spawn(async move { request.instance.close().await });
+    closing
+        .await
+        .map_err(|error| ApiError::Internal(error.to_string()))?;
     Ok(NoContent)
 }
 

@@ -23,7 +23,7 @@ use tokio::sync::watch;
 /// How soon a subscription finds new topics and partitions.
 const METADATA_MAX_AGE: Duration = Duration::from_secs(30);
 
-/// How long a request that uses the positions waits for the previous fetch's response to be sent.
+/// How long a request that changes the positions waits for the previous fetch's response.
 const DELIVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A consumer that a client controls over HTTP. It has broker connections of its own, which are
@@ -272,26 +272,47 @@ impl Instance {
         }
     }
 
-    /// Commits the given offsets or, if there are none, the current positions.
+    /// Returns the positions before the pending response, which has failed or may yet fail.
+    fn delivered_offsets(&self) -> BTreeMap<TopicPartition, CommittedOffset> {
+        let mut offsets = match &self.mode {
+            Mode::Idle => BTreeMap::new(),
+            Mode::Subscribed(consumer) => consumer.offsets_to_commit(),
+            Mode::Assigned(consumer) => {
+                let positions = consumer.consumed_offsets().into_iter();
+                positions
+                    .map(|(tp, offset)| (tp, CommittedOffset::at(offset)))
+                    .collect()
+            }
+        };
+        for (partition, first_offset) in self
+            .delivery
+            .iter()
+            .flat_map(|delivery| &delivery.first_offsets)
+        {
+            if let Some(offset) = offsets.get_mut(partition) {
+                *offset = CommittedOffset::at(*first_offset);
+            }
+        }
+        offsets
+    }
+
+    /// Commits the given offsets or, if there are none, those of the delivered records.
     pub async fn commit(
         &mut self,
         mut offsets: BTreeMap<TopicPartition, CommittedOffset>,
     ) -> Result<()> {
         if offsets.is_empty() {
-            self.finish_delivery(DELIVERY_TIMEOUT).await;
-        }
-        match &mut self.mode {
-            Mode::Subscribed(consumer) if offsets.is_empty() => {
+            self.delivery.take_if(|delivery| delivery.is_complete());
+            if let (Mode::Subscribed(consumer), None) = (&mut self.mode, &self.delivery) {
+                // This skips the offsets that are already committed.
                 return Ok(consumer.commit().await?);
             }
-            Mode::Subscribed(consumer) if consumer.is_member() => {
-                return Ok(consumer.commit_offsets(&offsets).await?);
-            }
-            Mode::Assigned(consumer) if offsets.is_empty() => {
-                let positions = consumer.consumed_offsets().into_iter();
-                offsets.extend(positions.map(|(tp, offset)| (tp, CommittedOffset::at(offset))));
-            }
-            _ => {}
+            offsets = self.delivered_offsets();
+        }
+        if let Mode::Subscribed(consumer) = &mut self.mode
+            && consumer.is_member()
+        {
+            return Ok(consumer.commit_offsets(&offsets).await?);
         }
         if !offsets.is_empty() {
             let results = self.client.alter_group_offsets(&self.group.group, &offsets);
