@@ -124,6 +124,29 @@ def test_slow_consumers_lose_no_records_while_others_wait(start_gateway, cluster
             assert [record["offset"] for record in records] == [0]
 
 
+def test_response_outwaits_the_unread_responses_of_consumers(start_gateway, cluster, topic, stack):
+    gateway = start_gateway(cluster)
+    compressed = {"compression.type": "zstd", "message.max.bytes": 10 * MIB}
+    write(cluster, topic, [bytes(6 * MIB - 100)], compressed)
+    for number in range(4):
+        stalled = Instance(gateway.rest, topic, str(number), "binary").assign(topic, 0)
+        connection = stack.enter_context(closing(gateway.rest.connect()))
+        connection.request("GET", f"{stalled.path}/records?timeout=30000")
+    wait_until("the pool is full", lambda: held(gateway, "responses") > 31 * MIB)
+    assert len(gateway.rest.get(f"/api/topics/{topic}/records")["records"]) == 1
+
+
+def test_stalled_search_releases_its_records_and_loses_none(start_gateway, cluster, topic):
+    gateway = start_gateway(cluster)
+    batching = {"compression.type": "zstd", "batch.size": 50 * MIB, "linger.ms": 1000}
+    write(cluster, topic, [b"x" * 200_000] * 100, {"message.max.bytes": 50 * MIB} | batching)
+    with gateway.rest.events(f"/api/topics/{topic}/search") as events:
+        records = (event.data["offset"] for event in events if event.name == "record")
+        assert next(records) == 0
+        wait_until("the records are released", lambda: not held(gateway, "fetched_records"), 20)
+        assert list(records) == list(range(1, 100))
+
+
 @pytest.mark.parametrize("is_subscribed", [False, True])
 @pytest.mark.parametrize("next_request", ["fetch", "commit", "delete"])
 def test_records_of_an_interrupted_response_are_not_skipped(

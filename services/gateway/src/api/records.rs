@@ -98,28 +98,32 @@ async fn open_stream(
     let stop = caller.gateway.stop.clone();
     let scan = Scan::open(caller, topic, query, kind).await?;
     let first = progress_event(&scan);
-    let steps = stream::unfold(Some((scan, Instant::now())), move |state| async move {
-        let (mut scan, mut reported_at) = state?;
-        let records = match scan.step().await {
-            Ok(records) => records,
-            Err(error) => return Some(((vec![event("error", &error.body())], None), None)),
-        };
-        let mut events = Vec::from_iter(records.iter().map(|record| event("record", record)));
-        let interval = match kind {
-            // A client that resumes from the last id then gets few records twice.
-            ScanKind::Tail if !records.is_empty() => Duration::ZERO,
-            ScanKind::Tail => IDLE_PROGRESS_INTERVAL,
-            _ => PROGRESS_INTERVAL,
-        };
-        if scan.is_done() || reported_at.elapsed() >= interval {
-            events.push(progress_event(&scan));
-            reported_at = Instant::now();
-        }
-        Some((
-            (events, scan.take_memory()),
-            (!scan.is_done()).then_some((scan, reported_at)),
-        ))
-    });
+    let steps = stream::unfold(
+        Some((scan.pause(), Instant::now())),
+        move |state| async move {
+            let (paused, mut reported_at) = state?;
+            let mut scan = paused.await?;
+            let records = match scan.step().await {
+                Ok(records) => records,
+                Err(error) => return Some(((vec![event("error", &error.body())], None), None)),
+            };
+            let mut events = Vec::from_iter(records.iter().map(|record| event("record", record)));
+            let interval = match kind {
+                // A client that resumes from the last id then gets few records twice.
+                ScanKind::Tail if !records.is_empty() => Duration::ZERO,
+                ScanKind::Tail => IDLE_PROGRESS_INTERVAL,
+                _ => PROGRESS_INTERVAL,
+            };
+            if scan.is_done() || reported_at.elapsed() >= interval {
+                events.push(progress_event(&scan));
+                reported_at = Instant::now();
+            }
+            Some((
+                (events, scan.take_memory()),
+                (!scan.is_done()).then(|| (scan.pause(), reported_at)),
+            ))
+        },
+    );
     // The reservation of a step lives as long as the stream of its events.
     let events = steps.flat_map(|(events, memory)| {
         stream::iter(events).inspect(move |_| {

@@ -21,11 +21,14 @@ use std::time::{Duration, Instant};
 /// the time for sending it at the minimum rate.
 const SEND_GRACE_PERIOD: Duration = Duration::from_secs(3);
 const MIN_BYTES_PER_SECOND: usize = 2 << 20;
-const QUEUE_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Further time for a consumer instance's records. A client that is cut off gets the same records
 /// again, so a slow one would otherwise make no progress.
-const CONSUMED_GRACE_PERIOD: Duration = Duration::from_secs(60);
+const CONSUMED_GRACE_PERIOD: Duration = Duration::from_secs(20);
+
+/// How long a response waits for memory. It outlasts both grace periods and the time for sending
+/// the largest response, which is a batch of 32 MiB in base64.
+const QUEUE_TIMEOUT: Duration = Duration::from_secs(50);
 
 /// A response extension for a body that the middleware must not charge: one that is static, is
 /// forwarded from another replica, or already has a reservation from its handler.

@@ -23,10 +23,15 @@ use serde::Serialize;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
+use tokio::sync::oneshot;
+use tokio::time::timeout;
 
 /// How long one step waits for records. A search can report its progress only between steps.
 const STEP_WAIT: Duration = Duration::from_millis(250);
 const PERMIT_WAIT: Duration = Duration::from_secs(1);
+
+/// How long a scan keeps its fetched records while it waits for its client.
+const BUFFER_IDLE_TIME: Duration = Duration::from_secs(1);
 
 /// A read has no progress reports, so it must end before a proxy's timeout.
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
@@ -103,7 +108,7 @@ pub struct Scan {
 /// Waits briefly for room, because a scan that its client has cancelled may not have ended yet.
 async fn admit(caller: &Caller) -> Result<Reservation> {
     let pool = &caller.gateway.pools.scans;
-    let permit = tokio::time::timeout(PERMIT_WAIT, pool.reserve(caller.holder(), 1)).await;
+    let permit = timeout(PERMIT_WAIT, pool.reserve(caller.holder(), 1)).await;
     let message = "the caller's share of the scans in progress (scans.max) is used up";
     permit.map_err(|_| ApiError::TooManyRequests(message.into()))
 }
@@ -195,6 +200,24 @@ impl Scan {
     /// Takes the reservation for the matches of the last step, to keep until they are sent.
     pub fn take_memory(&mut self) -> Option<Reservation> {
         self.memory.take_if(|_| self.newest.is_none())
+    }
+
+    /// Sets the scan aside while its client reads. Awaiting the result resumes the scan.
+    ///
+    /// The HTTP server does not poll the response of a stalled client, so a separate task frees the
+    /// fetched records. The task does so repeatedly, because a fetch may still be in flight.
+    pub fn pause(mut self) -> impl Future<Output = Option<Scan>> {
+        let (resume, mut resumed) = oneshot::channel::<()>();
+        let paused = tokio::spawn(async move {
+            while timeout(BUFFER_IDLE_TIME, &mut resumed).await.is_err() {
+                self.consumer.release_buffer();
+            }
+            self
+        });
+        async move {
+            drop(resume);
+            paused.await.ok()
+        }
     }
 
     /// Scans some records and returns the matches.

@@ -27,8 +27,8 @@ use tokio::sync::OwnedMutexGuard;
 /// How long a request waits for an earlier request to the same instance.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(35);
 
-/// Covers the wait for the instance and the longest poll.
-const FORWARD_TIMEOUT: Duration = Duration::from_secs(70);
+/// Covers the wait for the instance, the longest poll and the wait for the response's memory.
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(120);
 
 /// Identifies an instance on all replicas. Different users get different keys for the same names.
 pub fn instance_key(caller: &Caller, group: &str, name: &str) -> String {
