@@ -6,12 +6,13 @@
 //! - `extract`, which parses the path, query and body into the handler's arguments;
 //! - `body` and `response`, which charge their memory to the caller.
 //!
-//! `outbound` is the client for the gateway's own HTTP requests.
+//! `outbound` is the client for the gateway's own HTTP requests, and `relay` for forwarded ones.
 
 mod body;
 mod extract;
 mod guard;
 mod outbound;
+mod relay;
 mod response;
 mod routes;
 mod server;

@@ -4,6 +4,7 @@
 //! One host name can stand for many servers, as a headless Service does in Kubernetes. To reach
 //! each of them, [`Outbound::resolve`] returns a client that is pinned to each address.
 
+use super::relay::RelayClient;
 use anyhow::{Context as _, ensure};
 use millrace_tls::ClientTlsSettings;
 use parking_lot::Mutex;
@@ -13,9 +14,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+pub(super) const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pods change their addresses, so the cache of clients is cleared at this size.
 const MAX_CLIENTS: usize = 2048;
@@ -25,7 +26,7 @@ pub struct Outbound {
     /// The client for requests that any of a host's addresses can serve.
     pub client: Client,
     tls: Arc<rustls::ClientConfig>,
-    pinned: Mutex<HashMap<(Url, SocketAddr), Client>>,
+    pinned: Mutex<HashMap<(Url, SocketAddr), Endpoint>>,
 }
 
 /// One of the servers behind a URL. TLS still verifies the URL's host name.
@@ -33,6 +34,7 @@ pub struct Outbound {
 pub struct Endpoint {
     pub url: Url,
     pub address: SocketAddr,
+    pub relay: RelayClient,
     client: Client,
 }
 
@@ -74,18 +76,24 @@ impl Outbound {
         }
         let endpoint = |&address: &SocketAddr| {
             let key = (url.clone(), address);
-            let client = match pinned.get(&key) {
-                Some(client) => client.clone(),
-                None if host == "localhost" => self.client.clone(),
-                None => builder(&self.tls).resolve(host, address).build()?,
+            if let Some(endpoint) = pinned.get(&key) {
+                return Ok(endpoint.clone());
+            }
+            let (client, pinned_ip) = match host {
+                "localhost" => (self.client.clone(), None),
+                _ => (
+                    builder(&self.tls).resolve(host, address).build()?,
+                    Some(address.ip()),
+                ),
             };
-            pinned.insert(key, client.clone());
-            let url = url.clone();
-            Ok(Endpoint {
-                url,
+            let endpoint = Endpoint {
+                url: url.clone(),
                 address,
+                relay: RelayClient::new(self.tls.clone(), host, pinned_ip)?,
                 client,
-            })
+            };
+            pinned.insert(key, endpoint.clone());
+            Ok(endpoint)
         };
         servers.map(endpoint).collect()
     }

@@ -133,19 +133,17 @@ async fn forward(caller: &Caller, key: &str, parts: &Parts, body: Bytes) -> Resu
             request = request.header(name, value);
         }
     }
+    let response = async {
+        owner
+            .relay
+            .send(request.body(body).build()?, FORWARD_TIMEOUT)
+            .await
+    };
     let failure = |error| ApiError::Unavailable(format!("the instance's replica failed: {error}"));
-    let response = request.body(body).timeout(FORWARD_TIMEOUT).send().await;
-    let response = response.map_err(failure)?;
-    let (status, content_type) = (
-        response.status(),
-        response.headers().get(CONTENT_TYPE).cloned(),
-    );
+    let (head, body) = response.await.map_err(failure)?.into_parts();
+    let content_type = head.headers.get(CONTENT_TYPE).cloned();
     // The owner has charged the body and marked its records as fetched, so it is only passed on.
-    let chunks = futures_util::stream::try_unfold(response, |mut response| async move {
-        let chunk = response.chunk().await;
-        chunk.map(|chunk| chunk.zip(Some(response)))
-    });
-    let mut response = (status, axum::body::Body::from_stream(chunks)).into_response();
+    let mut response = (head.status, body).into_response();
     response.extensions_mut().insert(Uncharged);
     response
         .headers_mut()
