@@ -276,3 +276,16 @@ def test_unread_results_of_a_stream_are_charged(start_gateway, cluster, topic, s
     wait_until("results are pending", lambda: held(gateway, "stream_results") > MIB)
     assert len(stream.getresponse().read().splitlines()) == 60_001
     assert held(gateway, "stream_results") == 0
+
+
+def test_batch_is_charged_for_its_records_and_not_their_brackets(
+    start_cluster, start_gateway, name
+):
+    cluster = start_cluster(nodes=1)
+    gateway = start_gateway(cluster)
+    create_topic(cluster, name)
+    gateway.rest.get("/topics")
+    with ThreadPoolExecutor(1) as writers, paused(cluster):
+        written = writers.submit(post_values, gateway.rest, name, [[{}] * 50_000])
+        wait_until("one record is charged", lambda: 0 < held(gateway, "converted_data") < 1024, 8)
+    written.result()

@@ -154,13 +154,14 @@ pub async fn produce(
     let max_records = memchr::memchr2_iter(b'{', b'[', &body)
         .take(MAX_RECORDS)
         .count();
-    let _overhead = caller
+    let mut overhead = caller
         .reserve_converted(max_records * RECORD_OVERHEAD_BYTES)
         .await?;
     let body_bytes = body.len();
     let (request, inputs) = caller
         .linear_work(body_bytes, move || parse(&body, partition))
         .await?;
+    overhead.shrink_to(inputs.len() * RECORD_OVERHEAD_BYTES);
     let destination = Destination::open(caller, path.text("topic")).await?;
     let has_keys = inputs.iter().any(|record| record.key.is_some());
     let has_values = inputs.iter().any(|record| record.value.is_some());

@@ -429,7 +429,12 @@ async fn encode(
     let caller = &destination.caller;
     let json = request.data.unwrap_or_default();
     let (json_bytes, has_schema) = (json.get().len(), encoder.schema_id().is_some());
-    let (schemas, budget) = (RecordSchemas::new(caller, budget), budget.clone());
+    let schemas = if has_schema {
+        RecordSchemas::new(caller, budget)
+    } else {
+        RecordSchemas::default()
+    };
+    let budget = budget.clone();
     let job = move || {
         (
             encoder.encode(Some(json.get().as_bytes()), &schemas, &budget),
