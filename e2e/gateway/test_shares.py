@@ -53,6 +53,15 @@ def start_upload(stack, api, topic, sent_bytes):
     upload.request("POST", f"/topics/{topic}", b" " * sent_bytes, api.headers | headers)
 
 
+def test_pools_and_jobs_of_all_tenants_fit_into_512_mib(gateway):
+    series = r'millrace_gateway_pool_capacity{pool="(.*)"} (.*)'
+    capacities = dict(re.findall(series, http(f"{gateway.metrics_url}/metrics").decode()))
+    pool_bytes = [size for size in map(int, capacities.values()) if size >= MIB]
+    job_bytes, idle_bytes = int(capacities["work"]) * 100 * MIB, 27 * MIB
+    assert len(pool_bytes) == 10
+    assert sum(pool_bytes) * 7 / 8 + job_bytes + idle_bytes < 512 * MIB
+
+
 def test_silent_connections_close_neither_the_listener_nor_a_tail(
     start_gateway, cluster, topic, stack
 ):
@@ -83,12 +92,12 @@ def test_full_body_memory_rejects_a_stream_and_queues_other_bodies(
 ):
     gateway = start_gateway(cluster)
     rest, path = gateway.rest, f"/v3/clusters/{cluster.id}/topics/{topic}/records"
-    for _ in range(8):
+    for _ in range(4):
         start_upload(stack, rest, topic, 8 * MIB - 16 * 1024)
-    wait_until("the bodies have arrived", lambda: held(gateway, "request_bodies") > 63.7 * MIB)
-    for _ in range(5):
+    wait_until("the bodies have arrived", lambda: held(gateway, "request_bodies") > 31.85 * MIB)
+    for _ in range(3):
         start_upload(stack, rest, topic, 300_000)
-    wait_until("the queue is full", lambda: held(gateway, "queued_bodies") > 30 * MIB)
+    wait_until("the queue is full", lambda: held(gateway, "queued_bodies") > 15 * MIB)
     rest.request("POST", path, b"{".ljust(100_000)).assert_error(429)
     assert rest.call("POST", path, text_record("small"))["error_code"] == 200
     with ThreadPoolExecutor(8) as writers:
@@ -102,7 +111,7 @@ def test_unread_responses_make_way_for_others(start_gateway, cluster, topic, sta
         connection = stack.enter_context(closing(gateway.rest.connect()))
         connection.request("GET", path)
         assert stack.enter_context(connection.getresponse()).status == 200
-        assert 0 < held(gateway, "responses") <= 64 * MIB
+        assert 0 < held(gateway, "responses") <= 32 * MIB
     assert len(gateway.rest.get(path)["records"]) == 70
 
 
@@ -111,7 +120,7 @@ def test_slow_consumers_lose_no_records_while_others_wait(start_gateway, cluster
     compressed = {"compression.type": "zstd", "message.max.bytes": 10 * MIB}
     write(cluster, topic, [bytes(6 * MIB)], compressed)
     connections, accept = [], {"Accept": media_type("binary")}
-    for number in range(9):
+    for number in range(5):
         instance = Instance(gateway.rest, topic, str(number), "binary").assign(topic, 0)
         connection = stack.enter_context(closing(gateway.rest.connect()))
         connection.request("GET", f"{instance.path}/records?timeout=30000", headers=accept)
@@ -208,7 +217,7 @@ def test_replica_without_free_memory_forwards_consumed_records(cluster, tmp_path
     owner, proxy = stack.enter_context(gateway_replicas(cluster, tmp_path, registry=False))
     compressed = {"compression.type": "zstd", "message.max.bytes": 10 * MIB}
     write(cluster, topic, [bytes(6 * MIB - 100)], compressed)
-    for number in range(9):
+    for number in range(5):
         stalled = Instance(proxy.rest, topic, str(number), "binary").assign(topic, 0)
         connection = stack.enter_context(closing(proxy.rest.connect()))
         connection.request("GET", f"{stalled.path}/records?timeout=30000")

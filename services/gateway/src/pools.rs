@@ -13,8 +13,7 @@ pub const UNRESERVED_BYTES: usize = 16 * 1024;
 const MAX_CONNECTIONS: usize = 4096;
 const MAX_SESSIONS: usize = 1000;
 const MAX_CONCURRENT_LOGINS: usize = 64;
-const BUFFER_POOL_BYTES: usize = 64 << 20;
-const SUBSCRIPTION_BYTES: usize = 32 << 20;
+const MIB: usize = 1 << 20;
 
 /// The pools of one replica. Each field has the name of its label in the metrics.
 pub struct Pools {
@@ -44,6 +43,7 @@ pub struct Pools {
 }
 
 impl Pools {
+    /// The sizes in bytes are parts of the sum in `docs/design/memory.md`.
     pub fn new(config: &Config) -> Pools {
         let pool = |capacity| Pool::new(capacity, config.share_rule);
         let connection_rule = config.requires_login.then_some(config.share_rule);
@@ -53,15 +53,17 @@ impl Pools {
             logins: pool(MAX_CONCURRENT_LOGINS),
             scans: pool(config.max_scans),
             consumer_instances: pool(config.max_instances),
-            subscriptions: pool(SUBSCRIPTION_BYTES),
+            subscriptions: pool(16 * MIB),
             // The largest record of a stream must fit into a tenant's share.
-            request_bodies: pool(BUFFER_POOL_BYTES.max(4 * config.max_request_bytes)),
-            queued_bodies: pool(BUFFER_POOL_BYTES / 2),
-            responses: pool(BUFFER_POOL_BYTES),
-            queued_responses: pool(BUFFER_POOL_BYTES),
-            fetched_records: pool(BUFFER_POOL_BYTES),
-            converted_data: pool(BUFFER_POOL_BYTES),
-            stream_results: pool(BUFFER_POOL_BYTES),
+            request_bodies: pool((32 * MIB).max(4 * config.max_request_bytes)),
+            queued_bodies: pool(16 * MIB),
+            responses: pool(32 * MIB),
+            // A tenant's share fits a full page of records.
+            queued_responses: pool(40 * MIB),
+            fetched_records: pool(32 * MIB),
+            // A tenant's share fits the largest rendered record, or the largest batch's overhead.
+            converted_data: pool(56 * MIB),
+            stream_results: pool(24 * MIB),
         }
     }
 

@@ -69,7 +69,7 @@ pub const SETTINGS: &[(&str, &str, &str)] = &[
     ("principal.share.percent", "50",
      "How much of a shared pool one principal may hold, as a percentage of what the others leave. \
       It does not apply to callers that may alter the cluster."),
-    ("schema.registry.max.bytes", "67108864",
+    ("schema.registry.max.bytes", "33554432",
      "The memory for all stored schemas. Each principal may fill its share. Schemas that are \
       already stored are loaded even if they exceed it."),
     ("request.max.bytes", "8388608", "The largest request body, or record in a v3 stream."),

@@ -33,7 +33,7 @@ use model::{Command, Registration, SchemaCache, SchemaParser, State, VersionRef}
 use std::sync::Arc;
 use store::Store;
 
-const CACHE_BYTES: usize = 48 << 20;
+const CACHE_BYTES: usize = 40 << 20;
 
 /// The changes that are being planned or wait for the writer. A tenant's other changes wait for
 /// its own, so they do not lengthen the writer's queue.
