@@ -7,6 +7,7 @@
 use super::{MAX_SOURCE_BYTES, PatternError, Syntax};
 
 const ECMA_SPACE: &str = r"\t-\r\x20\xA0\u1680\u2000-\u200A\u2028\u2029\u202F\u205F\u3000\uFEFF";
+const ECMA_DOT: &str = r"[^\n\r\u2028\u2029]";
 /// The longest counted repetition, class name or group name that is recognized.
 const MAX_TOKEN_BYTES: usize = 64;
 
@@ -26,6 +27,10 @@ struct Rewriter<'a> {
     syntax: Syntax,
     lookaround: Lookaround,
     open_classes: usize,
+    /// Whether the flag `s` is set, with which a dot also matches line terminators.
+    dot_matches_all: bool,
+    /// The value that `dot_matches_all` returns to at the end of each open group.
+    outer_dot_flags: Vec<bool>,
 }
 
 pub fn rewrite(
@@ -42,6 +47,8 @@ pub fn rewrite(
         syntax,
         lookaround,
         open_classes: 0,
+        dot_matches_all: false,
+        outer_dot_flags: Vec::new(),
     };
     while let Some(character) = rewriter.next() {
         match character {
@@ -87,15 +94,34 @@ impl<'a> Rewriter<'a> {
                 Some(count) => self.output.extend(["{", count, "}"]),
                 None => self.output += r"\{",
             },
-            '(' if self.lookaround == Lookaround::AsGroup
-                && ["?=", "?!", "?<=", "?<!"]
-                    .iter()
-                    .any(|kind| self.skip(kind)) =>
-            {
-                self.output += "(?:";
+            '(' => self.open_group(),
+            ')' => {
+                self.dot_matches_all = self.outer_dot_flags.pop().unwrap_or_default();
+                self.output.push(')');
             }
+            '.' if self.syntax == Syntax::Ecma && !self.dot_matches_all => self.output += ECMA_DOT,
             _ => self.output.push(character),
         }
+    }
+
+    fn open_group(&mut self) {
+        let outer = self.dot_matches_all;
+        let header = self.rest.strip_prefix('?').unwrap_or_default();
+        let after_flags =
+            header.trim_start_matches(|next: char| next.is_ascii_alphabetic() || next == '-');
+        let flags = &header[..header.len() - after_flags.len()];
+        if let Some((before, _)) = flags.split_once('s') {
+            self.dot_matches_all = !before.contains('-');
+        }
+        // The flags in `(?s)` last until the end of the enclosing group.
+        let lasts = after_flags.starts_with(')');
+        self.outer_dot_flags
+            .push(if lasts { self.dot_matches_all } else { outer });
+        let is_replaced = self.lookaround == Lookaround::AsGroup
+            && ["?=", "?!", "?<=", "?<!"]
+                .iter()
+                .any(|kind| self.skip(kind));
+        self.output += if is_replaced { "(?:" } else { "(" };
     }
 
     fn open_class(&mut self) {

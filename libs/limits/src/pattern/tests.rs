@@ -22,6 +22,9 @@ fn patterns_keep_the_meaning_of_their_dialect() {
         (Java, "[a-z&&[^b]]", "a", "b"),
         (Ecma, r"b\s\cJ", "ab\u{a0}\nc", "ab\n"),
         (Ecma, r"^[.-\w]+$", "a-.", "a/"),
+        (Ecma, "a.", "a\u{2027}", "a\u{2028}a\u{2029}a\ra\n"),
+        (Ecma, "^(?s:(.).).$", "\n\u{2028}a", "aa\u{2028}"),
+        (Ecma, "^(?is).(?i-s:.).$", "\na\n", "a\u{2029}a"),
     ] {
         let pattern = Pattern::new(source, syntax).expect(source);
         let regex = pattern.to_regex().expect(source);
