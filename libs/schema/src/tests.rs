@@ -171,6 +171,13 @@ fn backtracking_is_charged_for_each_match() {
 }
 
 #[test]
+fn lookaround_at_each_character_fits_the_budget_of_a_batch() {
+    let schema = parse(Format::Json, json!({"items": {"pattern": "^((?!--).)*$"}}));
+    let record = json!(vec!["x".repeat(130); 3000]).to_string();
+    assert_eq!(schema.encode(&record, &cost::unlimited()).err(), None);
+}
+
+#[test]
 fn ordinary_patterns_keep_their_meaning() {
     for (pattern, valid, invalid) in [
         (r"^[\w-]{1,255}$", "a-b", "é"),
@@ -183,6 +190,15 @@ fn ordinary_patterns_keep_their_meaning() {
         (r"^[a\\][b]{2}$", "abb", "ab"),
         (r"^\p{L}\p{N}{2}$", "a11", "a1"),
         (r"^a$|^.+$", "b", "b\r"),
+        (r"^a$|^.+$", "b", "b\u{2028}"),
+        (r"^.{1,9}$", "b", "b\u{2029}"),
+        (r"^(?=.).+$", "b", "b\u{2028}"),
+        (r"^\p{Lu}\p{L}{1,1000}$", "Éé", "É"),
+        (r"^é:\/.{0,65535}\.[a-z]{2}$", "é:/..ab", "é:/.abc"),
+        (r"^a{1,2}a{2}b$", "aaaab", "aaaaab"),
+        (r"^a{1,2}b{1,2}$", "aabb", "aaab"),
+        (r"^a{2}?b{2}|c$", "c", "abbb"),
+        (r"^a{2}\$", "aa$b", "aa"),
         (r"^(?=.*\d)(?!.*[\s_])[\w.]{3,}$", "a.1", "a_1"),
         (r"^(\w)\1$", "aa", "ab"),
     ] {

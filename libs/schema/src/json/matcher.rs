@@ -5,6 +5,7 @@
 //! tried with increasing limits, and each limit is charged in full.
 
 use super::budget::{Budget, BudgetExhausted};
+use super::counted::remove_count;
 use crate::Error;
 use jsonschema::error::ValidationErrorKind;
 use jsonschema::{Draft, PatternOptions, Validator};
@@ -15,7 +16,7 @@ use std::ops::RangeInclusive;
 
 const MAX_PATTERNS: usize = 1024;
 const MAX_PATTERN_LENGTH: usize = 4096;
-const BACKTRACK_LIMITS: [usize; 3] = [64, 2048, 100_000];
+const BACKTRACK_LIMITS: [usize; 4] = [64, 384, 2048, 100_000];
 /// The backtracking engine builds an automaton with a cache for each part between lookarounds.
 const AUTOMATON_CACHE_BYTES: usize = 8 * 1024;
 const MAX_AUTOMATON_BYTES: usize = 4 * 1024 * 1024;
@@ -60,9 +61,9 @@ impl Matchers {
         if self.patterns.len() == MAX_PATTERNS {
             return Err(Error("the schema has too many patterns".to_owned()));
         }
-        // With the flag R, a dot does not match a carriage return, as in ECMA-262.
-        let (source, length) = match split_counted_class(pattern) {
-            Some((class, length)) => (format!("(?R)^{class}*$"), Some(length)),
+        // With the flag R, a carriage return also ends a line for `(?m:^)`, as in ECMA-262.
+        let (source, length) = match remove_count(pattern) {
+            Some((source, length)) => (source, Some(length)),
             None => (format!("(?R){pattern}"), None),
         };
         let matcher = match Pattern::with_budget(&source, Syntax::Ecma, budget) {
@@ -130,35 +131,6 @@ impl Matchers {
         // An abandoned match is not a mismatch, which `not` would turn into a success.
         Err(BudgetExhausted)
     }
-}
-
-/// Splits a pattern such as `^\p{L}{1,255}$` into its class and its counts. An automaton would
-/// need a copy of the class for each count, which exceeds its size limit.
-fn split_counted_class(pattern: &str) -> Option<(&str, RangeInclusive<usize>)> {
-    let (class, counts) = pattern
-        .strip_prefix('^')?
-        .strip_suffix("}$")?
-        .rsplit_once('{')?;
-    let count = |digits: &str| {
-        digits
-            .parse::<usize>()
-            .ok()
-            .filter(|_| !digits.starts_with('+'))
-    };
-    let length = match counts.split_once(',').unwrap_or((counts, counts)) {
-        (min, "") => count(min)?..=usize::MAX,
-        (min, max) => count(min)?..=count(max)?,
-    };
-    let is_class = match class.as_bytes() {
-        [b'.'] | [b'\\', b'd' | b'D' | b's' | b'S' | b'w' | b'W'] => true,
-        [b'\\', b'p' | b'P', b'{', name @ .., b'}'] => !name.contains(&b'}'),
-        [b'[', .., b']'] => {
-            let unescaped = class.replace(r"\\", "_").replace(r"\]", "_");
-            unescaped.find(']') == Some(unescaped.len() - 1)
-        }
-        _ => false,
-    };
-    (is_class && !length.is_empty()).then_some((class, length))
 }
 
 fn backtracking(

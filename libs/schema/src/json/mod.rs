@@ -7,11 +7,12 @@
 //!
 //! - `meta` checks a document, and `compile` turns it into a `graph`, using `resolve` for `$ref`.
 //! - `validate` checks a record against a graph, and `compatibility` compares two graphs.
-//! - `budget`, `matcher`, `number` and `text` support both.
+//! - `budget`, `counted`, `matcher`, `number` and `text` support both.
 
 mod budget;
 mod compatibility;
 mod compile;
+mod counted;
 mod graph;
 mod matcher;
 mod meta;
