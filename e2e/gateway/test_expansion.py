@@ -128,3 +128,28 @@ def test_share_of_the_registry_survives_a_restart(start_gateway, secured_cluster
     for query in ("", "?permanent=true"):
         gateway.registry.call("DELETE", f"/subjects/{name}-value{query}")
     assert submit(greedy, "value", 10_000).status == 200
+
+
+def test_schema_is_rejected_if_its_stored_form_exceeds_the_limits(gateway, name):
+    # The stored form repeats the package in the type of each field.
+    fields = "".join(f"M f{number} = {number};" for number in range(1, 3601))
+    source = f'syntax = "proto3"; package {".".join("a" * 62)}; message M {{ {fields} }}'
+    body = {"schema": source, "schemaType": "PROTOBUF"}
+    response = gateway.registry.request("POST", f"/subjects/{name}/versions", body)
+    response.assert_error(422, mentions="too much work")
+
+
+def test_json_records_of_a_stored_schema_beyond_the_limits_are_readable(
+    start_gateway, cluster, topic
+):
+    store = f"{topic}-schemas"
+    create_topic(cluster, store, config={"cleanup.policy": "compact"})
+    key = {"keytype": "SCHEMA", "subject": topic, "version": 1, "magic": 1}
+    value = {"subject": topic, "version": 1, "id": 1, "schemaType": "JSON", "deleted": False}
+    value["schema"] = json.dumps({"pattern": r"(\p{L}|-){1,5000}"})
+    write(cluster, store, [{"key": json.dumps(key), "value": json.dumps(value)}])
+    write(cluster, topic, [b'\0\0\0\0\1"a"'])
+    rest = start_gateway(cluster, {"kafkastore.topic": store}, registry=True).rest
+    (record,) = rest.get(f"/api/topics/{topic}/records")["records"]
+    assert record["value"]["data"] == '"a"'
+    assert Instance(rest, topic, data_format="jsonschema").assign(topic, 0).values(1) == ["a"]

@@ -30,7 +30,7 @@ use crate::error::{ApiError, Result};
 use millrace_limits::{Ledger, Pool, ShareRule, WorkBudget};
 use millrace_schema::{Format, Schema};
 use model::{Command, Registration, SchemaCache, SchemaParser, State, VersionRef};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use store::Store;
 
 const CACHE_BYTES: usize = 40 << 20;
@@ -62,6 +62,19 @@ impl RecordSchemas {
     pub fn get(&self, id: i32) -> Option<Result<Arc<Schema>>> {
         let (state, parser) = self.0.as_ref()?;
         Some(parser.get_or_parse(state, state.versions_of_id(id).next()?))
+    }
+
+    /// Like [`RecordSchemas::get`], for decoding only. A JSON record is not validated when it is
+    /// read, so it stays readable even if its schema exceeds the limits on parsing.
+    pub fn get_for_decoding(&self, id: i32) -> Option<Result<Arc<Schema>>> {
+        static ANY_JSON: LazyLock<Arc<Schema>> = LazyLock::new(|| {
+            Arc::new(Schema::parse(Format::Json, "{}", &[]).expect("the empty schema is valid"))
+        });
+        let (state, _) = self.0.as_ref()?;
+        match state.versions_of_id(id).next()?.definition.format {
+            Format::Json => Some(Ok(ANY_JSON.clone())),
+            Format::Avro | Format::Protobuf => self.get(id),
+        }
     }
 }
 

@@ -153,6 +153,10 @@ impl Registration {
                 state.id_for(&candidate.definition)?
             }
         };
+        // Readers parse the stored text, which can be more expensive than the submitted one.
+        if candidate.definition != self.definition {
+            parser.parse(state, &candidate.definition)?;
+        }
         let change = Change::Version(SubjectVersion {
             subject: subject.clone(),
             version,

@@ -242,7 +242,7 @@ fn embed(
         EmbeddedFormat::Json => serde_json::from_slice(bytes),
         _ => {
             let (id, payload) = framing::split(bytes).ok_or("it has no schema id")?;
-            let schema = schemas.get(id);
+            let schema = schemas.get_for_decoding(id);
             let schema = schema.ok_or_else(|| format!("schema {id} does not exist"))?;
             let decoded = schema
                 .map_err(|error| error.to_string())?
