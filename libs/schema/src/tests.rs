@@ -92,7 +92,7 @@ fn protobuf_is_priced_before_it_is_decoded() {
         protobuf_field(2, &packed),
     );
     for message in [
-        protobuf_field(1, &[3 << 3, 1]).repeat(100_000),
+        protobuf_field(1, &[3 << 3, 1]).repeat(400_000),
         protobuf_field(2, &[&url[..], &value].concat()),
         [protobuf_field(2, &value), protobuf_field(2, &url)].concat(),
         // The list overruns a nested message of one byte.
@@ -101,6 +101,37 @@ fn protobuf_is_priced_before_it_is_decoded() {
     ] {
         assert_too_expensive(|budget| schema.decode(&[&[0], &message[..]].concat(), budget));
     }
+}
+
+#[test]
+fn protobuf_record_with_many_small_messages_is_decoded_in_pieces() -> Result<(), Error> {
+    let source = "syntax = 'proto3'; import 'google/protobuf/struct.proto';
+        message Envelope { string last = 9; oneof body { Series series = 2; Point point = 3; }
+            Point origin = 4; map<string, Point> named = 5; repeated Point none = 6;
+            google.protobuf.Value value = 7; repeated google.protobuf.Value values = 8; }
+        message Series { repeated Point points = 1; string unit = 2; }
+        message Point { int32 x = 1; int64 y = 2; }";
+    let schema = parse(Format::Protobuf, source);
+    let Schema::Protobuf(unlimited) = &schema else {
+        unreachable!()
+    };
+    let (point, text) = ([1 << 3, 7, 2 << 3, 9], protobuf_field(3, b"text"));
+    let points = protobuf_field(1, &point).repeat(45_000);
+    let series = [&points[..], &protobuf_field(2, b"ms"), &points].concat();
+    let payload = [
+        vec![0],
+        protobuf_field(9, b"z"),
+        protobuf_field(3, &point),
+        protobuf_field(2, &series),
+        protobuf_field(4, &point),
+        protobuf_field(5, &protobuf_field(2, &point)),
+        protobuf_field(7, &text),
+        protobuf_field(8, &text),
+        protobuf_field(15, b"unknown"),
+    ]
+    .concat();
+    assert!(schema.decode(&payload, &cost::unlimited())? == unlimited.decode(&payload)?);
+    Ok(())
 }
 
 #[test]

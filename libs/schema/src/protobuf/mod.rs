@@ -7,6 +7,7 @@
 //! - `print` and `options` turn a `descriptor` back into source.
 //! - `price` charges source and payloads to a budget before they are read.
 //! - `compatibility` compares two files, and `record` converts payloads to and from JSON.
+//! - `piecewise` converts a payload that is too large to decode at once.
 //!
 //! **Invariant:** an uploaded descriptor is never linked. It is printed as source first, so that
 //! one parser and one set of limits guard everything that reaches the descriptor pool.
@@ -17,6 +18,7 @@ mod compile;
 mod descriptor;
 mod limits;
 mod options;
+mod piecewise;
 mod price;
 mod print;
 mod record;
@@ -125,8 +127,7 @@ impl ProtobufSchema {
         payload: &[u8],
         budget: &WorkBudget,
     ) -> Result<String, Error> {
-        record::charge(&self.file, payload, budget)?;
-        record::to_json(&self.message(payload)?, self.max_fields, budget)
+        record::payload_to_json(&self.file, payload, self.max_fields, budget)
     }
 
     /// Encodes the file's first message, preceded by its index.

@@ -10,8 +10,8 @@ use prost_reflect::{Kind, MessageDescriptor};
 
 /// A node of the map that holds the fields of a message.
 const MESSAGE_UNITS: usize = 768;
-const VALUE_UNITS: usize = 96;
-const FIELD_VISIT_UNITS: usize = 8;
+pub const VALUE_UNITS: usize = 96;
+pub const FIELD_VISIT_UNITS: usize = 8;
 /// A field or a type in a descriptor pool, with its names and options.
 pub const DEFINITION_UNITS: usize = 1024;
 pub const COMPARISON_UNITS: usize = 128;
@@ -35,6 +35,17 @@ pub fn json_units(json: &str, max_fields: usize) -> usize {
     let tree_bytes = crate::cost::json_tree_bytes(json.as_bytes());
     let messages = (tree_bytes - json.len()) / MESSAGE_UNITS;
     tree_bytes + messages * (VALUE_UNITS + max_fields * FIELD_VISIT_UNITS)
+}
+
+/// Returns the price that [`charge_message`] would charge, or an error if it exceeds `max_units`.
+pub fn message_units(
+    descriptor: &MessageDescriptor,
+    bytes: &[u8],
+    max_units: usize,
+) -> Result<usize, BudgetExhausted> {
+    let budget = WorkBudget::new(max_units);
+    charge_message(descriptor, bytes, &budget)?;
+    Ok(max_units - budget.remaining())
 }
 
 /// Charges the memory and time for decoding a message and visiting its fields.

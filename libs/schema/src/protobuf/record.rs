@@ -4,6 +4,7 @@
 //! all as zigzag varints. For example, the indexes 1 and 0 mean the first type nested in the second
 //! message. A count of zero stands for the first message.
 
+use super::piecewise::EncodedMessage;
 use super::price;
 use crate::Error;
 use crate::cost::TEXT_BYTE_UNITS;
@@ -13,6 +14,7 @@ use prost_reflect::{
     Cardinality, DynamicMessage, FileDescriptor, MessageDescriptor, ReflectMessage,
     SerializeOptions, Value,
 };
+use serde::{Serialize, Serializer};
 use serde_json::ser::Formatter;
 use std::io;
 
@@ -25,16 +27,39 @@ const MAX_FIELD_VISITS: usize = 1 << 27;
 
 pub fn message(file: &FileDescriptor, mut payload: &[u8]) -> Result<DynamicMessage, Error> {
     let descriptor = message_type(file, &mut payload)?;
-    DynamicMessage::decode(descriptor.clone(), payload).map_err(|error| {
+    decode(&descriptor, payload)
+}
+
+pub fn decode(descriptor: &MessageDescriptor, bytes: &[u8]) -> Result<DynamicMessage, Error> {
+    DynamicMessage::decode(descriptor.clone(), bytes).map_err(|error| {
         let name = descriptor.full_name();
         Error(format!("the record is not a valid {name}: {error}"))
     })
 }
 
-/// Charges the cost of [`message`] without decoding the payload.
-pub fn charge(file: &FileDescriptor, mut payload: &[u8], budget: &WorkBudget) -> Result<(), Error> {
+/// Decodes a payload as a whole if that leaves half of the budget for the text, or else in pieces.
+pub fn payload_to_json(
+    file: &FileDescriptor,
+    mut payload: &[u8],
+    max_fields: usize,
+    budget: &WorkBudget,
+) -> Result<String, Error> {
     let descriptor = message_type(file, &mut payload)?;
-    Ok(price::charge_message(&descriptor, payload, budget)?)
+    if let Ok(units) = price::message_units(&descriptor, payload, budget.remaining() / 2) {
+        budget.spend(units)?;
+        return to_json(
+            &WithDefaults(&decode(&descriptor, payload)?),
+            max_fields,
+            budget,
+        );
+    }
+    let message = EncodedMessage {
+        descriptor,
+        bytes: payload,
+        max_fields,
+        budget,
+    };
+    to_json(&message, max_fields, budget)
 }
 
 fn message_type(file: &FileDescriptor, payload: &mut &[u8]) -> Result<MessageDescriptor, Error> {
@@ -66,14 +91,23 @@ fn read_index(payload: &mut &[u8]) -> Result<usize, Error> {
     }
 }
 
+/// A message that is serialized with its declared field names and with default values.
+pub struct WithDefaults<'a>(pub &'a DynamicMessage);
+
+impl Serialize for WithDefaults<'_> {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let options = SerializeOptions::new()
+            .use_proto_field_name(true)
+            .skip_default_fields(false);
+        self.0.serialize_with_options(serializer, &options)
+    }
+}
+
 pub fn to_json(
-    message: &DynamicMessage,
+    message: &impl Serialize,
     max_fields: usize,
     budget: &WorkBudget,
 ) -> Result<String, Error> {
-    let options = SerializeOptions::new()
-        .use_proto_field_name(true)
-        .skip_default_fields(false);
     let formatter = BoundedFormatter {
         depth: 0,
         objects_left: MAX_FIELD_VISITS / max_fields.max(1),
@@ -81,7 +115,7 @@ pub fn to_json(
     let mut serializer =
         serde_json::Serializer::with_formatter(BoundedText(Vec::new(), budget), formatter);
     message
-        .serialize_with_options(&mut serializer, &options)
+        .serialize(&mut serializer)
         .map_err(|error| Error(format!("the record cannot be converted to JSON: {error}")))?;
     String::from_utf8(serializer.into_inner().0).map_err(|error| Error(error.to_string()))
 }
