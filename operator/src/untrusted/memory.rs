@@ -11,7 +11,7 @@ use millrace_client::connection::MemoryMeter;
 use millrace_limits::{Holder, Pool, Reservation, ShareRule};
 use parking_lot::Mutex;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 
 /// With the caches of a few thousand objects, this fits in the chart's limit of 128 MiB.
 const POOL_BYTES: usize = 48 << 20;
@@ -31,7 +31,6 @@ pub struct Account {
     pool: Pool,
     namespace: Holder,
     reservation: Mutex<Option<Reservation>>,
-    bytes: AtomicUsize,
     was_refused: AtomicBool,
     /// The accounts of the Kafka clients whose results a reconcile may still hold.
     retained: Mutex<Vec<Arc<Account>>>,
@@ -43,14 +42,16 @@ impl Account {
             pool: pool.clone(),
             namespace: Holder::tenant(namespace),
             reservation: Mutex::default(),
-            bytes: AtomicUsize::new(0),
             was_refused: AtomicBool::new(false),
             retained: Mutex::default(),
         }
     }
 
     pub fn bytes(&self) -> usize {
-        self.bytes.load(Ordering::Relaxed)
+        self.reservation
+            .lock()
+            .as_ref()
+            .map_or(0, Reservation::amount)
     }
 
     pub fn was_refused(&self) -> bool {
@@ -84,9 +85,7 @@ impl MemoryMeter for Account {
                  memory",
                 self.namespace
             )
-        })?;
-        self.bytes.fetch_add(bytes, Ordering::Relaxed);
-        Ok(())
+        })
     }
 }
 

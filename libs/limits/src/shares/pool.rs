@@ -249,6 +249,11 @@ pub struct Reservation {
 }
 
 impl Reservation {
+    /// Returns the amount that the holder is charged.
+    pub fn amount(&self) -> usize {
+        self.charge.amount
+    }
+
     /// Adds `amount` to the reservation if it fits in the holder's share.
     pub fn try_grow(&mut self, amount: usize) -> Result<(), ShareExceeded> {
         self.pool.0.lock().ledger.try_add(&self.holder, amount)?;
