@@ -481,6 +481,10 @@ impl KafkaClusterSpec {
 }
 
 impl KafkaCluster {
+    pub fn cluster_id(&self) -> Option<&str> {
+        self.status.as_ref()?.cluster_id.as_deref()
+    }
+
     pub fn scale_down(&self) -> Option<&ScaleDownStatus> {
         self.status.as_ref()?.scale_down.as_ref()
     }

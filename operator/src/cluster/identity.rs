@@ -41,10 +41,6 @@ impl ClusterId {
     }
 }
 
-pub fn stored(cluster: &KafkaCluster) -> Option<&str> {
-    cluster.status.as_ref()?.cluster_id.as_deref()
-}
-
 /// Returns the cluster's ID, and a message if the volumes contradict it or each other.
 pub fn resolve(cluster: &KafkaCluster, snapshot: &ClusterSnapshot) -> (ClusterId, Option<String>) {
     let mut holders: BTreeMap<&str, Vec<String>> = BTreeMap::new();
@@ -53,7 +49,7 @@ pub fn resolve(cluster: &KafkaCluster, snapshot: &ClusterSnapshot) -> (ClusterId
             holders.entry(id).or_default().push(claim);
         }
     }
-    let Some(id) = stored(cluster) else {
+    let Some(id) = cluster.cluster_id() else {
         return recover(cluster, snapshot, &holders);
     };
     // A new claim can bind to a volume that was reserved for it, so the data can also show up late.

@@ -53,7 +53,7 @@ impl Reconciler<KafkaCluster> for ClusterReconciler {
         let mut snapshot = self.observed.snapshot(&key);
         self.state.mark_deleted_pods(&key, &mut snapshot);
         claims::hide_copies(&key.name, &mut snapshot);
-        if identity::stored(cluster).is_none() {
+        if cluster.cluster_id().is_none() {
             claims::add_unwatched(&self.client, cluster, &mut snapshot).await?;
         }
         let (cluster_id, id_conflict) = identity::resolve(cluster, &snapshot);

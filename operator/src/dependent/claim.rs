@@ -4,11 +4,11 @@
 //! reports `Taken` while it has a *rival*, which is an object with a better claim. The old object's
 //! finalizer then finds its *successor*, and hands over instead of deleting anything in Kafka.
 //!
-//! **Invariant:** a claim is recorded in the successor's status before the finalizer is removed, so
-//! a restart of the operator cannot lose it.
+//! **Invariant:** a claim is recorded in the successor's status or in the ledger before the
+//! finalizer is removed, so a restart of the operator cannot lose it.
 
-use super::ledger::Claims;
-use super::{Dependent, Outcome, finalizer, teardown};
+use super::ledger::{Claims, Recorded};
+use super::{Outcome, finalizer, teardown};
 use crate::api::KafkaCluster;
 use crate::api::conditions::{Condition, READY};
 use crate::api::grant::Access;
@@ -26,7 +26,7 @@ pub const ADOPTION_NOT_ALLOWED: &str = "AdoptionNotAllowed";
 pub const TAKEN: &str = "Taken";
 
 /// An object that asks for a topic or a user.
-pub trait Claimant: Dependent {
+pub trait Claimant: Recorded {
     /// The field of the spec that overrides `metadata.name`. The CRD must make it selectable.
     const NAME_FIELD: &'static str;
 

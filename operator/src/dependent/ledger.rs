@@ -1,16 +1,26 @@
 //! The operator's own record of the topics, users and jobs that belong to other namespaces.
 //!
 //! An object's status *claims* a topic ID, a user name or a job name, but a tenant may be able to
-//! write that status. The *ledger* maps each claim to the namespace that received it. There is one
-//! for each cluster and kind, in a ConfigMap in the cluster's namespace. Like the brokers' volumes,
-//! it outlives the KafkaCluster. Objects in the cluster's own namespace need no entry.
+//! write that status. The *ledger* maps each claim to the owner that received it. There is one for
+//! each cluster and kind, in the cluster's namespace. It is a Secret, because a job's pods may
+//! create ConfigMaps. Like the brokers' volumes, it outlives the KafkaCluster. Objects in the
+//! cluster's own namespace need no entry.
+//!
+//! Kafka never reuses a topic ID, but a later user or job can have the name of an earlier one. The
+//! entries therefore differ:
+//!
+//! | Kind | Key | Owner |
+//! |---|---|---|
+//! | KafkaTopic | `TOPIC_ID` | `NAMESPACE` |
+//! | KafkaStream | `JOB_NAME` | `NAMESPACE/UID` |
+//! | KafkaUser | `CLUSTER_ID/USER_NAME` | `NAMESPACE/UID` |
 //!
 //! A missing ledger, as after an upgrade, is filled from the objects that have a grant and are
 //! older than this process. It is stored at the first reconcile of any tenant's object, so a tenant
 //! cannot forge a status and wait for a restart.
 //!
-//! **Invariant:** a claim of another namespace counts only if the ledger has it. Only the leader
-//! writes a ledger, so its cached copy is current.
+//! **Invariants:** a claim of another namespace counts only if the ledger has it. A change counts
+//! only once it is stored. Only the leader writes a ledger, so its cached copy is current.
 
 use super::{Dependent, Outcome};
 use crate::api::KafkaCluster;
@@ -18,7 +28,8 @@ use crate::api::conditions::whole_seconds;
 use crate::object_key::ObjectKey;
 use crate::objects::names;
 use jiff::Timestamp;
-use k8s_openapi::api::core::v1::ConfigMap;
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::{Api, Patch, PatchParams};
 use kube::core::DeserializeGuard;
@@ -26,21 +37,32 @@ use kube::runtime::reflector::Store;
 use kube::{Client, ResourceExt as _};
 use millrace_limits::ShareRule;
 use parking_lot::Mutex;
+use serde::de::Error as _;
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
+use tokio::time::Instant;
 
 const DATA_KEY: &str = "claims.json";
-/// The size limit of a ConfigMap, of which each namespace has a share.
+/// The size limit of a Secret, of which each namespace has a share.
 const CAPACITY_BYTES: usize = 1 << 20;
 /// The quotes and separators of an entry.
 const ENTRY_OVERHEAD_BYTES: usize = 6;
+/// Each write replaces the whole Secret in etcd. Changes wait for as long as the previous write
+/// takes at this rate, and are then written together.
+const WRITE_BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
 
 /// A kind whose claims are recorded.
 pub trait Recorded: Dependent {
     /// Whether an entry is still needed when no object claims it.
     const KEEPS_UNCLAIMED: bool = false;
+    /// Whether a claim belongs to one object, and not to its whole namespace.
+    const IS_BOUND_TO_OBJECT: bool = false;
+    /// Whether a claim holds for only one cluster ID. The entries of other IDs are kept, because a
+    /// cluster's original volumes may be restored.
+    const IS_BOUND_TO_CLUSTER_ID: bool = false;
 
     /// Returns everything that the status claims.
     fn claims(&self) -> Vec<String>;
@@ -48,39 +70,84 @@ pub trait Recorded: Dependent {
     fn is_granted(&self, cluster: &KafkaCluster) -> bool;
 }
 
-/// The namespace for each claim.
+/// The owner for each key.
 type Entries = BTreeMap<String, String>;
 
 /// The content of a ledger at one time.
 #[derive(Clone, Debug, Default)]
-pub struct Claims(pub Arc<Entries>);
+pub struct Claims {
+    pub entries: Arc<Entries>,
+    /// The start of the keys that apply to the cluster.
+    pub key_prefix: String,
+}
 
 impl Claims {
     /// Returns whether `claim` counts if the object's status has it.
-    pub fn confirms(&self, object: &impl Dependent, claim: &str) -> bool {
-        object.is_local() || self.0.get(claim) == object.meta().namespace.as_ref()
+    pub fn confirms(&self, object: &impl Recorded, claim: &str) -> bool {
+        let key = format!("{}{claim}", self.key_prefix);
+        object.is_local() || self.entries.get(&key) == Some(&owner_of(object))
     }
 
-    fn exceeds_share(&self, namespace: &str) -> bool {
-        let bytes = |is_own: bool| -> usize {
-            let entries = self
-                .0
-                .iter()
-                .filter(|(_, owner)| (*owner == namespace) == is_own);
-            entries
-                .map(|(claim, owner)| claim.len() + owner.len() + ENTRY_OVERHEAD_BYTES)
-                .sum()
-        };
-        bytes(true) > ShareRule::DEFAULT.tenant_limit(CAPACITY_BYTES, bytes(false))
+    /// Returns each claim with its namespace.
+    pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
+        self.entries.iter().filter_map(|(key, owner)| {
+            Some((key.strip_prefix(&self.key_prefix)?, namespace_of(owner)))
+        })
     }
+}
+
+fn owner_of<K: Recorded>(object: &K) -> String {
+    let namespace = object.namespace().unwrap_or_default();
+    if K::IS_BOUND_TO_OBJECT {
+        format!("{namespace}/{}", object.uid().unwrap_or_default())
+    } else {
+        namespace
+    }
+}
+
+fn namespace_of(owner: &str) -> &str {
+    owner
+        .split_once('/')
+        .map_or(owner, |(namespace, _)| namespace)
+}
+
+/// Returns `None` while the keys depend on a cluster ID that is not known yet.
+fn key_prefix<K: Recorded>(cluster: &KafkaCluster) -> Option<String> {
+    if K::IS_BOUND_TO_CLUSTER_ID {
+        cluster.cluster_id().map(|id| format!("{id}/"))
+    } else {
+        Some(String::new())
+    }
+}
+
+fn exceeds_share(entries: &Entries, namespace: &str) -> bool {
+    let bytes = |is_own: bool| -> usize {
+        entries
+            .iter()
+            .filter(|(_, owner)| (namespace_of(owner) == namespace) == is_own)
+            .map(|(key, owner)| key.len() + owner.len() + ENTRY_OVERHEAD_BYTES)
+            .sum()
+    };
+    bytes(true) > ShareRule::DEFAULT.tenant_limit(CAPACITY_BYTES, bytes(false))
 }
 
 #[derive(Default)]
 struct CachedLedger {
     /// The KafkaCluster for which the ledger was read. A new one may be in a restored namespace.
     cluster_uid: Option<String>,
-    claims: Claims,
+    /// The entries that count.
+    committed: Arc<Entries>,
+    /// The content of the next write, including changes whose own write has failed.
+    staged: Arc<Entries>,
+    /// Whether the Secret is known to hold `committed`.
     is_stored: bool,
+    next_write_at: Option<Instant>,
+}
+
+impl CachedLedger {
+    fn is_committed(&self, key: &str) -> bool {
+        self.committed.get(key) == self.staged.get(key)
+    }
 }
 
 /// The ledgers of one kind, for all clusters.
@@ -88,7 +155,7 @@ pub struct ClaimLedger<K: Recorded> {
     client: Client,
     objects: Store<DeserializeGuard<K>>,
     started_at: Time,
-    /// Each inner lock is held while its ConfigMap is read or written, which orders the writes.
+    /// Each inner lock is held while its Secret is read or written, which orders the writes.
     cached: Mutex<HashMap<ObjectKey, Arc<tokio::sync::Mutex<CachedLedger>>>>,
 }
 
@@ -103,7 +170,13 @@ impl<K: Recorded> ClaimLedger<K> {
     }
 
     pub async fn read(&self, cluster: &KafkaCluster) -> Result<Claims, kube::Error> {
-        Ok(self.open(cluster).await?.claims.clone())
+        let Some(key_prefix) = key_prefix::<K>(cluster) else {
+            return Ok(Claims::default());
+        };
+        Ok(Claims {
+            entries: self.open(cluster).await?.committed.clone(),
+            key_prefix,
+        })
     }
 
     /// Returns the claims for a reconcile of `object`. There are none without a cluster.
@@ -112,23 +185,24 @@ impl<K: Recorded> ClaimLedger<K> {
         cluster: Option<&KafkaCluster>,
         object: &K,
     ) -> Result<Claims, kube::Error> {
-        let Some(cluster) = cluster else {
+        let Some((cluster, key_prefix)) = cluster.zip(cluster.and_then(key_prefix::<K>)) else {
             return Ok(Claims::default());
         };
         let mut ledger = self.open(cluster).await?;
-        let claims = ledger.claims.clone();
-        // A terminating namespace rejects the ConfigMap, which must not block any deletion.
+        // A terminating namespace rejects the Secret, which must not block any deletion.
         if !ledger.is_stored
             && !object.is_local()
-            && let Err(error) = self.store(cluster, &mut ledger, claims.clone()).await
+            && let Err(error) = self.store(cluster, &mut ledger).await
         {
             tracing::debug!(%error, "cannot store the claims; will retry");
         }
-        Ok(claims)
+        Ok(Claims {
+            entries: ledger.committed.clone(),
+            key_prefix,
+        })
     }
 
-    /// Gives `claim` to the object's namespace. Returns the outcome to report if that namespace has
-    /// too many claims.
+    /// Gives `claim` to the object. Returns the outcome to report if that is not possible.
     pub async fn record(
         &self,
         cluster: &KafkaCluster,
@@ -138,40 +212,86 @@ impl<K: Recorded> ClaimLedger<K> {
         if object.is_local() {
             return self.remove(cluster, claim).await.map(|()| None);
         }
+        let Some(prefix) = key_prefix::<K>(cluster) else {
+            return Ok(Some(Outcome::cluster_not_ready(&object.cluster_key())));
+        };
+        let (key, owner) = (format!("{prefix}{claim}"), owner_of(object));
+        let namespace = namespace_of(&owner);
         let mut ledger = self.open(cluster).await?;
-        if ledger.claims.confirms(object, claim) {
-            return Ok(None);
+        if ledger.staged.get(&key) != Some(&owner) {
+            let mut entries = Entries::clone(&ledger.staged);
+            let previous = entries.insert(key.clone(), owner.clone());
+            // A handover within a namespace needs no room.
+            if previous.is_none_or(|previous| namespace_of(&previous) != namespace)
+                && !self.make_room(cluster, &mut entries, namespace, &key)
+            {
+                let (kind, key) = (K::kind(&()), object.cluster_key());
+                let message = format!("this namespace has too many {kind}s in KafkaCluster {key}");
+                return Ok(Some(Outcome::rejected("TooManyClaims", message)));
+            }
+            ledger.staged = Arc::new(entries);
         }
-        let (mut claims, namespace) = (
-            ledger.claims.clone(),
-            object.namespace().unwrap_or_default(),
-        );
-        Arc::make_mut(&mut claims.0).insert(claim.to_owned(), namespace.clone());
-        // Unclaimed entries stay while there is room, because their objects may be restored.
-        if !K::KEEPS_UNCLAIMED && claims.exceeds_share(&namespace) {
-            let mut used = BTreeSet::from_iter(self.claimed(cluster, |_| true).into_keys());
-            used.insert(claim.to_owned());
-            Arc::make_mut(&mut claims.0)
-                .retain(|claim, owner| *owner != namespace || used.contains(claim));
-        }
-        if claims.exceeds_share(&namespace) {
-            let (kind, key) = (K::kind(&()), object.cluster_key());
-            let message = format!("this namespace has too many {kind}s in KafkaCluster {key}");
-            return Ok(Some(Outcome::rejected("TooManyClaims", message)));
-        }
-        self.store(cluster, &mut ledger, claims)
-            .await
-            .map(|()| None)
+        self.commit(cluster, ledger, &key).await.map(|()| None)
     }
 
     pub async fn remove(&self, cluster: &KafkaCluster, claim: &str) -> Result<(), kube::Error> {
+        let Some(prefix) = key_prefix::<K>(cluster) else {
+            return Ok(());
+        };
+        let key = format!("{prefix}{claim}");
         let mut ledger = self.open(cluster).await?;
-        if !ledger.claims.0.contains_key(claim) {
+        if ledger.staged.contains_key(&key) {
+            Arc::make_mut(&mut ledger.staged).remove(&key);
+            // Unclaimed entries are removed one at a time, and a delay would slow their revocation.
+            if K::KEEPS_UNCLAIMED {
+                ledger.next_write_at = None;
+            }
+        }
+        self.commit(cluster, ledger, &key).await
+    }
+
+    /// Returns whether the namespace's entries fit in its share. Unused entries stay while there is
+    /// room, because their objects or their cluster may be restored.
+    fn make_room(
+        &self,
+        cluster: &KafkaCluster,
+        entries: &mut Entries,
+        namespace: &str,
+        new_key: &str,
+    ) -> bool {
+        if !exceeds_share(entries, namespace) {
+            return true;
+        }
+        let prefix = key_prefix::<K>(cluster).unwrap_or_default();
+        let claimed = self.claimed(cluster, |_| true);
+        entries.retain(|key, owner| {
+            namespace_of(owner) != namespace
+                || key == new_key
+                || claimed.contains_key(key)
+                || (K::KEEPS_UNCLAIMED && key.starts_with(&prefix))
+        });
+        !exceeds_share(entries, namespace)
+    }
+
+    /// Waits until the staged change to `key` is stored. The first reconcile to wake up stores the
+    /// changes of all others.
+    async fn commit(
+        &self,
+        cluster: &KafkaCluster,
+        mut ledger: OwnedMutexGuard<CachedLedger>,
+        key: &str,
+    ) -> Result<(), kube::Error> {
+        if !ledger.is_committed(key)
+            && let Some(next_write_at) = ledger.next_write_at
+        {
+            drop(ledger);
+            tokio::time::sleep_until(next_write_at).await;
+            ledger = self.open(cluster).await?;
+        }
+        if ledger.is_committed(key) {
             return Ok(());
         }
-        let mut claims = ledger.claims.clone();
-        Arc::make_mut(&mut claims.0).remove(claim);
-        self.store(cluster, &mut ledger, claims).await
+        self.store(cluster, &mut ledger).await
     }
 
     async fn open(
@@ -188,24 +308,22 @@ impl<K: Recorded> ClaimLedger<K> {
         if ledger.cluster_uid == cluster.uid() {
             return Ok(ledger);
         }
-        let (api, name) = self.config_map(cluster);
-        let stored = api
-            .get_opt(&name)
-            .await?
-            .and_then(|map| map.data?.remove(DATA_KEY));
         let mut is_stored = false;
-        if let Some(text) = &stored {
-            let stored: Entries = serde_json::from_str(text).map_err(kube::Error::SerdeError)?;
-            // A ConfigMap from a backup lacks the claims that were recorded after that backup.
-            let mut merged = stored.clone();
-            merged.extend(Entries::clone(&ledger.claims.0));
-            is_stored = merged == stored;
-            ledger.claims.0 = Arc::new(merged);
+        if let Some(stored) = self.load(cluster).await? {
+            // A Secret from a backup lacks the claims that were recorded after that backup.
+            let merge = |cached: &Entries| {
+                let mut merged = stored.clone();
+                merged.extend(cached.clone());
+                Arc::new(merged)
+            };
+            (ledger.committed, ledger.staged) = (merge(&ledger.committed), merge(&ledger.staged));
+            is_stored = *ledger.committed == stored;
         } else if ledger.cluster_uid.is_none() {
-            ledger.claims.0 = Arc::new(self.claimed(cluster, |object| {
+            ledger.committed = Arc::new(self.claimed(cluster, |object| {
                 let created_at = object.creation_timestamp();
                 created_at.is_some_and(|time| time < self.started_at) && object.is_granted(cluster)
             }));
+            ledger.staged = ledger.committed.clone();
         }
         (ledger.cluster_uid, ledger.is_stored) = (cluster.uid(), is_stored);
         Ok(ledger)
@@ -215,43 +333,59 @@ impl<K: Recorded> ClaimLedger<K> {
     fn claimed(&self, cluster: &KafkaCluster, is_selected: impl Fn(&K) -> bool) -> Entries {
         let (objects, key, mut entries) =
             (self.objects.state(), ObjectKey::of(cluster), Entries::new());
+        let prefix = key_prefix::<K>(cluster).unwrap_or_default();
         for object in objects.iter().filter_map(|object| object.0.as_ref().ok()) {
             if !object.is_local() && object.cluster_key() == key && is_selected(object) {
-                let namespace = object.namespace().unwrap_or_default();
-                entries.extend(
-                    object
-                        .claims()
-                        .into_iter()
-                        .map(|claim| (claim, namespace.clone())),
-                );
+                let claims = object.claims().into_iter();
+                entries.extend(claims.map(|claim| (format!("{prefix}{claim}"), owner_of(object))));
             }
         }
         entries
+    }
+
+    async fn load(&self, cluster: &KafkaCluster) -> Result<Option<Entries>, kube::Error> {
+        let (api, name) = self.secret(cluster);
+        let secret = api.get_opt(&name).await?;
+        let Some(ByteString(text)) = secret.and_then(|secret| secret.data?.remove(DATA_KEY)) else {
+            return Ok(None);
+        };
+        // Tenants see this message, and the parser's own could quote the claims of others.
+        serde_json::from_slice(&text).map(Some).map_err(|error| {
+            kube::Error::SerdeError(serde_json::Error::custom(format!(
+                "{DATA_KEY} in Secret {}/{name} is not a JSON object of strings (line {}, column \
+                 {}); restore that Secret from a backup, or delete it and restart the operator",
+                ObjectKey::of(cluster).namespace,
+                error.line(),
+                error.column()
+            )))
+        })
     }
 
     async fn store(
         &self,
         cluster: &KafkaCluster,
         ledger: &mut CachedLedger,
-        claims: Claims,
     ) -> Result<(), kube::Error> {
-        let (api, name) = self.config_map(cluster);
-        let config_map = json!({
+        let (api, name) = self.secret(cluster);
+        let text = json!(*ledger.staged).to_string();
+        let interval = Duration::from_secs_f64(text.len() as f64 / WRITE_BYTES_PER_SECOND);
+        let secret = json!({
             "apiVersion": "v1",
-            "kind": "ConfigMap",
+            "kind": "Secret",
             "metadata": { "name": name },
-            "data": { DATA_KEY: json!(claims.0).to_string() },
+            "data": { DATA_KEY: ByteString(text.into_bytes()) },
         });
         // If the response is lost, the cached claims are written again.
         ledger.is_stored = false;
         let parameters = PatchParams::apply(names::MANAGER).force();
-        api.patch_metadata(&name, &parameters, &Patch::Apply(config_map))
+        api.patch_metadata(&name, &parameters, &Patch::Apply(secret))
             .await?;
-        (ledger.claims, ledger.is_stored) = (claims, true);
+        (ledger.committed, ledger.is_stored) = (ledger.staged.clone(), true);
+        ledger.next_write_at = Some(Instant::now() + interval);
         Ok(())
     }
 
-    fn config_map(&self, cluster: &KafkaCluster) -> (Api<ConfigMap>, String) {
+    fn secret(&self, cluster: &KafkaCluster) -> (Api<Secret>, String) {
         let ObjectKey { namespace, name } = ObjectKey::of(cluster);
         (
             Api::namespaced(self.client.clone(), &namespace),
@@ -266,12 +400,12 @@ mod tests {
 
     #[test]
     fn namespace_with_too_many_claims_leaves_room_for_others() {
-        let claims = |count| {
+        let entries = |count| {
             let own = (0..count).map(|id| (format!("{id:022}"), "shop".to_owned()));
-            Claims(Arc::new(own.chain([("a".into(), "bank".into())]).collect()))
+            Entries::from_iter(own.chain([("a".into(), "bank".into())]))
         };
-        assert!(!claims(14_000).exceeds_share("shop"));
-        assert!(claims(15_000).exceeds_share("shop"));
-        assert!(!claims(15_000).exceeds_share("bank"));
+        assert!(!exceeds_share(&entries(14_000), "shop"));
+        assert!(exceeds_share(&entries(15_000), "shop"));
+        assert!(!exceeds_share(&entries(15_000), "bank"));
     }
 }

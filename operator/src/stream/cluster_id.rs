@@ -49,7 +49,7 @@ impl StreamReconciler {
         let key = stream.cluster_key();
         let cluster = dependent::find_cluster(&self.context.clusters, &key);
         let cluster = dependent::parsed(cluster.as_deref(), &key).ok()?;
-        cluster.status.as_ref()?.cluster_id.clone()
+        cluster.cluster_id().map(str::to_owned)
     }
 }
 

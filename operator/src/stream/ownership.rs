@@ -17,6 +17,8 @@ use kube::api::{Api, ListParams};
 use kube::core::DeserializeGuard;
 
 impl Recorded for KafkaStream {
+    const IS_BOUND_TO_OBJECT: bool = true;
+
     fn claims(&self) -> Vec<String> {
         Vec::from_iter(has_run(self).then(|| self.job_name()))
     }

@@ -6,7 +6,7 @@
 
 use super::reconcile::{Interruption, UserReconciler};
 use crate::api::{KafkaCluster, grant};
-use crate::dependent::{self, teardown};
+use crate::dependent::{self, Outcome, teardown};
 use crate::object_key::ObjectKey;
 use futures_util::future::join_all;
 use millrace_process::contain_panic;
@@ -27,13 +27,17 @@ impl UserReconciler {
                 sweeps.push(async move {
                     let Ok(cluster) = &guarded.0 else { return };
                     let sweep = contain_panic(Box::pin(self.sweep(cluster)));
-                    if !matches!(
-                        tokio::time::timeout(SWEEP_TIMEOUT, sweep).await,
-                        Ok(Some(Ok(())))
-                    ) {
-                        let cluster = ObjectKey::of(cluster);
-                        tracing::debug!(%cluster, "cannot revoke abandoned users; will retry");
-                    }
+                    let error = match tokio::time::timeout(SWEEP_TIMEOUT, sweep).await {
+                        Ok(Some(Ok(()) | Err(Interruption::Report(Outcome::Ready)))) => return,
+                        Ok(Some(Err(Interruption::Report(
+                            Outcome::Waiting { message, .. } | Outcome::Rejected { message, .. },
+                        )))) => message,
+                        Ok(Some(Err(Interruption::Retry(error)))) => error.to_string(),
+                        Ok(None) => "panicked".to_owned(),
+                        Err(_) => format!("timed out after {SWEEP_TIMEOUT:?}"),
+                    };
+                    let cluster = ObjectKey::of(cluster);
+                    tracing::warn!(%cluster, error, "cannot revoke abandoned users; will retry");
                 });
             }
             join_all(sweeps).await;
@@ -49,6 +53,9 @@ impl UserReconciler {
             // A stale spec could lack the grant for a user that has just been recorded.
             let current =
                 teardown::surviving_cluster(&self.scope.client, &self.clusters, &key).await?;
+            if current.is_none() {
+                return Ok(());
+            }
             let cluster = dependent::parsed(current.as_ref(), &key)?;
             match self.find_ungranted(cluster).await? {
                 Some(name) => self.revoke(&name, cluster).await?,
@@ -60,9 +67,8 @@ impl UserReconciler {
     async fn find_ungranted(&self, cluster: &KafkaCluster) -> Result<Option<String>, kube::Error> {
         let (claims, grants) = (self.ledger.read(cluster).await?, &cluster.spec.grants);
         let found = claims
-            .0
             .iter()
             .find(|(name, namespace)| grant::access(grants, namespace, name).is_err());
-        Ok(found.map(|(name, _)| name.clone()))
+        Ok(found.map(|(name, _)| name.to_owned()))
     }
 }

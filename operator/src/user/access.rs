@@ -81,6 +81,12 @@ impl Claimant for KafkaUser {
         self.is_managing().then(|| self.user_name())
     }
 
+    /// The ledger names a tenant's object, so it needs no help from the status. That status lacks
+    /// the claim after an interrupted handover, or a restore of the cluster's original volumes.
+    fn has_claim(&self, claims: &Claims) -> bool {
+        (self.is_managing() || !self.is_local()) && claims.confirms(self, self.user_name())
+    }
+
     fn access(&self, cluster: &KafkaCluster) -> Option<Access> {
         to_user(self, cluster).ok()
     }
@@ -96,6 +102,8 @@ impl Claimant for KafkaUser {
 impl Recorded for KafkaUser {
     /// The user must still be revoked when its grant is withdrawn.
     const KEEPS_UNCLAIMED: bool = true;
+    const IS_BOUND_TO_OBJECT: bool = true;
+    const IS_BOUND_TO_CLUSTER_ID: bool = true;
 
     fn claims(&self) -> Vec<String> {
         Vec::from_iter(self.claim().map(str::to_owned))

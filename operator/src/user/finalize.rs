@@ -1,7 +1,7 @@
 //! Hands over or revokes the user of a deleted KafkaUser.
 
 use super::kafka;
-use super::reconcile::{Interruption, UserReconciler};
+use super::reconcile::{Interruption, UserReconciler, require_cluster_id};
 use super::secret::ROTATION_ANNOTATION;
 use crate::api::template::Metadata;
 use crate::api::{KafkaCluster, KafkaUser};
@@ -15,14 +15,19 @@ use kube::ResourceExt as _;
 impl UserReconciler {
     /// Succeeds once the finalizer can be removed.
     pub(super) async fn finalize(&self, user: &KafkaUser) -> Result<(), Interruption> {
-        if !user.is_managing() {
+        if user.is_local() && !user.is_managing() {
             return Ok(());
         }
         let (client, key) = (&self.scope.client, user.cluster_key());
         let surviving = teardown::surviving_cluster(client, &self.clusters, &key).await?;
         let cluster = dependent::parsed(surviving.as_ref(), &key);
+        // Only the ledger knows whether a tenant's status is genuine.
+        if surviving.is_some() && !user.is_local() && user.is_managing() {
+            require_cluster_id(user, cluster.clone()?)?;
+        }
         let claims = self.ledger.read_for(cluster.clone().ok(), user).await?;
-        if cluster.is_ok() && !user.has_claim(&claims) {
+        let has_claim = user.has_claim(&claims) || (cluster.is_err() && user.is_managing());
+        if !has_claim {
             return Ok(());
         }
         match claim::successor(&self.scope, user, cluster.clone().ok(), &claims).await? {
@@ -77,18 +82,19 @@ impl UserReconciler {
                 Err(interruption) => return Err(interruption),
             }
         } else {
-            let cluster = cluster?;
             // The old namespace knows the password, which must not get the successor's rights.
-            self.change_credentials(user, cluster, kafka::credential_deletions())
+            self.change_credentials(user, cluster.clone()?, kafka::credential_deletions())
                 .await?;
-            if self
+        }
+        let name = user.user_name();
+        if let Ok(cluster) = cluster
+            && self
                 .ledger
-                .record(cluster, successor, user.user_name())
+                .record(cluster, successor, name)
                 .await?
                 .is_some()
-            {
-                return self.revoke(user.user_name(), cluster).await;
-            }
+        {
+            return self.revoke(name, cluster).await;
         }
         let before = successor.status.as_ref();
         let mut status = before.cloned().unwrap_or_default();

@@ -177,16 +177,17 @@ impl UserReconciler {
         status: &mut KafkaUserStatus,
     ) -> Result<Outcome, Interruption> {
         let cluster = dependent::parsed(guarded, &user.cluster_key())?;
+        require_cluster_id(user, cluster)?;
         let claims = self.ledger.read_for(Some(cluster), user).await?;
-        let is_managing = user.has_claim(&claims);
-        if !is_managing {
+        let has_claim = user.has_claim(&claims);
+        if !has_claim {
             status.username = None;
         }
         let rival = claim::rival(&self.users, user, cluster, &claims);
         let access = match check_access(user, cluster, rival.as_ref()) {
             Ok(access) => access,
             Err(outcome) => {
-                if is_managing && rival.is_none() && dependent::is_live(guarded) {
+                if has_claim && rival.is_none() && dependent::is_live(guarded) {
                     self.revoke(user.user_name(), cluster).await?;
                 }
                 (
@@ -210,7 +211,7 @@ impl UserReconciler {
             .clients
             .call(&endpoint, |client| kafka::describe(client, principals))
             .await?;
-        if !is_managing && access != Access::Adopt && state.exists() {
+        if !has_claim && access != Access::Adopt && state.exists() {
             let message = format!(
                 "user {} already exists; choose another name, or ask the owner of KafkaCluster {} \
                  to set adoptExisting: true in this namespace's entry in spec.grants",
@@ -223,7 +224,7 @@ impl UserReconciler {
             return Ok(refusal);
         }
         status.username = Some(user.principal());
-        if !is_managing {
+        if !has_claim || !user.is_managing() {
             return Ok(Outcome::waiting("Creating", "creating the user"));
         }
         // Rights come first, so that a problem with a Secret never delays taking one away.
@@ -456,6 +457,14 @@ impl UserReconciler {
     }
 }
 
+/// A tenant's claim cannot be checked until the cluster has found its ID.
+pub(super) fn require_cluster_id(user: &KafkaUser, cluster: &KafkaCluster) -> Result<(), Outcome> {
+    if user.is_local() || cluster.cluster_id().is_some() {
+        return Ok(());
+    }
+    Err(Outcome::cluster_not_ready(&user.cluster_key()))
+}
+
 fn check_access(
     user: &KafkaUser,
     cluster: &KafkaCluster,
@@ -473,9 +482,8 @@ fn check_access(
 /// cluster that was restored from its volumes may have an older password.
 fn applied_version(cluster: &KafkaCluster, secret_version: &str) -> String {
     let uid = cluster.uid().unwrap_or_default();
-    let status = cluster.status.as_ref();
-    let cluster_id = status.and_then(|status| status.cluster_id.as_deref());
-    format!("{uid}/{}/{secret_version}", cluster_id.unwrap_or_default())
+    let cluster_id = cluster.cluster_id().unwrap_or_default();
+    format!("{uid}/{cluster_id}/{secret_version}")
 }
 
 fn unusable(secret: &str, problem: impl std::fmt::Display) -> Outcome {

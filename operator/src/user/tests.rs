@@ -80,7 +80,10 @@ fn rule_must_match_only_granted_names() {
 
 #[test]
 fn managing_object_keeps_its_user_and_one_without_a_grant_blocks_no_other() {
-    let claims = Claims(Arc::new([("shop.app".into(), "shop".into())].into()));
+    let claims = Claims {
+        entries: Arc::new([("id/shop.app".into(), "shop/shop".into())].into()),
+        key_prefix: "id/".to_owned(),
+    };
     let precedes =
         |a: &KafkaUser, b: &KafkaUser| claim::takes_precedence(a, b, &shared_cluster(), &claims);
     // Without creation times, the UIDs decide the age.
