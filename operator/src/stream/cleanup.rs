@@ -108,8 +108,11 @@ impl StreamReconciler {
     fn may_inherit(&self, other: &KafkaStream, deleted: &KafkaStream) -> bool {
         let grant = self.check_grant_to(&other.namespace().unwrap_or_default(), deleted);
         other.namespace() == deleted.namespace()
-            // The run may be forged, so it only protects state that it could be using.
-            || (has_run(other) && shares_storage(other, deleted))
+            // On one cluster, only `deleted` has the claim, so another run is forged. A run on
+            // another cluster cannot be checked, and protects the state but no transaction.
+            || (other.cluster_key() != deleted.cluster_key()
+                && has_run(other)
+                && shares_storage(other, deleted))
             || !matches!(grant, Err(Outcome::Rejected { .. }))
     }
 

@@ -34,6 +34,9 @@ use std::sync::Arc;
 
 /// The name in the certificate of a job's processes.
 const TLS_NAME: &str = "flink";
+/// `KubernetesMain.java` exits with this code if the brokers did not respond in time. The kubelet
+/// then starts the validation again.
+const TRANSIENT_EXIT_CODE: i32 = 75;
 
 impl WorkloadResource for KafkaStream {
     fn ready_message(&self, status: &KafkaStreamStatus) -> String {
@@ -145,11 +148,17 @@ impl StreamReconciler {
             return Ok(None);
         }
         if let Some(obstacle) = self.confirm_run(stream, workload).await? {
-            return Ok(stream
-                .metadata
-                .deletion_timestamp
-                .is_none()
-                .then_some(obstacle));
+            if stream.metadata.deletion_timestamp.is_none() {
+                return Ok(Some(obstacle));
+            }
+            let note = format!(
+                "the operator has no record that this resource ran the job {}, so it keeps the \
+                 job's state and leaves its open transactions to time out",
+                stream.job_name()
+            );
+            tracing::info!(stream = %workload.key, "{note}");
+            self.warn(stream, "CleanupSkipped", &note).await;
+            return Ok(None);
         }
         if let Some(outcome) = self.bind_to_cluster(stream, status).await {
             return Ok(Some(outcome));
@@ -337,7 +346,10 @@ impl StreamReconciler {
                 .await?
         {
             SpecState::Validated(desired.to_json())
-        } else if let Some(problem) = own().find_map(|pod| pod.problem.clone()) {
+        } else if let Some(problem) = own()
+            .filter(|pod| pod.exit_code != Some(TRANSIENT_EXIT_CODE))
+            .find_map(|pod| pod.problem.clone())
+        {
             SpecState::Blocked(Outcome::rejected("ValidationFailed", problem))
         } else {
             SpecState::Validating

@@ -4,7 +4,7 @@ use super::{Workload, WorkloadContext};
 use crate::cluster::Error;
 use crate::objects::names;
 use k8s_openapi::api::batch::v1::Job;
-use k8s_openapi::api::core::v1::{ContainerStatus, Pod};
+use k8s_openapi::api::core::v1::{ContainerStateTerminated, ContainerStatus, Pod};
 use kube::ResourceExt as _;
 use kube::api::{Api, ListParams};
 use std::net::IpAddr;
@@ -26,6 +26,8 @@ pub struct WorkloadPod {
     pub has_ended: bool,
     /// The last error of a container that is not ready, or why the pod cannot start.
     pub problem: Option<String>,
+    /// The code with which a container other than an init container last ended.
+    pub exit_code: Option<i32>,
 }
 
 impl WorkloadPod {
@@ -117,17 +119,21 @@ impl From<Pod> for WorkloadPod {
             problem: problem
                 .or_else(|| condition("PodScheduled")?.message.clone())
                 .filter(|_| !is_terminating),
+            exit_code: (status.container_statuses.iter().flatten())
+                .find_map(last_termination)
+                .map(|ended| ended.exit_code),
         }
     }
 }
 
+fn last_termination(container: &ContainerStatus) -> Option<&ContainerStateTerminated> {
+    let mut states = container.state.iter().chain(&container.last_state);
+    states.find_map(|state| state.terminated.as_ref())
+}
+
 fn container_problem(container: &ContainerStatus) -> Option<String> {
     let state = container.state.as_ref().filter(|_| !container.ready)?;
-    let last = container
-        .last_state
-        .as_ref()
-        .and_then(|it| it.terminated.as_ref());
-    match state.terminated.as_ref().or(last) {
+    match last_termination(container) {
         Some(ended) if ended.exit_code == 0 => None,
         Some(ended) => Some(match (ended.reason.as_deref(), &ended.message) {
             (Some("OOMKilled"), _) => "the container exceeded its memory limit".to_owned(),

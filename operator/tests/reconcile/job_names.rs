@@ -14,6 +14,7 @@ const JOB_MANAGER: &str = "deployments/totals-stream-jobmanager";
 fn spec_of(job_name: &str) -> Value {
     let mut spec = stream_spec();
     spec["jobName"] = json!(job_name);
+    spec["checkpoints"] = json!({ "s3": { "path": "s3://state" } });
     spec
 }
 
@@ -136,4 +137,30 @@ async fn forged_run_gets_no_privileged_pods() {
     harness.run_for_secs(5).await;
     let pod = &harness.get(JOB_MANAGER)["spec"]["template"]["spec"];
     assert!(pod.is_object() && pod["hostPID"].is_null(), "{pod}");
+}
+
+#[tokio::test(start_paused = true)]
+async fn claim_of_an_earlier_object_does_not_confirm_a_forged_run() {
+    let harness = with_cluster().await;
+    harness.patch_spec(CLUSTER, json!({ "allowedNamespaces": ["shop"] }));
+    start_tenant_job(&harness, "sums").await;
+    let status = harness.get(TENANT_STREAM)["status"].take();
+    for path in harness.owned_by(TENANT_STREAM) {
+        harness.delete(&format!("shop:{path}"));
+    }
+    harness.patch(TENANT_STREAM, json!({ "metadata": { "finalizers": [] } }));
+    harness.delete(TENANT_STREAM);
+    harness.patch_spec(CLUSTER, json!({ "allowedNamespaces": [] }));
+    harness.create_dependent(TENANT_STREAM, spec_of("sums"));
+    harness.patch(TENANT_STREAM, json!({ "status": status }));
+    harness.wait_for_reason(TENANT_STREAM, "NotAllowed").await;
+    harness.create_dependent(STREAM, spec_of("sums"));
+    harness.wait_for_reason(STREAM, "Validating").await;
+
+    harness.delete(TENANT_STREAM);
+    harness.wait_for_deletion(TENANT_STREAM).await;
+    let mut events = harness.list("events").into_iter();
+    assert!(
+        events.any(|event| harness.get(&format!("shop:{event}"))["reason"] == "CleanupSkipped")
+    );
 }

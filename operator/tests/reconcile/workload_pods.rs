@@ -116,3 +116,28 @@ async fn connector_without_workers_has_no_state_that_pins_it() {
     harness.wait_for_reason(CONNECTOR, "NoConnect").await;
     assert!(harness.get(CONNECTOR)["status"]["state"].is_null());
 }
+
+#[tokio::test(start_paused = true)]
+async fn validation_that_times_out_does_not_reject_the_sql() {
+    const POD: &str = "pods/validate";
+    let harness = with_cluster().await;
+    harness.create_dependent(STREAM, stream_spec());
+    harness.wait_for_reason(STREAM, "Validating").await;
+    harness.start_pod(POD, &harness.list("jobs")[0]);
+    for (exit_code, cause, reason) in [
+        (75, "cannot list the topics", "Validating"),
+        (1, "no such column", "ValidationFailed"),
+    ] {
+        let container = json!({
+            "state": { "running": {} },
+            "lastState": { "terminated": { "exitCode": exit_code, "message": cause } },
+        });
+        harness.patch(
+            POD,
+            json!({ "status": { "containerStatuses": [container] } }),
+        );
+        wait_for_cause(&harness, STREAM, cause).await;
+        let ready = ready_condition(&harness.get(STREAM)["status"]);
+        assert_eq!(ready["reason"], reason);
+    }
+}

@@ -14,6 +14,7 @@ import java.util.Optional;
 import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.ExecutionException;
+import org.apache.flink.util.ExceptionUtils;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.ListTransactionsOptions;
 import org.apache.kafka.clients.admin.NewTopic;
@@ -23,6 +24,7 @@ import org.apache.kafka.clients.consumer.ConsumerRecord;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.KafkaFuture;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.TimeoutException;
 import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 
@@ -65,6 +67,11 @@ public final class Cluster {
       throw new UserError("cannot read %s: %s", file, error);
     }
     return properties;
+  }
+
+  /** Returns whether the cause of an error is that the brokers did not respond in time. */
+  public static boolean isTimeout(Throwable error) {
+    return ExceptionUtils.findThrowable(error, TimeoutException.class).isPresent();
   }
 
   /** Credentials become references to the file, which keeps them out of plans, logs and state. */
@@ -146,12 +153,13 @@ public final class Cluster {
     return ids.size();
   }
 
-  private <T> T await(String action, KafkaFuture<T> result) {
+  <T> T await(String action, KafkaFuture<T> result) {
     try {
       return result.get();
     } catch (ExecutionException | InterruptedException error) {
       String servers = settings.get("bootstrap.servers");
-      throw new UserError("cannot %s at %s: %s", action, servers, UserError.describe(error));
+      throw new UserError("cannot %s at %s: %s", action, servers, UserError.describe(error))
+          .causedBy(error);
     }
   }
 }

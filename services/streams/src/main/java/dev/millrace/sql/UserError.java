@@ -11,6 +11,12 @@ public class UserError extends RuntimeException {
     super(format.formatted(arguments));
   }
 
+  /** Keeps the cause for code that classifies errors. The user still sees only the message. */
+  public UserError causedBy(Throwable cause) {
+    initCause(cause);
+    return this;
+  }
+
   /** Selects the advice that fits the way in which the job was started. */
   public static String remedy(String forCommandLine, String forResource) {
     return isResource ? forResource : forCommandLine;

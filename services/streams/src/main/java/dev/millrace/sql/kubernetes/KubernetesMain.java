@@ -25,6 +25,9 @@ import org.apache.flink.streaming.api.graph.StreamGraph;
 public final class KubernetesMain {
   private static final String TERMINATION_LOG = "/dev/termination-log";
 
+  /** EX_TEMPFAIL of sysexits.h. The operator does not take it for a rejection of the SQL. */
+  private static final int TRANSIENT_EXIT_CODE = 75;
+
   private KubernetesMain() {}
 
   public static void main(String[] arguments) throws IOException {
@@ -43,7 +46,7 @@ public final class KubernetesMain {
       System.err.println(Main.describe(error));
       Files.writeString(Paths.get(TERMINATION_LOG), UserError.describe(error));
     } finally {
-      Runtime.getRuntime().halt(1);
+      Runtime.getRuntime().halt(Cluster.isTimeout(error) ? TRANSIENT_EXIT_CODE : 1);
     }
   }
 

@@ -76,6 +76,8 @@ public record Statement(String origin, String script, int start, int end, boolea
     }
     String text = lines.get(line - 1).replace('\t', ' ').stripTrailing();
     return new UserError(
-        "%s:%d:%d: %s%n  %s%n  %s^", origin, line, column, message, text, " ".repeat(column - 1));
+            "%s:%d:%d: %s%n  %s%n  %s^",
+            origin, line, column, message, text, " ".repeat(column - 1))
+        .causedBy(cause);
   }
 }
