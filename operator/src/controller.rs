@@ -8,6 +8,7 @@
 use crate::events::EventInfo;
 use crate::metrics::ReconcileOutcome;
 use crate::object_key::ObjectKey;
+use crate::pacing::ChangePacer;
 use crate::report::StatusReporter;
 use crate::retries::RetryBackoff;
 use crate::runtime::ControllerRuntime;
@@ -79,6 +80,7 @@ struct Controller<P> {
     reporter: StatusReporter,
     runtime: ControllerRuntime,
     retries: RetryBackoff,
+    pacer: ChangePacer,
     slots: Pool,
     /// The UID of the object that was last reconciled under each name.
     uids: Mutex<HashMap<ObjectKey, Option<String>>>,
@@ -126,6 +128,7 @@ pub async fn run_controller<K, P>(
         reporter: runtime.reporter.clone(),
         runtime,
         retries: RetryBackoff::default(),
+        pacer: ChangePacer::default(),
         slots,
         uids: Mutex::default(),
     });
@@ -153,6 +156,7 @@ pub async fn run_controller<K, P>(
                     name: deleted.name.clone(),
                 };
                 controller.uids.lock().remove(&key);
+                controller.pacer.forget(&key);
                 controller.retries.reset(&key);
                 controller.reconciler.forget(&key);
             }
@@ -163,7 +167,8 @@ pub async fn run_controller<K, P>(
     }
 }
 
-/// Waits for a slot of the object's namespace, and reconciles the object as it is by then.
+/// Waits for the pacer and for a slot of the object's namespace, and reconciles the object as it is
+/// by then.
 async fn reconcile_in_turn<K, P>(
     reference: ObjectRef<DeserializeGuard<K>>,
     store: Store<DeserializeGuard<K>>,
@@ -173,6 +178,14 @@ where
     K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
     P: Reconciler<K>,
 {
+    let delay = store.get(&reference).map(|object| {
+        controller
+            .pacer
+            .delay(&ObjectKey::of(&*object), object.meta())
+    });
+    if let Some(delay) = delay.filter(|delay| !delay.is_zero()) {
+        let _ = tokio::time::timeout(delay, controller.runtime.stop.cancelled()).await;
+    }
     let namespace = reference.namespace.as_deref().unwrap_or_default();
     let _slot = controller
         .slots

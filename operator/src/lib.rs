@@ -37,6 +37,7 @@ pub mod metrics;
 pub mod object_key;
 pub mod objects;
 pub mod observed;
+pub mod pacing;
 pub mod pki;
 pub mod preconditions;
 pub mod quantity;

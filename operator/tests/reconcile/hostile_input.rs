@@ -73,3 +73,21 @@ async fn crafted_objects_do_not_break_the_list_of_their_kind() {
     let mut events = harness.list("events").into_iter();
     assert!(events.any(|path| harness.get(&path)["reason"] == "Unreadable"));
 }
+
+/// The test edits the status, which has the same effect as a pod that varies its responses.
+#[tokio::test(start_paused = true)]
+async fn status_that_keeps_changing_is_written_once_in_three_seconds() {
+    const CONNECT: &str = "kafkaconnects/workers";
+    let harness = with_cluster().await;
+    harness.create_dependent(CONNECT, json!({}));
+    harness.wait_for_reason(CONNECT, "Starting").await;
+    let is_written = || harness.get(CONNECT)["status"]["replicas"] != 7;
+    let mut times = Vec::new();
+    for _ in 0..60 {
+        harness.patch(CONNECT, json!({ "status": { "replicas": 7 } }));
+        harness.wait_until("a write", is_written).await;
+        times.push(tokio::time::Instant::now());
+    }
+    assert!((times[10] - times[0]).as_secs() < 3);
+    assert!((times[59] - times[49]).as_secs() >= 29);
+}
