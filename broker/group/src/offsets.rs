@@ -119,7 +119,7 @@ impl CommittedOffset {
         self.topic_id.is_nil() || self.topic_id == *topic
     }
 
-    pub fn record(&self, group: &str, topic: &str, partition: i32) -> GroupRecord {
+    pub fn record(&self, group: &str, creator: &str, topic: &str, partition: i32) -> GroupRecord {
         let mut value = OffsetCommitValue::default()
             .with_offset(self.offset)
             .with_leader_epoch(self.leader_epoch)
@@ -127,6 +127,7 @@ impl CommittedOffset {
             .with_commit_timestamp(self.commit_ms)
             .with_topic_id(self.topic_id);
         owner_tag::write(&mut value.unknown_tagged_fields, &self.owner);
+        owner_tag::write_creator(&mut value.unknown_tagged_fields, &self.owner, creator);
         let value = match self.expire_ms {
             None => value,
             Some(ms) if self.topic_id.is_nil() => value.with_expire_timestamp(ms),
@@ -188,9 +189,9 @@ mod tests {
     #[test]
     fn replay_restores_committed_offsets() {
         let records = [
-            committed(5, 1).record("g", "t", 0),
-            committed(6, 1).record("g", "t", 1),
-            committed(9, 2).record("g", "t", 0),
+            committed(5, 1).record("g", "", "t", 0),
+            committed(6, 1).record("g", "", "t", 1),
+            committed(9, 2).record("g", "", "t", 0),
             tombstone("g", "t", 1),
         ];
         let mut offsets = OffsetStore::default();

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 const OWNER_TAG: i32 = 10_002;
+const CREATOR_TAG: i32 = 10_003;
 
 /// Adds the owner to the unknown tagged fields of a record.
 pub fn write(fields: &mut BTreeMap<i32, Bytes>, owner: &str) {
@@ -20,4 +21,18 @@ pub fn write(fields: &mut BTreeMap<i32, Bytes>, owner: &str) {
 pub fn read(fields: &BTreeMap<i32, Bytes>) -> Arc<str> {
     let field = fields.get(&OWNER_TAG);
     field.map_or_else(Arc::default, |owner| String::from_utf8_lossy(owner).into())
+}
+
+/// Adds the creator of the group to an offset's record, if the offset has a different owner. A group
+/// that never had members has no record of its own.
+pub fn write_creator(fields: &mut BTreeMap<i32, Bytes>, owner: &str, creator: &str) {
+    if !owner.is_empty() && owner != creator {
+        fields.insert(CREATOR_TAG, Bytes::copy_from_slice(creator.as_bytes()));
+    }
+}
+
+/// Returns the creator of the group that an offset's record belongs to.
+pub fn read_creator(fields: &BTreeMap<i32, Bytes>) -> Arc<str> {
+    let field = fields.get(&CREATOR_TAG);
+    field.map_or_else(|| read(fields), |name| String::from_utf8_lossy(name).into())
 }

@@ -58,12 +58,13 @@ impl GroupStateMachine {
         commit: CommitParams<'_>,
         producer_id: Option<i64>,
     ) -> Result<Vec<Option<ErrorCode>>, ErrorCode> {
+        let creator = self.creator_or(group, &commit.owner);
         let id = match self.groups.get_key_value(group) {
             Some((id, _)) => id.clone(),
             // A client that is not a member commits under this group ID, so create an empty group.
             None if commit.identity.generation < 0 => {
                 let id = Name::from(group);
-                let group = ClassicGroup::new(id.clone(), commit.owner.clone(), -1);
+                let group = ClassicGroup::new(id.clone(), creator.clone(), -1);
                 self.groups.insert(id.clone(), Group::Classic(group));
                 id
             }
@@ -119,7 +120,7 @@ impl GroupStateMachine {
                 topic_id: entry.topic_id,
                 owner: commit.owner.clone(),
             };
-            let record = committed.record(&id, &entry.topic, entry.partition);
+            let record = committed.record(&id, &creator, &entry.topic, entry.partition);
             effects.records.push(record);
             let (topic, partition) = (entry.topic, entry.partition);
             match producer_id {

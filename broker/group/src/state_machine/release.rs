@@ -52,7 +52,12 @@ impl GroupStateMachine {
     /// Returns the principal that created the group, or `caller` if the group is new. A group keeps
     /// its creator when it changes its protocol, so that it stays shared.
     pub(super) fn creator_or(&self, id: &str, caller: &Name) -> Name {
-        self.groups.get(id).map_or(caller, Group::owner).clone()
+        match self.groups.get(id) {
+            Some(group) => group.owner().clone(),
+            // A replay drops a group that changed its protocol and has no new record yet.
+            None if self.offset_owners(id).next().is_some() => Name::default(),
+            None => caller.clone(),
+        }
     }
 
     /// Returns true if a principal other than `owner`, or an unknown one, has a part in the group.

@@ -20,7 +20,10 @@ impl GroupStateMachine {
                 let (group, topic, partition) = (&*key.group, &*key.topic, key.partition);
                 if let Some(value) = value {
                     self.pending.supersede(group, topic, partition);
-                    self.ensure_group(group, &owner_tag::read(&value.unknown_tagged_fields));
+                    self.ensure_group(
+                        group,
+                        &owner_tag::read_creator(&value.unknown_tagged_fields),
+                    );
                 } else {
                     self.pending.remove(group, topic, partition);
                 }

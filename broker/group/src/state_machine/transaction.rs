@@ -7,6 +7,7 @@ use crate::pending::{PendingOffsets, TopicPartition};
 use crate::{Name, Now};
 use millrace_wire::ErrorCode;
 use millrace_wire::group_records::GroupRecord;
+use millrace_wire::owner_tag;
 use std::ops::Range;
 
 impl GroupStateMachine {
@@ -32,7 +33,7 @@ impl GroupStateMachine {
         for (group, (topic, partition), committed) in
             self.pending.end(producer_id, sequences, is_commit)
         {
-            self.ensure_group(&group, &committed.owner);
+            self.ensure_group(&group, &self.creator_or(&group, &committed.owner));
             self.offsets.set(&group, topic, partition, committed);
         }
     }
@@ -42,7 +43,10 @@ impl GroupStateMachine {
         if let GroupRecord::OffsetCommit(key, Some(value)) = record {
             let (group, topic) = (Name::from(&*key.group), Name::from(&*key.topic));
             let committed = CommittedOffset::from_record(value);
-            self.ensure_group(&group, &committed.owner);
+            self.ensure_group(
+                &group,
+                &owner_tag::read_creator(&value.unknown_tagged_fields),
+            );
             self.pending
                 .add(producer_id, &group, (topic, key.partition), committed);
         }

@@ -89,6 +89,45 @@ fn empty_group_stays_shared_when_another_principal_changes_its_protocol() {
 }
 
 #[test]
+fn group_without_members_stays_shared_after_compaction() {
+    for creator in ["as=alice", ""] {
+        for is_transactional in [false, true] {
+            let mut harness = Harness::new();
+            harness.run(&format!("commit g - -1 t/0=1 {creator}"));
+            // Compaction keeps only the next record, which has the same key.
+            harness.log.clear();
+            harness.run("commit g - -1 t/0=2 as=mallory");
+            if is_transactional {
+                let record = harness.log.remove(0);
+                harness.run("reload");
+                harness.state_machine.replay_in_transaction(7, &record);
+                harness.state_machine.end_transaction(7, 0..u64::MAX, true);
+            } else {
+                harness.run("reload");
+            }
+            assert_eq!(harness.state_machine.count_owned("mallory").offsets, 1);
+            assert_eq!(release(&mut harness, true), (0, 0));
+        }
+    }
+}
+
+#[test]
+fn group_stays_shared_if_a_reload_interrupts_its_change_of_protocol() {
+    let mut harness = Harness::new();
+    harness.run(
+        "topics t=1
+         beat g a 0 topics=t as=alice
+         commit g a 2 t/0=1 v=9 as=alice
+         quit g a -1
+         join g m range v=4 as=mallory
+         reload
+         commit g - -1 t/0=2 as=mallory",
+    );
+    assert_eq!(harness.state_machine.count_owned("mallory").offsets, 1);
+    assert_eq!(release(&mut harness, true), (0, 0));
+}
+
+#[test]
 fn names_count_toward_the_size_limit_of_a_group_record() {
     let mut harness = Harness::new();
     let mut settings = harness.state_machine.settings().clone();
