@@ -9,6 +9,7 @@ use millrace_group::consumer::{
     STATIC_LEAVE_EPOCH,
 };
 use millrace_group::{GroupRejection, Name};
+use millrace_limits::{Pattern, WorkBudget};
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::consumer_group_heartbeat_response::{Assignment, TopicPartitions};
@@ -81,7 +82,8 @@ async fn process(
     if let Some(query) = coordinator.inspect(|groups| groups.pattern_query(group, &input)) {
         // The ACLs are read after the topic catalog, so they are never older than it.
         let is_visible = |topic: &str| ctx.may(Operation::Describe, ResourceType::Topic, topic);
-        let matches = ctx.run_in(Executor::RequestPool, || query.run(is_visible));
+        let budget = WorkBudget::new(Pattern::SCAN_STEPS);
+        let matches = ctx.run_in(Executor::RequestPool, || query.run(&budget, is_visible));
         input.matches = Some(matches.await?);
     }
     let owner = ctx.state_owner();

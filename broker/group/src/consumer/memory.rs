@@ -87,16 +87,19 @@ impl ConsumerGroup {
         let Some(next) = next else {
             return MemberGrowth::default();
         };
-        let record_bytes = self.member_bytes(&request.member_id, &next);
+        let member_bytes = self.member_bytes(&request.member_id, &next);
+        let matches = request.matches.as_ref();
+        let new_pattern = matches.filter(|matches| !self.patterns.contains_key(&matches.pattern));
         let is_added =
             |topic: &&Name| present.is_none_or(|member| !member.metadata.topics.contains(*topic));
-        let matched = request.matches.iter().flat_map(|matches| &matches.topics);
+        let matched = matches.iter().flat_map(|matches| &matches.topics);
         let added_topics = next.topics.iter().filter(is_added).chain(matched);
         let partitions = self.unassigned_partitions(catalog, added_topics);
         MemberGrowth {
-            state_bytes: record_bytes.saturating_sub(self.paid_bytes(holder, present))
+            state_bytes: member_bytes.saturating_sub(self.paid_bytes(holder, present))
+                + new_pattern.map_or(0, |matches| matches.topics.len() * NAME_BYTES)
                 + partitions * ASSIGNED_PARTITION_BYTES,
-            record_bytes,
+            record_bytes: member_bytes + matches.map_or(0, |matches| names_bytes(&matches.topics)),
         }
     }
 

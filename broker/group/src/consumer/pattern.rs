@@ -3,6 +3,10 @@
 //! The state machine runs under its coordinator's lock, so it neither compiles nor matches a
 //! pattern. Before a heartbeat's step, the handler asks it for a [`PatternQuery`], runs the query
 //! without the lock, and passes the [`PatternMatches`] in with the heartbeat.
+//!
+//! A new pattern must be matched within one heartbeat's budget. New topics can later take it beyond
+//! that budget, and the error would be fatal for a running consumer. Such a scan therefore continues
+//! with the next heartbeat, and the topics that it has not reached keep their previous result.
 
 use super::{ConsumerGroup, HeartbeatParams};
 use crate::catalog::TopicCatalog;
@@ -23,20 +27,29 @@ pub struct ResolvedPattern {
     /// The version of the catalog that the pattern was resolved against.
     pub version: u64,
     pub resolved_at_ms: i64,
+    /// The topic with which an unfinished scan continues. `version` is then that of its start.
+    pub resume_at: Option<Name>,
 }
 
 /// A pattern that is new, or was last resolved against another catalog.
 pub struct PatternQuery {
     pattern: Name,
     catalog: Arc<TopicCatalog>,
+    previous: Option<ResolvedPattern>,
 }
 
 /// The result of a [`PatternQuery`].
 #[derive(Clone, Debug)]
 pub struct PatternMatches {
-    pattern: Name,
+    pub(super) pattern: Name,
     pub(super) topics: BTreeSet<Name>,
     version: u64,
+    resume_at: Option<Name>,
+}
+
+/// Returns a key that orders scans by their catalog, and then by how far they have come.
+fn progress(version: u64, resume_at: Option<&Name>) -> (u64, bool, Option<&Name>) {
+    (version, resume_at.is_none(), resume_at)
 }
 
 impl PatternQuery {
@@ -51,15 +64,22 @@ impl PatternQuery {
             .as_ref()
             .or_else(|| group?.pattern_of(&request.member_id))?;
         let resolved = group.and_then(|group| group.patterns.get(pattern));
-        let is_current = resolved.is_some_and(|resolved| resolved.version == catalog.version);
+        let is_current = resolved.is_some_and(|resolved| {
+            resolved.version == catalog.version && resolved.resume_at.is_none()
+        });
         (!pattern.is_empty() && !is_current).then(|| PatternQuery {
             pattern: pattern.clone(),
             catalog: catalog.clone(),
+            previous: resolved.cloned(),
         })
     }
 
     /// Matches the pattern against the topics that the client may describe.
-    pub fn run(self, is_visible: impl Fn(&str) -> bool) -> Result<PatternMatches, GroupRejection> {
+    pub fn run(
+        self,
+        budget: &WorkBudget,
+        is_visible: impl Fn(&str) -> bool,
+    ) -> Result<PatternMatches, GroupRejection> {
         let invalid = |error: &dyn std::error::Error| {
             let message = format!(
                 "Cannot use the subscription pattern `{:.200}` as an RE2 regular expression: {error}",
@@ -68,24 +88,31 @@ impl PatternQuery {
             GroupRejection::new(ErrorCode::InvalidRegularExpression, message)
         };
         let compiled = Pattern::new(&self.pattern, Syntax::Re2).map_err(|error| invalid(&error))?;
-        let budget = WorkBudget::new(Pattern::SCAN_STEPS);
-        let mut topics = BTreeSet::new();
+        let previous = self.previous.as_ref();
+        let start = previous.and_then(|previous| previous.resume_at.as_ref());
+        let (mut topics, mut resume_at) = (BTreeSet::new(), None);
         for topic in self
             .catalog
             .topics()
             .filter(|topic| is_visible(&topic.name))
         {
-            if compiled
-                .matches(&topic.name, &budget)
-                .map_err(|error| invalid(&error))?
-            {
-                topics.insert(topic.name.clone());
+            let name = &topic.name;
+            if previous.is_some_and(|previous| previous.topics.contains(name)) {
+                topics.insert(name.clone());
+            } else if resume_at.is_none() && start.is_none_or(|start| name >= start) {
+                match compiled.matches(name, budget) {
+                    Ok(is_match) => topics.extend(is_match.then(|| name.clone())),
+                    Err(_) if previous.is_some() => resume_at = Some(name.clone()),
+                    Err(error) => return Err(invalid(&error)),
+                }
             }
         }
+        let resumed = previous.filter(|_| start.is_some());
         Ok(PatternMatches {
             pattern: self.pattern,
             topics,
-            version: self.catalog.version,
+            version: resumed.map_or(self.catalog.version, |resumed| resumed.version),
+            resume_at,
         })
     }
 }
@@ -141,11 +168,15 @@ impl ConsumerGroup {
     ) -> bool {
         if let Some(previous) = self.patterns.get_mut(&matches.pattern) {
             // Another member's query may have started later and finished earlier.
-            if (matches.version..=ctx.catalog.version).contains(&previous.version) {
+            if previous.version <= ctx.catalog.version
+                && progress(previous.version, previous.resume_at.as_ref())
+                    >= progress(matches.version, matches.resume_at.as_ref())
+            {
                 return false;
             }
             if previous.topics == matches.topics {
                 previous.version = matches.version;
+                previous.resume_at.clone_from(&matches.resume_at);
                 return false;
             }
         }
@@ -153,6 +184,7 @@ impl ConsumerGroup {
             topics: matches.topics.clone(),
             version: matches.version,
             resolved_at_ms: ctx.now.wall_ms,
+            resume_at: matches.resume_at.clone(),
         };
         ctx.effects
             .records
@@ -193,8 +225,9 @@ mod tests {
         let query = PatternQuery {
             pattern: pattern.into(),
             catalog: Arc::new(topics.collect()),
+            previous: None,
         };
-        query.run(|_| true)
+        query.run(&WorkBudget::new(Pattern::SCAN_STEPS), |_| true)
     }
 
     fn matched(pattern: &str) -> Vec<String> {

@@ -154,9 +154,11 @@ impl ConsumerGroup {
     }
 
     pub(super) fn pattern_record(&self, pattern: &str, matches: &ResolvedPattern) -> GroupRecord {
+        // No catalog has version 0, so an unfinished scan starts again after a replay.
+        let version = matches.resume_at.as_ref().map_or(matches.version, |_| 0);
         let value = ConsumerGroupRegularExpressionValue::default()
             .with_topics(matches.topics.iter().map(|name| text(name)).collect())
-            .with_version(i64::try_from(matches.version).unwrap_or(i64::MAX))
+            .with_version(i64::try_from(version).unwrap_or(i64::MAX))
             .with_timestamp(matches.resolved_at_ms);
         GroupRecord::ConsumerGroupRegularExpression(pattern_key(&self.id, pattern), Some(value))
     }
@@ -310,6 +312,7 @@ impl ConsumerGroup {
                             topics: value.topics.iter().map(name).collect(),
                             version: value.version.unsigned_abs(),
                             resolved_at_ms: value.timestamp,
+                            resume_at: None,
                         };
                         self.patterns.insert(pattern, matches);
                     }

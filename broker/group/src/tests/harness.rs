@@ -14,7 +14,8 @@
 //! ```
 //!
 //! `beat` and `quit` send ConsumerGroupHeartbeat, and `forget` sends OffsetDelete. `owns=-` reports
-//! no owned partitions, which a joining member always does. `as=P` names the principal.
+//! no owned partitions, which a joining member always does. `as=P` names the principal, and
+//! `steps=N` is the budget for matching a pattern.
 //!
 //! MEMBER names the client and is also the member ID it is assigned. Without `id=`, it joins with
 //! an empty member ID. PROTOCOLS is a list such as `range,sticky`, and the metadata for each
@@ -29,6 +30,7 @@ use crate::state_machine::{CommitParams, CommitPartition, GroupStateMachine};
 use crate::{GroupRejection, Name, Now};
 use bytes::Bytes;
 use expect_test::Expect;
+use millrace_limits::{Holder, WorkBudget};
 use millrace_wire::ErrorCode;
 use millrace_wire::consumer_protocol::{self, Assignment, Subscription};
 use millrace_wire::group_records::GroupRecord;
@@ -212,7 +214,9 @@ impl Harness {
             ["beat", group, member, epoch] => {
                 let beat = self.heartbeat_request(&line, member, epoch);
                 let query = self.state_machine.pattern_query(group, &beat);
-                let matches = query.map(|query| query.run(|_| true)).transpose();
+                let budget =
+                    WorkBudget::new(line.int_option("steps", i32::MAX).try_into().unwrap());
+                let matches = query.map(|query| query.run(&budget, |_| true)).transpose();
                 let heartbeat_result = matches.and_then(|matches| {
                     let beat = HeartbeatParams { matches, ..beat };
                     self.state_machine
@@ -326,6 +330,20 @@ impl Harness {
         let mut catalog = TopicCatalog::from_iter(topics);
         catalog.version = self.state_machine.catalog().version + 1;
         self.state_machine.set_catalog(&Arc::new(catalog));
+    }
+
+    /// Returns what a `beat` command would add to the memory of its principal.
+    pub fn heartbeat_growth(&self, text: &str) -> usize {
+        let line = ScriptLine::parse(text);
+        let ["beat", group, member, epoch] = line.words[..] else {
+            panic!("not a heartbeat: {text}");
+        };
+        let (groups, budget) = (&self.state_machine, WorkBudget::new(usize::MAX));
+        let mut beat = self.heartbeat_request(&line, member, epoch);
+        let query = groups.pattern_query(group, &beat);
+        beat.matches = query.map(|query| query.run(&budget, |_| true).unwrap());
+        let holder = Holder::tenant(line.owner());
+        groups.heartbeat_growth(&holder, group, &beat).state_bytes
     }
 
     fn heartbeat_request(

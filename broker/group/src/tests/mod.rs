@@ -9,6 +9,7 @@ mod harness;
 mod migration;
 mod offsets;
 mod ownership;
+mod patterns;
 mod pending_rebalance;
 mod principals;
 mod replay;

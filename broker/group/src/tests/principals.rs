@@ -165,3 +165,15 @@ fn subscription_is_charged_before_its_partitions_are_assigned() {
     assert_eq!(harness.state_machine.list()[0].state, "Stable");
     assert_eq!(usage(&harness), before);
 }
+
+#[test]
+fn join_with_a_pattern_is_admitted_for_all_that_it_adds() {
+    let mut harness = Harness::new();
+    harness.run("topics t1=1 t2=2 u=1");
+    let join = "beat g a 0 pattern=t.* as=alice";
+    let growth = harness.heartbeat_growth(join);
+    harness.run(join);
+    let mut usage = Holdings::default();
+    harness.state_machine.measure_members(&mut usage);
+    assert_eq!(usage.total(), growth);
+}
