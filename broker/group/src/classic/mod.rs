@@ -24,4 +24,5 @@ pub use leave::{LeaveResult, LeavingMember};
 pub use member::{ClientInfo, Member};
 pub use record::tombstone;
 pub use state::{ClassicGroup, ClassicGroupState, MemberIdentity};
+pub(crate) use sync::MAX_GROUP_RECORD_BYTES;
 pub use sync::SyncParams;

@@ -12,7 +12,7 @@ use std::collections::HashMap;
 
 /// Limit on the total size of member metadata and assignments. They are stored in a single record,
 /// and the log accepts twice this size.
-pub(super) const MAX_GROUP_RECORD_BYTES: usize = 8 << 20;
+pub(crate) const MAX_GROUP_RECORD_BYTES: usize = 8 << 20;
 
 #[derive(Clone, Debug)]
 pub struct SyncParams {

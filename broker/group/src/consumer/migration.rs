@@ -10,6 +10,7 @@ use super::{PartitionEpochs, Partitions};
 use crate::StepContext;
 use crate::catalog::TopicCatalog;
 use crate::classic::{self, ClassicGroup, ClassicGroupState};
+use crate::memory::names_bytes;
 use crate::settings::CoordinatorSettings;
 use bytes::Bytes;
 use millrace_wire::consumer_protocol::{self, Assignment, Subscription};
@@ -147,13 +148,36 @@ impl ConsumerGroup {
         );
     }
 
-    /// Returns true if only classic members remain and the settings allow a downgrade.
-    pub fn can_downgrade(&self, settings: &CoordinatorSettings) -> bool {
+    /// Returns true if only classic members remain, the settings allow a downgrade, and the members
+    /// fit in a classic group's single record.
+    pub fn can_downgrade(&self, settings: &CoordinatorSettings, catalog: &TopicCatalog) -> bool {
         let mut members = self.members.values();
         !self.members.is_empty()
             && self.members.len() <= settings.max_size
             && settings.consumer.migration.may_downgrade()
             && members.all(|member| member.metadata.classic.is_some())
+            && self.classic_record_bytes(catalog) <= classic::MAX_GROUP_RECORD_BYTES
+    }
+
+    /// Estimates the size of the record that a downgrade would write.
+    fn classic_record_bytes(&self, catalog: &TopicCatalog) -> usize {
+        let member_bytes = |member: &Member| {
+            let metadata = &member.metadata;
+            let names = [&member.id, &metadata.client.id, &metadata.client.owner];
+            let protocols = metadata
+                .classic
+                .iter()
+                .flat_map(|classic| &classic.protocols);
+            let subscription = protocols.map(|(_, subscription)| subscription.len()).max();
+            let assigned = member.current.assigned.iter().map(|(topic, partitions)| {
+                let name = catalog.topic_by_id(topic).map(|topic| &topic.name);
+                names_bytes(name) + partitions.len() * size_of::<i32>()
+            });
+            names_bytes(names.into_iter().chain(&metadata.instance_id))
+                + subscription.unwrap_or(0)
+                + assigned.sum::<usize>()
+        };
+        self.members.values().map(member_bytes).sum()
     }
 
     /// Converts the group to a classic group and starts a rebalance.

@@ -290,7 +290,7 @@ impl GroupStateMachine {
         let Some(Group::Consumer(group)) = self.groups.get(id) else {
             return;
         };
-        if !group.can_downgrade(&self.settings) {
+        if !group.can_downgrade(&self.settings, &self.catalog) {
             return;
         }
         if let Some((group, mut ctx)) = self.group_with_context(now, effects, id)

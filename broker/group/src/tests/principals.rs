@@ -143,6 +143,27 @@ fn names_count_toward_the_size_limit_of_a_group_record() {
 }
 
 #[test]
+fn group_is_not_downgraded_until_it_fits_in_one_record() {
+    let mut harness = Harness::new();
+    let mut settings = harness.state_machine.settings().clone();
+    settings.max_size = usize::MAX;
+    harness.state_machine.set_settings(&settings.into());
+    harness.run("topics t=1\nbeat g a 0 topics=t");
+    let long = "x".repeat(32_000);
+    for number in 0..270 {
+        harness.run(&format!(
+            "join g m{number} range wants=t instance={number}{long}"
+        ));
+    }
+    harness.run("quit g a -1");
+    assert_eq!(harness.state_machine.list()[0].kind, "consumer");
+    for number in 0..20 {
+        harness.run(&format!("leave g m{number} instance={number}{long}"));
+    }
+    assert_eq!(harness.state_machine.list()[0].kind, "classic");
+}
+
+#[test]
 fn group_that_loses_its_offsets_does_not_fill_the_memory_for_members() {
     let mut harness = Harness::new();
     harness.run("beat g a 0 topics=t\ncommit g a 2 t/0=1 v=9\nquit g a -1\nforget g t/0=0");
