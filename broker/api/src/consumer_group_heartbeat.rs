@@ -78,6 +78,8 @@ async fn process(
         });
         return left.await?;
     }
+    ctx.check_group_id(&coordinator, group)
+        .map_err(|error| GroupRejection::new(error.code, error.message))?;
     let mut input = heartbeat(ctx, request);
     if let Some(query) = coordinator.inspect(|groups| groups.pattern_query(group, &input)) {
         // The ACLs are read after the topic catalog, so they are never older than it.

@@ -40,6 +40,8 @@ async fn join(ctx: &RequestContext, request: JoinGroupRequest) -> Result<JoinRes
         return Err(ErrorCode::InvalidRequest);
     }
     let coordinator = ctx.broker.groups.coordinator_for(&group).await?;
+    ctx.check_group_id(&coordinator, &group)
+        .map_err(|error| error.code)?;
     let client = client(ctx);
     let instance_id = optional_name(request.group_instance_id.as_ref());
     let new_member_id = new_member_id(&client.id, instance_id.as_deref());

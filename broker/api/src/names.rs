@@ -1,5 +1,6 @@
 //! Checks the names that a group request would make its coordinator keep, against
-//! [`millrace_config::name_limits`]. The `names()` rule of the API table calls this module.
+//! [`millrace_config::name_limits`]. The `names()` rule of the API table calls this module. Only
+//! the coordinator knows whether a group is new, so the handlers check the group ID.
 
 use super::api_error::ApiError;
 use super::denied::Denied;
@@ -7,10 +8,10 @@ use super::{RequestContext, text};
 use millrace_config::name_limits::{
     GROUP_ID, INSTANCE_ID, MEMBER_ID, NameTooLong, PROTOCOL, RACK, TOPIC,
 };
+use millrace_coordinator::coordinator::Coordinator;
 use millrace_group::consumer::JOIN_EPOCH;
-use millrace_wire::messages::{
-    ConsumerGroupHeartbeatRequest, JoinGroupRequest, OffsetCommitRequest, TxnOffsetCommitRequest,
-};
+use millrace_group::state_machine::GroupStateMachine;
+use millrace_wire::messages::{ConsumerGroupHeartbeatRequest, JoinGroupRequest};
 
 /// A request with names that outlive it.
 pub(super) trait StoredNames: Denied {
@@ -28,6 +29,20 @@ pub(super) fn rejection<R: StoredNames>(ctx: &RequestContext, request: &R) -> Op
 }
 
 impl RequestContext {
+    /// Rejects an ID that is too long, unless its group predates the limit.
+    pub(super) fn check_group_id(
+        &self,
+        coordinator: &Coordinator<GroupStateMachine>,
+        group: &str,
+    ) -> Result<(), ApiError> {
+        match GROUP_ID.check(group) {
+            Err(error) if !coordinator.inspect(|groups| groups.has_group(group)) => {
+                Err(self.reject_name(error))
+            }
+            _ => Ok(()),
+        }
+    }
+
     /// Logs the reason, because most of these responses have no field for an error message.
     pub(super) fn reject_name(&self, error: NameTooLong) -> ApiError {
         if let Some(suppressed) = self.broker.log_limiter.try_acquire() {
@@ -44,21 +59,8 @@ impl RequestContext {
     }
 }
 
-impl StoredNames for OffsetCommitRequest {
-    fn check_names(&self) -> Result<(), NameTooLong> {
-        GROUP_ID.check(&self.group_id)
-    }
-}
-
-impl StoredNames for TxnOffsetCommitRequest {
-    fn check_names(&self) -> Result<(), NameTooLong> {
-        GROUP_ID.check(&self.group_id)
-    }
-}
-
 impl StoredNames for JoinGroupRequest {
     fn check_names(&self) -> Result<(), NameTooLong> {
-        GROUP_ID.check(&self.group_id)?;
         MEMBER_ID.check(&self.member_id)?;
         INSTANCE_ID.check(self.group_instance_id.as_deref().unwrap_or(""))?;
         PROTOCOL.check(&self.protocol_type)?;
@@ -73,7 +75,6 @@ impl StoredNames for ConsumerGroupHeartbeatRequest {
         if self.member_epoch < JOIN_EPOCH {
             return Ok(());
         }
-        GROUP_ID.check(&self.group_id)?;
         MEMBER_ID.check(&self.member_id)?;
         INSTANCE_ID.check(self.instance_id.as_deref().unwrap_or(""))?;
         RACK.check(self.rack_id.as_deref().unwrap_or(""))?;

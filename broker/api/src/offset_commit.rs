@@ -126,6 +126,8 @@ pub(super) async fn admit(
     group: &str,
     partitions: &[CommitPartition],
 ) -> Result<usize, ErrorCode> {
+    ctx.check_group_id(coordinator, group)
+        .map_err(|error| error.code)?;
     let owner = ctx.state_owner();
     let record_bytes = |entry: &CommitPartition| entry.bytes(group, owner.name());
     let bytes: usize = partitions.iter().map(record_bytes).sum();

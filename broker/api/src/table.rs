@@ -110,7 +110,7 @@ apis! {
         [handler(Describe, Topic), handler(Create, Cluster), handler(Create, Topic),
          handler(Describe, Cluster)];
     OffsetCommit: OffsetCommitRequest => offset_commit,
-        [request(Read, Group, group_id), handler(Read, Topic), names()];
+        [request(Read, Group, group_id), handler(Read, Topic)];
     OffsetFetch: OffsetFetchRequest => offset_fetch,
         [handler(Describe, Group), handler(Describe, Topic)];
     FindCoordinator: FindCoordinatorRequest => find_coordinator,
@@ -143,7 +143,7 @@ apis! {
         [handler(Alter, Cluster), handler(ClusterAction, Cluster)];
     TxnOffsetCommit: TxnOffsetCommitRequest => txn_offset_commit,
         [request(Write, TransactionalId, transactional_id), request(Read, Group, group_id),
-         handler(Read, Topic), names()];
+         handler(Read, Topic)];
     DescribeAcls: DescribeAclsRequest => describe_acls after metadata_barrier,
         [request(Describe, Cluster)];
     CreateAcls: CreateAclsRequest => create_acls, [request(Alter, Cluster)];

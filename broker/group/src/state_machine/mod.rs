@@ -237,6 +237,10 @@ impl GroupStateMachine {
         self.groups.values()
     }
 
+    pub fn has_group(&self, id: &str) -> bool {
+        self.groups.contains_key(id) || self.offsets.for_group(id).is_some()
+    }
+
     pub fn offsets(&self) -> &OffsetStore {
         &self.offsets
     }

@@ -1,9 +1,15 @@
 //! The limits on the length of names.
 
 use crate::configs::{DELETE, GROUP, SET, alter, change};
-use crate::harness::{Broker, error, name, text};
+use crate::harness::{Broker, error, name, text, wait_for_coordinator};
+use millrace_group::classic::MemberIdentity;
+use millrace_group::state_machine::CommitParams;
 use millrace_metadata::{ConfigResource, MetadataCommand};
 use millrace_wire::ErrorCode;
+use millrace_wire::messages::join_group_request::JoinGroupRequestProtocol;
+use millrace_wire::messages::offset_commit_request::{
+    OffsetCommitRequestPartition, OffsetCommitRequestTopic,
+};
 use millrace_wire::messages::{self as m, GroupId, TransactionalId};
 use std::time::{Duration, Instant};
 
@@ -15,10 +21,6 @@ async fn member_with_a_long_name_is_rejected() {
     let join = || m::JoinGroupRequest::default().with_group_id(GroupId(text("g")));
     for (request, expected) in [
         (
-            join().with_group_id(GroupId(long())),
-            ErrorCode::InvalidGroupId,
-        ),
-        (
             join().with_group_instance_id(Some(long())),
             ErrorCode::InvalidRequest,
         ),
@@ -28,7 +30,6 @@ async fn member_with_a_long_name_is_rejected() {
     }
     let beat = m::ConsumerGroupHeartbeatRequest::default;
     for request in [
-        beat().with_group_id(GroupId(long())),
         beat().with_member_id(long()),
         beat().with_instance_id(Some(long())),
         beat().with_rack_id(Some(long())),
@@ -38,6 +39,76 @@ async fn member_with_a_long_name_is_rejected() {
         let message = client.call(1, &request).await.error_message.unwrap();
         assert!(message.contains("has 2049 bytes"), "{message:?}");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn long_group_id_is_rejected_unless_the_group_exists() {
+    let broker = Broker::start(&["offsets.topic.num.partitions=1"]).await;
+    let mut client = broker.connect().await;
+    client.create_topic("t", 1, &[]).await;
+    wait_for_coordinator(&mut client, "g").await;
+    let group = GroupId(text(&"g".repeat(1025)));
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(name("t"))
+        .with_partitions(vec![OffsetCommitRequestPartition::default()]);
+    let commit = m::OffsetCommitRequest::default()
+        .with_group_id(group.clone())
+        .with_topics(vec![topic]);
+    let beat = m::ConsumerGroupHeartbeatRequest::default()
+        .with_group_id(group.clone())
+        .with_member_id(text("m"))
+        .with_rebalance_timeout_ms(60_000)
+        .with_subscribed_topic_names(Some(vec![name("t")]))
+        .with_topic_partitions(Some(Vec::new()));
+    let join = m::JoinGroupRequest::default()
+        .with_group_id(group.clone())
+        .with_session_timeout_ms(60_000)
+        .with_protocol_type(text("consumer"))
+        .with_protocols(vec![
+            JoinGroupRequestProtocol::default().with_name(text("range")),
+        ]);
+    let mut send_all = async || {
+        let committed = client.call(8, &commit).await.topics[0].partitions[0].error_code;
+        let joined = client.call(5, &join).await.error_code;
+        [committed, joined, client.call(1, &beat).await.error_code].map(error)
+    };
+    assert_eq!(send_all().await, [ErrorCode::InvalidGroupId; 3]);
+
+    let params = CommitParams {
+        owner: "".into(),
+        identity: MemberIdentity {
+            member_id: "",
+            instance_id: None,
+            generation: -1,
+        },
+        version: 8,
+        retention_ms: -1,
+        partitions: Vec::new(),
+    };
+    let coordinator = broker
+        .server
+        .broker
+        .groups
+        .coordinator_for(&group)
+        .await
+        .unwrap();
+    let created =
+        coordinator.step(|groups, now, effects| groups.commit(now, effects, &group, params));
+    created.await.unwrap().unwrap();
+    // A classic group with a pending member cannot be upgraded, so the heartbeat comes first.
+    assert_eq!(
+        client.call(8, &commit).await.topics[0].partitions[0].error_code,
+        0
+    );
+    assert_eq!(client.call(1, &beat).await.error_code, 0);
+    assert_eq!(
+        client.call(1, &beat.with_member_epoch(-1)).await.error_code,
+        0
+    );
+    assert_eq!(
+        error(client.call(5, &join).await.error_code),
+        ErrorCode::MemberIdRequired
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]
