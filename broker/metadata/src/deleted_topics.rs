@@ -3,6 +3,8 @@
 //! A request that identifies a topic by ID is authorized by the topic's name. With these names, a
 //! client that still uses a deleted topic's ID gets a retriable error instead of a denial.
 
+use millrace_limits::Holdings;
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use uuid::Uuid;
@@ -18,31 +20,53 @@ pub struct DeletedTopicRecord {
     /// The log index of the deletion.
     #[prost(uint64, tag = "3")]
     pub index: u64,
+    /// The tenant that deleted the topic. Empty for an administrator, or if it is unknown.
+    #[prost(string, tag = "4")]
+    pub tenant: String,
+}
+
+#[derive(Clone, Debug)]
+struct DeletedTopic {
+    name: Arc<str>,
+    index: u64,
+    tenant: Arc<str>,
 }
 
 #[derive(Clone, Debug, Default)]
-pub(super) struct DeletedTopics(Arc<BTreeMap<Uuid, (u64, Arc<str>)>>);
+pub(super) struct DeletedTopics(Arc<BTreeMap<Uuid, DeletedTopic>>);
 
 impl DeletedTopics {
     pub fn name(&self, id: &Uuid) -> Option<&str> {
-        self.0.get(id).map(|(_, name)| &**name)
+        self.0.get(id).map(|topic| &*topic.name)
     }
 
-    /// Adds a topic, and drops the oldest deletion if there are too many.
-    pub fn insert(&mut self, id: Uuid, name: &str, index: u64) {
+    /// Adds a topic, and if there are too many, drops the oldest deletion of the tenant with the most.
+    pub fn insert(&mut self, id: Uuid, name: &str, index: u64, tenant: &str) {
         let topics = Arc::make_mut(&mut self.0);
-        topics.insert(id, (index, name.into()));
+        topics.insert(
+            id,
+            DeletedTopic {
+                name: name.into(),
+                index,
+                tenant: tenant.into(),
+            },
+        );
         if topics.len() > MAX_DELETED_TOPICS {
-            let oldest = topics.values().map(|(index, _)| *index).min();
-            topics.retain(|_, (index, _)| Some(*index) != oldest);
+            let mut counts = Holdings::default();
+            counts.extend(topics.values().map(|topic| (&topic.tenant, 1)));
+            let rank =
+                |topic: &&DeletedTopic| (Reverse(counts.held_by(&topic.tenant)), topic.index);
+            let evicted = topics.values().min_by_key(rank).map(|topic| topic.index);
+            topics.retain(|_, topic| Some(topic.index) != evicted);
         }
     }
 
     pub fn records(&self) -> Vec<DeletedTopicRecord> {
-        let record = |(id, (index, name)): (&Uuid, &(u64, Arc<str>))| DeletedTopicRecord {
+        let record = |(id, topic): (&Uuid, &DeletedTopic)| DeletedTopicRecord {
             id: id.as_bytes().to_vec(),
-            name: name.to_string(),
-            index: *index,
+            name: topic.name.to_string(),
+            index: topic.index,
+            tenant: topic.tenant.to_string(),
         };
         self.0.iter().map(record).collect()
     }
@@ -57,7 +81,7 @@ mod tests {
         let mut deleted = DeletedTopics::default();
         let id = |index: u64| Uuid::from_u128(u128::MAX - u128::from(index));
         for index in 0..=MAX_DELETED_TOPICS as u64 {
-            deleted.insert(id(index), "t", index);
+            deleted.insert(id(index), "t", index, "");
         }
         assert_eq!(
             (deleted.name(&id(0)), deleted.name(&id(1))),

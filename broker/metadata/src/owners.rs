@@ -189,7 +189,7 @@ impl MetadataImage {
             .filter(|object| tenant.is_some() || self.owners.by_object.contains_key(object))
             .map(|object| (self.usage_of(&object, moved), object))
             .collect();
-        self.apply_record(index, kind)?;
+        self.apply_record(index, kind, tenant)?;
         for (before, object) in affected {
             let after = self.usage_of(&object, moved);
             let previous = self.owners.release(&object, &before);

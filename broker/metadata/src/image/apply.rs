@@ -30,11 +30,12 @@ impl MetadataImage {
         Ok(())
     }
 
-    /// The part of [`MetadataImage::apply`] that does not depend on the requester.
+    /// The part of [`MetadataImage::apply`] that does not concern the owners.
     pub(crate) fn apply_record(
         &mut self,
         index: u64,
         kind: &ChangeKind,
+        tenant: Option<&str>,
     ) -> Result<(), MetadataFault> {
         match kind {
             ChangeKind::BrokerRegistered(record) => {
@@ -60,7 +61,12 @@ impl MetadataImage {
                     self.topics
                         .remove(index, &decode_uuid(&record.id)?, &mut self.usage)
                 {
-                    self.deleted_topics.insert(topic.id, &topic.name, index);
+                    self.deleted_topics.insert(
+                        topic.id,
+                        &topic.name,
+                        index,
+                        tenant.unwrap_or_default(),
+                    );
                 }
             }
             ChangeKind::PartitionsAdded(record) => {

@@ -86,9 +86,12 @@ impl MetadataImage {
             image.change_scram(record);
         }
         for record in &snapshot.deleted_topics {
-            image
-                .deleted_topics
-                .insert(decode_uuid(&record.id)?, &record.name, record.index);
+            image.deleted_topics.insert(
+                decode_uuid(&record.id)?,
+                &record.name,
+                record.index,
+                &record.tenant,
+            );
         }
         image.fenced_replicas.extend(&snapshot.fenced_replicas);
         image

@@ -140,3 +140,24 @@ fn requester_is_not_recorded_at_level_1() {
     let change = decode_change(controller.log.last().unwrap()).unwrap();
     assert_eq!(change.unwrap().requester, None);
 }
+
+#[test]
+fn tenant_that_deletes_many_topics_evicts_only_their_names() {
+    let mut controller = TestController::upgraded(1);
+    let mut create_and_delete = |principal: &str| {
+        let id = topic(controller.submit(create(principal, 1)).unwrap()).id;
+        controller
+            .submit(by(principal, MetadataCommand::DeleteTopic(id)))
+            .unwrap();
+        id
+    };
+    let first = ["admin", "alice", "mallory"].map(&mut create_and_delete);
+    for _ in 0..1000 {
+        create_and_delete("mallory");
+    }
+    let image = controller.image();
+    let names = first.map(|id| image.topic_name(&id));
+    assert_eq!(names, [Some("admin"), Some("alice"), None]);
+    let restored = controller.restored().to_snapshot().deleted_topics;
+    assert!(restored.iter().any(|topic| topic.tenant == "alice"));
+}
