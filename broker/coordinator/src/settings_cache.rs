@@ -10,8 +10,8 @@ use std::sync::Arc;
 pub struct SettingsCache {
     metadata: metadata::MetadataHandle,
     config: EffectiveConfig,
-    /// The version of the metadata image that `settings` was derived from.
-    version: u64,
+    /// The latest metadata image that `settings` is valid for.
+    image: Arc<metadata::MetadataImage>,
     settings: Arc<CoordinatorSettings>,
     skipped: Vec<SkippedSetting>,
 }
@@ -25,7 +25,7 @@ impl SettingsCache {
         let mut cache = SettingsCache {
             metadata,
             config: EffectiveConfig::new(startup_config),
-            version: 0,
+            image: Arc::default(),
             settings,
             skipped: Vec::new(),
         };
@@ -36,10 +36,10 @@ impl SettingsCache {
     /// Returns the current settings. Returns the same `Arc` for as long as they are unchanged.
     pub fn settings(&mut self) -> Arc<CoordinatorSettings> {
         let image = self.metadata.image();
-        if image.version == self.version {
+        let previous = std::mem::replace(&mut self.image, image.clone());
+        if image.shares_configs_with(&previous) {
             return self.settings.clone();
         }
-        self.version = image.version;
         self.config.update(&image);
         let config = self.config.current();
         let (settings, skipped) =

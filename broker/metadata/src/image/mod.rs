@@ -122,6 +122,11 @@ impl MetadataImage {
         }
     }
 
+    /// Returns true if no configs other than those of topics have been written between the images.
+    pub fn shares_configs_with(&self, other: &MetadataImage) -> bool {
+        self.configs.ptr_eq(&other.configs)
+    }
+
     /// Returns the configs of individual consumer groups, by group ID.
     pub fn group_configs(&self) -> impl Iterator<Item = (&str, &BTreeMap<String, String>)> {
         // Skip the resource types that sort after groups.

@@ -161,3 +161,18 @@ fn tenant_that_deletes_many_topics_evicts_only_their_names() {
     let restored = controller.restored().to_snapshot().deleted_topics;
     assert!(restored.iter().any(|topic| topic.tenant == "alice"));
 }
+
+#[test]
+fn images_share_their_configs_until_one_is_written() {
+    let mut controller = TestController::upgraded(1);
+    for (command, is_shared) in [
+        (group_config("g", Some("1")), false),
+        (create("t", 1), true),
+        (group_config("g", Some("2")), false),
+        (group_config("g", None), false),
+    ] {
+        let before = controller.image();
+        controller.submit(command).unwrap();
+        assert_eq!(controller.image().shares_configs_with(&before), is_shared);
+    }
+}
