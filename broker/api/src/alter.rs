@@ -16,6 +16,9 @@ use millrace_wire::ErrorCode;
 use millrace_wire::messages::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The size of replaced configs that counts like one partition toward `controller_mutation_rate`.
+const CONFIG_BYTES_PER_MUTATION: f64 = 1024.0;
+
 /// `ConfigResource.Type`
 pub mod resource {
     pub const TOPIC: i8 = 2;
@@ -162,6 +165,7 @@ async fn alter_resource(
         let image = ctx.broker.metadata.image();
         return ctx.preview_metadata(&image, command).map(drop);
     }
+    charge_replaced(ctx, &alteration.name, &before, &changes)?;
     let stored: Vec<_> = changes
         .iter()
         .filter(|(_, value)| value.is_some())
@@ -175,6 +179,24 @@ async fn alter_resource(
     ctx.change_metadata(command, ctx.deadline(0)).await?;
     warn_about_ignored(&alteration.name, stored);
     Ok(())
+}
+
+/// Charges a tenant's mutation quota for the configs that a change replaces or deletes, because
+/// every node writes each change to its audit log. The tenant's share bounds the configs that stay.
+fn charge_replaced(
+    ctx: &RequestContext,
+    resource_name: &str,
+    before: &ConfigMap,
+    changes: &BTreeMap<String, Option<String>>,
+) -> Result<(), ApiError> {
+    let replaced = changes.keys().filter_map(|name| before.get_key_value(name));
+    let bytes: usize = replaced
+        .map(|(name, value)| resource_name.len() + name.len() + value.len())
+        .sum();
+    if bytes == 0 || ctx.holder().is_administrator() {
+        return Ok(());
+    }
+    ctx.charge_mutations_strict(bytes as f64 / CONFIG_BYTES_PER_MUTATION)
 }
 
 /// Removes the changes that only ask this broker to reload certificates, and returns their listeners.

@@ -277,9 +277,15 @@ impl RequestContext {
             self.throttle.record(QuotaKind::ControllerMutation, ms);
             return Ok(());
         }
+        self.charge_mutations_strict(amount)
+    }
+
+    /// Charges the controller mutation quota, or fails while the client exceeds it.
+    pub(super) fn charge_mutations_strict(&self, amount: f64) -> Result<(), ApiError> {
+        let quotas = &self.broker.quotas;
         quotas
             .limiter
-            .charge_mutations_strict(client, amount, now_ms)
+            .charge_mutations_strict(self.client(), amount, quotas.now_ms())
             .map_err(|ms| {
                 self.throttle.record(QuotaKind::ControllerMutation, ms);
                 ErrorCode::ThrottlingQuotaExceeded.into()

@@ -1,8 +1,9 @@
 //! One tenant cannot fill the metadata or the queue of its commands.
 
 use super::{connect_as, start};
-use crate::configs::{GROUP, SET, alter, change};
+use crate::configs::{GROUP, SET, TOPIC, alter, change};
 use crate::harness::{Client, new_topic};
+use crate::quotas;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::CreateTopicsRequest;
@@ -58,4 +59,53 @@ async fn commands_beyond_the_share_of_the_queue_wait_their_turn() {
     let [_, (_, replicas), (_, commands)] = broker.server.broker.metadata_pools();
     assert_eq!(replicas.holdings().held_by("User:alice"), 20);
     assert_eq!(commands.holdings().total(), 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replaced_configs_count_toward_the_mutation_quota_by_their_size() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin.create_topic("t", 1, &[]).await;
+    admin
+        .allow("alice", Operation::All, ResourceType::Topic, "*")
+        .await;
+    quotas::set(
+        &mut admin,
+        &[("user", None)],
+        "controller_mutation_rate",
+        Some(0.1),
+    )
+    .await;
+    let mut alice = connect_as(&broker, "alice").await;
+    let set = async |client: &mut Client, name: &str, value: String| {
+        alter(
+            client,
+            vec![change(TOPIC, "t", &[(SET, name, Some(&value))])],
+        )
+        .await
+        .0
+    };
+    for ms in 1000..1020 {
+        assert_eq!(
+            set(&mut alice, "retention.ms", ms.to_string()).await,
+            ErrorCode::None
+        );
+    }
+    let exceeded = ErrorCode::ThrottlingQuotaExceeded;
+    for (client, last) in [(&mut admin, ErrorCode::None), (&mut alice, exceeded)] {
+        let mut result = ErrorCode::None;
+        for broker in 0..3 {
+            let replicas = Vec::from_iter((0..4000).map(|index| format!("{index}:{broker}")));
+            result = set(
+                client,
+                "leader.replication.throttled.replicas",
+                replicas.join(","),
+            )
+            .await;
+            if result != ErrorCode::None {
+                break;
+            }
+        }
+        assert_eq!(result, last);
+    }
 }
