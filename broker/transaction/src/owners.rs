@@ -70,6 +70,16 @@ impl TransactionStateMachine {
             + taken.map_or(0, |current| added_bytes(&current.partitions, None))
     }
 
+    /// Estimates the size of the record that adding these partitions would write. It lists all of
+    /// the transaction's partitions, so it can be far larger than the request.
+    pub fn rewritten_bytes(&self, id: &str, partitions: &Partitions) -> usize {
+        let present = self.get(id).map(|current| &current.partitions);
+        match added_bytes(partitions, present) {
+            0 => 0,
+            added => added + present.map_or(0, |present| added_bytes(present, None)),
+        }
+    }
+
     pub fn owned_by(&self, owner: &str) -> impl Iterator<Item = (&Name, &Transaction)> {
         self.iter()
             .filter(move |(_, transaction)| *transaction.owner == *owner)

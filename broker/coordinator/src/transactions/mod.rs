@@ -160,6 +160,10 @@ impl TransactionCoordinators {
         producer: ProducerEpoch,
         partitions: &Partitions,
     ) -> Result<i64, Rejection> {
+        let coordinator = self.coordinator_for(id).await?;
+        let measure =
+            || coordinator.inspect(|transactions| transactions.rewritten_bytes(id, partitions));
+        let _record = self.budgets.reserve_record(holder, measure).await?;
         self.admit_partitions(holder, id, partitions).await?;
         self.request(id, |transactions, step| {
             step.new_owner = Some(holder.name().clone());

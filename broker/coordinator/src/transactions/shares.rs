@@ -1,9 +1,9 @@
 //! Each principal's share of the memory for transactions, and of the requests between brokers.
 
-use super::TransactionCoordinators;
+use super::{COMPLETION_WAIT_TIMEOUT, TransactionCoordinators};
 use crate::state_budget::{StateBudget, with_unavailable};
 use millrace_common::memory_plan::{MemoryHolder, MemoryPlan};
-use millrace_limits::{Holder, Holdings, Ledger, Pool, ShareRule};
+use millrace_limits::{Holder, Holdings, Ledger, Pool, Reservation, ShareRule};
 use millrace_metadata::BrokerId;
 use millrace_transaction::{Partitions, Rejection, Usage};
 use millrace_wire::ErrorCode;
@@ -15,11 +15,18 @@ use std::time::Instant;
 /// stay below the limit of 1,024 for all requests, so that they cannot block metadata changes.
 const MAX_REQUESTS_PER_BROKER: usize = 384;
 
+/// The size of the records that added partitions have caused and that are not committed yet.
+const RECORD_POOL_BYTES: usize = 16 << 20;
+
+/// A record up to this size counts as overhead of its request, and never waits.
+const UNRESERVED_RECORD_BYTES: usize = 16 << 10;
+
 pub(crate) struct TransactionBudgets {
     /// New IDs may use only part of the memory, so that existing producers keep working.
     ids: StateBudget,
     /// The partitions of transactions use what the IDs leave of this budget.
     partitions: StateBudget,
+    records: Pool,
     /// A verification can wait for markers, so the two must not share a pool.
     pub(super) verifications: RequestPools,
     pub(super) markers: RequestPools,
@@ -35,6 +42,7 @@ impl TransactionBudgets {
         TransactionBudgets {
             ids: StateBudget::new("transactional_ids", bytes / 4 * 3, rule),
             partitions: StateBudget::new("transaction_partitions", bytes, rule),
+            records: Pool::new(RECORD_POOL_BYTES, rule),
             verifications: requests(),
             markers: requests(),
         }
@@ -43,6 +51,25 @@ impl TransactionBudgets {
     pub fn invalidate(&self) {
         self.ids.invalidate();
         self.partitions.invalidate();
+    }
+
+    /// Reserves memory for a transaction's next record, whose size `measure` returns. The client
+    /// retries if that takes too long.
+    pub(super) async fn reserve_record(
+        &self,
+        holder: &Holder,
+        measure: impl Fn() -> usize,
+    ) -> Result<Option<Reservation>, Rejection> {
+        let bytes = measure();
+        if bytes <= UNRESERVED_RECORD_BYTES {
+            return Ok(None);
+        }
+        let reserved = self.records.reserve(holder, bytes);
+        match tokio::time::timeout(COMPLETION_WAIT_TIMEOUT, reserved).await {
+            // Other requests may have added partitions during the wait.
+            Ok(reservation) if measure() <= 2 * bytes => Ok(Some(reservation)),
+            _ => Err(Rejection::Completing),
+        }
     }
 }
 
@@ -80,14 +107,20 @@ impl TransactionCoordinators {
     }
 
     /// Returns the label and the ledger of each pool, for metrics.
-    pub fn pools(&self) -> [(&'static str, Ledger); 4] {
+    pub fn pools(&self) -> [(&'static str, Ledger); 5] {
         let (budgets, usage) = (&self.budgets, self.usage());
         [
             budgets.ids.report(usage.ids),
             budgets.partitions.report(usage.partitions),
+            ("transaction_records", budgets.records.ledger()),
             ("transaction_verifications", budgets.verifications.fullest()),
             ("transaction_markers", budgets.markers.fullest()),
         ]
+    }
+
+    /// Returns the pool for the uncommitted records of large transactions.
+    pub fn record_pool(&self) -> &Pool {
+        &self.budgets.records
     }
 
     /// Checks that the holder owns the transactional ID, or has room for it.

@@ -6,6 +6,7 @@ use crate::harness::{
     Broker, Client, batch_with, error, name, produce_request, text, wait_for_coordinator,
 };
 use crate::transactions::eventually;
+use millrace_limits::Holder;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::messages::add_partitions_to_txn_request::AddPartitionsToTxnTopic;
 use millrace_wire::messages::incremental_alter_configs_request::{
@@ -34,8 +35,12 @@ struct Tenants {
 impl Tenants {
     /// Starts a broker whose shares are small, so that few requests fill them.
     async fn start() -> Tenants {
+        Tenants::with_memory(64 << 20).await
+    }
+
+    async fn with_memory(bytes: usize) -> Tenants {
         let broker = start(&[
-            "millrace.memory.bytes=67108864",
+            &format!("millrace.memory.bytes={bytes}"),
             "millrace.principal.share.percent=2",
             "transaction.state.log.num.partitions=1",
             "offsets.topic.num.partitions=1",
@@ -236,6 +241,31 @@ async fn open_transactions_block_only_their_own_principal() {
         ErrorCode::ConcurrentTransactions
     );
     assert_eq!(begin(alice, "alice", &topics).await, 0);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn record_of_a_large_transaction_needs_room_in_its_principals_share() {
+    let mut tenants = Tenants::with_memory(512 << 20).await;
+    let Tenants {
+        broker,
+        admin,
+        alice,
+        bob,
+    } = &mut tenants;
+    let topics = Vec::from_iter((0..40).map(long_name));
+    for topic in &topics {
+        admin.create_topic(topic, 1, &[]).await;
+    }
+    let pool = broker.server.broker.transactions.record_pool();
+    let share = pool.reserve(&Holder::tenant("User:bob"), usize::MAX).await;
+    assert_eq!(
+        error(begin(bob, "large", &topics).await),
+        ErrorCode::ConcurrentTransactions
+    );
+    assert_eq!(begin(bob, "small", &topics[..1]).await, 0);
+    assert_eq!(begin(alice, "alice", &topics).await, 0);
+    drop(share);
+    assert_eq!(begin(bob, "other", &topics).await, 0);
 }
 
 #[tokio::test(flavor = "multi_thread")]
