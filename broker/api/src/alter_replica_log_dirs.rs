@@ -56,10 +56,16 @@ fn move_replicas(
             result.partition_index = index;
             let change = format!("move partition {index} to {path}");
             let change = AuditedChange::new(ResourceType::Topic, &topic, change);
-            let start = || StartedChange::new(requester.clone(), change.clone());
+            let mut has_started = false;
+            let start = || {
+                has_started = true;
+                StartedChange::new(requester.clone(), change.clone())
+            };
             let moved = move_replica(broker, &hosting, &log_dirs, &topic, index, &path, start);
             if let Err(error) = moved {
-                audit.rejected(requester, &change, error);
+                if !has_started {
+                    audit.rejected(requester, &change, error);
+                }
                 tracing::info!(
                     topic,
                     index,
