@@ -71,10 +71,10 @@ impl GroupCoordinators {
             .budgets
             .pending
             .admit(holder, bytes, Instant::now(), || {
-                let pending = self.pending_usage();
+                let committed = self.measure(GroupStateMachine::measure_committed).total();
                 // A failover can bring more committed offsets than their budget allows.
-                let committed = self.offset_bytes().saturating_sub(pending.total());
-                with_unavailable(pending, committed.min(self.budgets.offsets.limit_bytes()))
+                let committed = committed.min(self.budgets.offsets.limit_bytes());
+                with_unavailable(self.pending_usage(), committed)
             });
         is_admitted
             .then_some(())

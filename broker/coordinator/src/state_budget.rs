@@ -84,7 +84,8 @@ impl StateBudget {
         let mut estimate = self.estimate.lock();
         let check =
             |usage: &Holdings| usage.check(self.rule, self.limit_bytes, holder, growth_bytes);
-        // A measurement delays all callers, so a tenant that was measured at its limit causes none.
+        // A measurement delays all callers, so a tenant that was measured at its limit causes only
+        // the periodic one.
         let may_fit = holder.is_administrator() || check(&estimate.measured).is_ok();
         let max_age = if may_fit && check(&estimate.current).is_err() {
             MIN_MEASUREMENT_AGE
@@ -149,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn tenant_at_its_limit_leaves_room_and_causes_no_measurement() {
+    fn tenant_at_its_limit_leaves_room_and_causes_no_early_measurement() {
         let (budget, admin, start) = budget(800);
         let (mallory, mut usage) = (Holder::tenant("mallory"), Holdings::default());
         usage.add(mallory.name(), 350);

@@ -9,10 +9,15 @@ use millrace_limits::{Holder, Holdings};
 impl GroupStateMachine {
     /// Adds the cost of the groups and of their committed and pending offsets to `usage`.
     pub fn measure_offsets(&self, usage: &mut Holdings) {
+        self.measure_committed(usage);
+        self.pending.measure(usage);
+    }
+
+    /// Like [`Self::measure_offsets`], but without the pending offsets.
+    pub fn measure_committed(&self, usage: &mut Holdings) {
         for (id, group) in &self.groups {
             usage.add(group.owner(), group_bytes(id, group.owner()));
         }
-        self.pending.measure(usage);
         for (group, topics) in self.offsets.groups() {
             for (topic, partitions) in topics {
                 for committed in partitions.values() {

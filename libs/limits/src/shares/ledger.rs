@@ -18,10 +18,12 @@ pub struct Holdings {
 
 impl Holdings {
     pub fn add(&mut self, name: &Arc<str>, amount: usize) {
-        if amount > 0 {
-            *self.by_name.entry(name.clone()).or_default() += amount;
-            self.total += amount;
+        if let Some(held) = self.by_name.get_mut(name) {
+            *held += amount;
+        } else if amount > 0 {
+            self.by_name.insert(name.clone(), amount);
         }
+        self.total += amount;
     }
 
     /// Subtracts `amount`, or all that the holder holds if that is less.
