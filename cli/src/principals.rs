@@ -4,12 +4,18 @@ use crate::connect::Connection;
 use crate::failure::Failure;
 use crate::{Output, args, table};
 use clap::{ArgGroup, Parser};
+use futures_util::future::join_all;
 use millrace_client::wire::features::{MILLRACE_VERSION, MillraceVersion};
 use millrace_client::wire::messages::{
     ReleasePrincipalRequest, ReleasePrincipalResponse, StrBytes,
 };
 use millrace_client::{Client, Error, TopicSelection};
 use std::collections::BTreeMap;
+use std::time::Duration;
+
+/// A release continues where an attempt that timed out has stopped.
+const MAX_ATTEMPTS: usize = 3;
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Show or release the connections, transactions and group state of one principal.
 #[derive(Debug, Parser)]
@@ -38,6 +44,9 @@ struct PrincipalsArgs {
 /// Each broker's response, or the reason why there is none.
 type Responses = BTreeMap<i32, Result<ReleasePrincipalResponse, String>>;
 
+/// The amount of each resource, by broker and name.
+type Counts = BTreeMap<(i32, String), i64>;
+
 pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     let args: PrincipalsArgs = args::parse(args)?;
     let request = ReleasePrincipalRequest::default()
@@ -45,18 +54,14 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
         .with_describe_only(args.describe)
         .with_delete_offsets(args.delete_offsets)
         .with_delete_group_configs(args.delete_group_configs);
-    let responses = send_to_all(&args.connection.admin_client()?, &request).await?;
+    let client = args.connection.admin_client()?;
+    check_support(&client).await?;
+    let (counts, problems) =
+        collect(args.release, async || send_to_all(&client, &request).await).await?;
     let mut rows = vec![["BROKER", "RESOURCE", "COUNT"].map(String::from)];
-    for (broker, response) in &responses {
-        for resource in response.iter().flat_map(|response| &response.resources) {
-            rows.push([
-                broker.to_string(),
-                resource.name.to_string(),
-                resource.count.to_string(),
-            ]);
-        }
+    for ((broker, resource), count) in counts {
+        rows.push([broker.to_string(), resource, count.to_string()]);
     }
-    let problems = problems(&responses);
     if rows.len() > 1 {
         write!(out, "{}", table::padded(&rows))?;
     } else if problems.is_empty() && args.release {
@@ -73,10 +78,7 @@ pub async fn run(args: &[String], out: &mut Output) -> Result<(), Failure> {
     )))
 }
 
-async fn send_to_all(
-    client: &Client,
-    request: &ReleasePrincipalRequest,
-) -> Result<Responses, Failure> {
+async fn check_support(client: &Client) -> Result<(), Failure> {
     // ApiVersions does not list this API, and a broker that lacks it would close the connection.
     let features = client.describe_features().await?;
     let feature = features.by_name.get(MILLRACE_VERSION.name);
@@ -86,25 +88,59 @@ async fn send_to_all(
             "This tool requires a Millrace cluster that supports level 2 of millrace.version.",
         ));
     }
+    Ok(())
+}
+
+/// Repeats `send` while its result is incomplete. Returns the counts, and the problems of the last
+/// attempt.
+async fn collect(
+    is_release: bool,
+    mut send: impl AsyncFnMut() -> Result<Responses, Failure>,
+) -> Result<(Counts, Vec<String>), Failure> {
+    let (mut counts, mut attempts) = (Counts::new(), 0);
+    loop {
+        let responses = send().await?;
+        attempts += 1;
+        // The released amounts add up, but each attempt counts again what is still held.
+        counts.retain(|(_, resource), _| is_release && !resource.starts_with("kept-"));
+        for (broker, response) in &responses {
+            for resource in response.iter().flat_map(|response| &response.resources) {
+                *counts
+                    .entry((*broker, resource.name.to_string()))
+                    .or_default() += resource.count;
+            }
+        }
+        let problems = problems(&responses);
+        if problems.is_empty()
+            || attempts == MAX_ATTEMPTS
+            || responses.values().flatten().any(is_final_error)
+        {
+            return Ok((counts, problems));
+        }
+        tokio::time::sleep(RETRY_BACKOFF).await;
+    }
+}
+
+fn is_final_error(response: &ReleasePrincipalResponse) -> bool {
+    Error::check(response.error_code, None).is_err_and(|error| !error.is_retriable())
+}
+
+async fn send_to_all(
+    client: &Client,
+    request: &ReleasePrincipalRequest,
+) -> Result<Responses, Failure> {
     let cluster = client.describe_cluster(true).await?;
     client.refresh(TopicSelection::None, false).await?;
-    let mut responses = Responses::new();
-    for broker in cluster.brokers {
-        let send = async {
-            client
-                .broker(broker.id)
-                .await?
-                .send_version(0, request)
-                .await
-        };
+    let send = async |broker| client.broker(broker).await?.send_version(0, request).await;
+    let responses = cluster.brokers.iter().map(async |broker| {
         let response = if broker.is_fenced {
             Err("it is down".to_owned())
         } else {
-            send.await.map_err(|error| error.to_string())
+            send(broker.id).await.map_err(|error| error.to_string())
         };
-        responses.insert(broker.id, response);
-    }
-    Ok(responses)
+        (broker.id, response)
+    });
+    Ok(join_all(responses).await.into_iter().collect())
 }
 
 /// Returns a line for each broker that failed, or else for each partition that all brokers skipped.
@@ -145,6 +181,40 @@ fn problems(responses: &Responses) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use millrace_client::wire::ErrorCode;
+    use millrace_client::wire::messages::release_principal_response::PrincipalResource;
+
+    /// Returns the counts and the number of problems if a broker answers with these errors in turn.
+    async fn collect_with(is_release: bool, errors: &[ErrorCode]) -> (Vec<i64>, usize) {
+        let resources = ["group-members", "kept-offsets"].map(|name| {
+            let name = StrBytes::from_static_str(name);
+            PrincipalResource::default().with_name(name).with_count(1)
+        });
+        let mut errors = errors.iter();
+        let send = async || {
+            let response = ReleasePrincipalResponse::default()
+                .with_error_code(errors.next().expect("no further attempt").code())
+                .with_resources(resources.to_vec());
+            Ok(Responses::from([(1, Ok(response))]))
+        };
+        let Ok((counts, problems)) = collect(is_release, send).await else {
+            panic!("no attempt failed");
+        };
+        (counts.into_values().collect(), problems.len())
+    }
+
+    #[tokio::test]
+    async fn incomplete_result_is_retried_and_only_released_amounts_add_up() {
+        let (moving, denied) = (
+            ErrorCode::NotCoordinator,
+            ErrorCode::ClusterAuthorizationFailed,
+        );
+        let once = [moving, ErrorCode::None];
+        assert_eq!(collect_with(true, &once).await, (vec![2, 1], 0));
+        assert_eq!(collect_with(false, &once).await, (vec![1, 1], 0));
+        assert_eq!(collect_with(true, &[moving; 3]).await, (vec![3, 1], 1));
+        assert_eq!(collect_with(true, &[denied]).await, (vec![1, 1], 1));
+    }
 
     #[test]
     fn missing_broker_or_coordinator_is_a_failure() {

@@ -24,6 +24,7 @@ struct BrokerReport {
     connections: usize,
     coordinators: PrincipalReport,
     group_configs: usize,
+    kept_group_configs: usize,
 }
 
 pub async fn handle(
@@ -133,7 +134,9 @@ async fn visit_group_configs(
         }
         if mode == ReleaseMode::Describe {
             report.group_configs += 1;
-        } else if !is_shared {
+        } else if is_shared {
+            report.kept_group_configs += 1;
+        } else {
             deletions.push(group);
         }
     }
@@ -171,6 +174,8 @@ fn response(ctx: &RequestContext, report: &BrokerReport) -> ReleasePrincipalResp
         ("group-members", state.members),
         ("committed-offsets", state.offsets),
         ("group-configs", report.group_configs),
+        ("kept-offsets", state.kept_offsets),
+        ("kept-group-configs", report.kept_group_configs),
     ];
     let resources = counts
         .into_iter()

@@ -25,6 +25,7 @@ pub struct PrincipalReport {
     pub open_transactions: usize,
     pub members: usize,
     pub offsets: usize,
+    pub kept_offsets: usize,
     /// The partitions of the internal topics that are done. Coordinators can move between brokers,
     /// so the caller must check that the reports of all brokers cover every partition.
     pub group_partitions: Vec<i32>,
@@ -52,6 +53,7 @@ impl GroupCoordinators {
             let counts = counts.await?;
             report.members += counts.members;
             report.offsets += counts.offsets;
+            report.kept_offsets += counts.kept_offsets;
             coordinator.confirm_leadership().await?;
             report.group_partitions.push(partition);
         }

@@ -13,6 +13,8 @@ pub struct OwnedCounts {
     pub members: usize,
     /// Committed and pending offsets.
     pub offsets: usize,
+    /// The offsets that a release was asked to delete, but kept because their groups are shared.
+    pub kept_offsets: usize,
 }
 
 impl Group {
@@ -41,10 +43,7 @@ impl GroupStateMachine {
         let mut counts = OwnedCounts::default();
         for (id, group) in &self.groups {
             counts.members += group.members_of(owner).len();
-            counts.offsets += self
-                .offset_owners(id)
-                .filter(|other| ***other == *owner)
-                .count();
+            counts.offsets += self.count_offsets(id, owner);
         }
         counts
     }
@@ -84,6 +83,9 @@ impl GroupStateMachine {
             let is_shared = self.is_shared(&id, owner);
             removed.members += self.remove_members_of(now, effects, &id, owner);
             if is_shared {
+                if delete_offsets {
+                    removed.kept_offsets += self.count_offsets(&id, owner);
+                }
                 continue;
             }
             let offsets = self.offset_owners(&id).count();
@@ -112,6 +114,12 @@ impl GroupStateMachine {
         }
         self.maybe_downgrade(now, effects, id);
         members.len()
+    }
+
+    fn count_offsets(&self, id: &str, owner: &str) -> usize {
+        self.offset_owners(id)
+            .filter(|other| ***other == *owner)
+            .count()
     }
 
     /// Returns the owner of each committed and pending offset of a group.

@@ -301,6 +301,8 @@ async fn release_removes_the_state_of_one_principal_only() {
         assert_eq!(commit(client, user).await, 0);
         assert_eq!(join(client, user).await, 0);
     }
+    assert_eq!(commit(&mut tenants.alice, "shared").await, 0);
+    assert_eq!(commit(&mut tenants.bob, "shared").await, 0);
     configure(&mut tenants.bob, "bob").await;
     configure(&mut tenants.bob, "alice").await;
     let denied = tenants.bob.call(0, &release("alice")).await;
@@ -318,11 +320,14 @@ async fn release_removes_the_state_of_one_principal_only() {
         .with_delete_group_configs(true);
     assert_eq!(
         tenants.counts(everything).await,
-        "committed-offsets=1 group-configs=1"
+        "committed-offsets=1 group-configs=1 kept-offsets=1 kept-group-configs=1"
     );
 
     let describe = |user| release(user).with_describe_only(true);
-    assert_eq!(tenants.counts(describe("bob")).await, "group-configs=1");
+    assert_eq!(
+        tenants.counts(describe("bob")).await,
+        "committed-offsets=1 group-configs=1"
+    );
     assert_eq!(
         tenants.counts(describe("alice")).await,
         format!("{active} committed-offsets=1")
