@@ -47,7 +47,7 @@ pub struct MemoryPools {
     control: RequestPools,
     pub(crate) waiting_fetches: Pool,
     pub(crate) fetched_records: MemoryBudget,
-    responses: MemoryBudget,
+    pub responses: MemoryBudget,
     /// Partly built responses that are waiting for a larger reservation.
     waiting_responses: Pool,
     pub(crate) codecs: MemoryBudget,

@@ -181,7 +181,11 @@ async fn commit_in_transaction(client: &mut Client, id: &str, group: &str) -> i1
 
 /// Joins as a static member, so a second call replaces the first member.
 async fn join(client: &mut Client, group: &str) -> i16 {
-    let request = m::JoinGroupRequest::default()
+    client.call(5, &join_request(group)).await.error_code
+}
+
+fn join_request(group: &str) -> m::JoinGroupRequest {
+    m::JoinGroupRequest::default()
         .with_group_id(GroupId(text(group)))
         .with_group_instance_id(Some(text("instance")))
         .with_session_timeout_ms(600_000)
@@ -189,8 +193,7 @@ async fn join(client: &mut Client, group: &str) -> i16 {
         .with_protocol_type(text("test"))
         .with_protocols(vec![
             JoinGroupRequestProtocol::default().with_name(text("range")),
-        ]);
-    client.call(5, &request).await.error_code
+        ])
 }
 
 async fn configure(client: &mut Client, group: &str) {
@@ -331,5 +334,34 @@ async fn release_removes_the_state_of_one_principal_only() {
     assert_eq!(
         tenants.counts(describe("alice")).await,
         format!("{active} committed-offsets=1")
+    );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn join_that_waits_for_memory_during_a_release_adds_no_member() {
+    let mut tenants = Tenants::start().await;
+    let mut join = join_request("g");
+    join.protocols[0].metadata = vec![0; 20_000].into();
+    let joined = tenants.bob.call(5, &join).await;
+    let sync = m::SyncGroupRequest::default()
+        .with_group_id(join.group_id.clone())
+        .with_member_id(joined.member_id)
+        .with_generation_id(joined.generation_id);
+    assert_eq!(tenants.bob.call(3, &sync).await.error_code, 0);
+
+    // Replacing the static member rewrites the group's record, which needs memory.
+    let responses = tenants.broker.server.broker.memory.responses.clone();
+    let bob = Holder::tenant("User:bob");
+    let share = responses.reserve(&bob, 64 << 10).await;
+    tenants.bob.send(5, &join).await;
+    eventually!("the join to wait", responses.is_blocked_by(&bob));
+    assert_eq!(tenants.counts(release("bob")).await, "group-members=1");
+    drop(share);
+    while tenants.bob.read_frame().await.is_some() {}
+    assert_eq!(
+        tenants
+            .counts(release("bob").with_describe_only(true))
+            .await,
+        ""
     );
 }

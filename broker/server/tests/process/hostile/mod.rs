@@ -9,6 +9,7 @@ mod flood;
 mod generator;
 mod input;
 mod raw;
+mod release;
 use crate::support::server;
 
 use client::Client;
