@@ -144,16 +144,16 @@ fn requester_is_not_recorded_at_level_1() {
 #[test]
 fn tenant_that_deletes_many_topics_evicts_only_their_names() {
     let mut controller = TestController::upgraded(1);
-    let mut create_and_delete = |principal: &str| {
-        let id = topic(controller.submit(create(principal, 1)).unwrap()).id;
+    let mut create_and_delete = |principal: &str, name: &str| {
+        let id = topic(controller.submit(create(name, 1)).unwrap()).id;
         controller
             .submit(by(principal, MetadataCommand::DeleteTopic(id)))
             .unwrap();
         id
     };
-    let first = ["admin", "alice", "mallory"].map(&mut create_and_delete);
-    for _ in 0..1000 {
-        create_and_delete("mallory");
+    let first = ["admin", "alice", "mallory"].map(|name| create_and_delete(name, name));
+    for number in 0..1000 {
+        create_and_delete("mallory", &format!("t{number}"));
     }
     let image = controller.image();
     let names = first.map(|id| image.topic_name(&id));

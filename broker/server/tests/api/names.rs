@@ -67,12 +67,13 @@ async fn long_group_id_is_rejected_unless_the_group_exists() {
         .with_protocols(vec![
             JoinGroupRequestProtocol::default().with_name(text("range")),
         ]);
-    let mut send_all = async || {
-        let committed = client.call(8, &commit).await.topics[0].partitions[0].error_code;
-        let joined = client.call(5, &join).await.error_code;
-        [committed, joined, client.call(1, &beat).await.error_code].map(error)
-    };
-    assert_eq!(send_all().await, [ErrorCode::InvalidGroupId; 3]);
+    for code in [
+        client.call(8, &commit).await.topics[0].partitions[0].error_code,
+        client.call(5, &join).await.error_code,
+        client.call(1, &beat).await.error_code,
+    ] {
+        assert_eq!(error(code), ErrorCode::InvalidGroupId);
+    }
 
     let params = CommitParams {
         owner: "".into(),
