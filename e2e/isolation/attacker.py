@@ -31,6 +31,9 @@ def is_open(connection):
 class Attacker(Tenant):
     def __init__(self, gateway):
         super().__init__(gateway, "mallory", "127.0.0.2", TIMEOUT_S)
+        self.control_listeners = [
+            node.settings["millrace.control.listener"] for node in gateway.cluster.nodes.values()
+        ]
         self._stopping, self._threads, self._sockets = threading.Event(), [], ExitStack()
         # Suspends repeated requests, behind which the first request of a new attack would queue.
         self.is_paused = False

@@ -9,6 +9,7 @@ import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 from harness.protocol import varint
+from harness.server import http
 from harness.wire_client import GROUP_KEY
 from security.raw_client import protocol
 
@@ -41,6 +42,18 @@ def transaction_pattern(attacker):
 def subscription_pattern(attacker):
     response = attacker.repeat(attacker.join_group, "mallory-pattern", costly_pattern(32_000))
     assert response["ErrorCode"] == INVALID_REGULAR_EXPRESSION, response
+
+
+def log_filter(attacker):
+    """Sets a field's value that, as a regular expression, would need an automaton of 2**40 states.
+
+    The control port has no authentication, so a tenant on a broker's machine can reach it.
+    """
+    value = "(a|b)*a" + "(a|b)" * 40
+    for listener in attacker.control_listeners:
+        url = f"http://{listener}/log-level"
+        body = f"{http(url).decode().strip()},[mallory{{field={value}}}]=debug"
+        assert b"mallory" in attacker.repeat(http, url, "PUT", body.encode())
 
 
 def telemetry(attacker):

@@ -23,6 +23,7 @@ ATTACKS = [
     broker_attacks.group_configs,
     broker_attacks.transaction_pattern,
     broker_attacks.subscription_pattern,
+    broker_attacks.log_filter,
     broker_attacks.telemetry,
     gateway_attacks.topic_pattern,
     gateway_attacks.large_subscriptions,
