@@ -24,9 +24,9 @@ pub(super) const COMMAND_POOL_BYTES: usize = 4 << 20;
 const MIN_COMMAND_BYTES: usize = 8 << 10;
 
 impl RequestContext {
-    /// Runs [`Broker::change_metadata`] for the caller, and also audits a failure. That line records
-    /// what the caller was told. After a timeout or a change of controller the command can still
-    /// commit, and then has a second line with the outcome `ok`.
+    /// Runs [`Broker::change_metadata`] for the caller, and also audits a failure. That line
+    /// records what the caller was told. After a timeout or a change of controller the command can
+    /// still commit, and then has a second line with the outcome `ok`.
     pub(super) async fn change_metadata(
         &self,
         command: MetadataCommand,

@@ -40,7 +40,7 @@ impl DeletedTopics {
         self.0.get(id).map(|topic| &*topic.name)
     }
 
-    /// Adds a topic, and if there are too many, drops the oldest deletion of the tenant with the most.
+    /// Adds a topic. If there are too many, drops the oldest deletion of the tenant with the most.
     pub fn insert(&mut self, id: Uuid, name: &str, index: u64, tenant: &str) {
         let topics = Arc::make_mut(&mut self.0);
         topics.insert(

@@ -23,8 +23,8 @@ pub fn read(fields: &BTreeMap<i32, Bytes>) -> Arc<str> {
     field.map_or_else(Arc::default, |owner| String::from_utf8_lossy(owner).into())
 }
 
-/// Adds the creator of the group to an offset's record, if the offset has a different owner. A group
-/// that never had members has no record of its own.
+/// Adds the creator of the group to an offset's record, if the offset has a different owner. A
+/// group that never had members has no record of its own.
 pub fn write_creator(fields: &mut BTreeMap<i32, Bytes>, owner: &str, creator: &str) {
     if !owner.is_empty() && owner != creator {
         fields.insert(CREATOR_TAG, Bytes::copy_from_slice(creator.as_bytes()));

@@ -5,8 +5,8 @@
 //! without the lock, and passes the [`PatternMatches`] in with the heartbeat.
 //!
 //! A new pattern must be matched within one heartbeat's budget. New topics can later take it beyond
-//! that budget, and the error would be fatal for a running consumer. Such a scan therefore continues
-//! with the next heartbeat, and the topics that it has not reached keep their previous result.
+//! that budget, and the error would be fatal for a running consumer. Such a scan therefore
+//! continues with the next heartbeat. The topics that it has not reached keep their last result.
 
 use super::{ConsumerGroup, HeartbeatParams};
 use crate::catalog::TopicCatalog;
