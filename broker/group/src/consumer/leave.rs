@@ -103,7 +103,7 @@ impl ConsumerGroup {
         }
         // If the group is about to be downgraded, keep the epoch: it becomes the generation, and
         // the remaining members must still match it.
-        if self.can_downgrade(ctx.settings) {
+        if self.can_downgrade(ctx.settings, ctx.catalog) {
             return;
         }
         if self.members.len() > MAX_MEMBERS_TO_RESCAN {
