@@ -26,7 +26,7 @@ pub fn tombstone(group: &str) -> GroupRecord {
 }
 
 impl ClassicGroup {
-    pub(super) fn record(&self, assignments: &HashMap<Name, Bytes>, wall_ms: i64) -> GroupRecord {
+    pub(crate) fn record(&self, assignments: &HashMap<Name, Bytes>, wall_ms: i64) -> GroupRecord {
         let member = |member: &Member| {
             let mut value = MemberMetadata::default()
                 .with_member_id(text(&member.id))

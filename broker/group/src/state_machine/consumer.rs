@@ -43,7 +43,9 @@ impl GroupStateMachine {
             && result.is_err()
             && group.is_unused()
         {
+            let creator = group.owner.clone();
             self.groups.remove(&id);
+            self.keep_group_of_offsets(effects, &id, &creator);
         }
         self.maybe_downgrade(now, effects, &id);
         result

@@ -163,6 +163,7 @@ impl GroupStateMachine {
                 if join.member_id.is_empty() {
                     effects.records.extend(existing.tombstones());
                     self.groups.remove(group);
+                    self.keep_group_of_offsets(effects, group, &owner);
                 }
             } else if let Some((Group::Consumer(group), mut ctx)) =
                 self.group_with_context(now, effects, group)
@@ -238,7 +239,7 @@ impl GroupStateMachine {
     }
 
     pub fn has_group(&self, id: &str) -> bool {
-        self.groups.contains_key(id) || self.offsets.for_group(id).is_some()
+        self.groups.contains_key(id)
     }
 
     pub fn offsets(&self) -> &OffsetStore {

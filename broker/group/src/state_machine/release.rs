@@ -6,6 +6,7 @@
 use super::{Group, GroupStateMachine};
 use crate::effects::Effects;
 use crate::{Name, Now};
+use std::collections::HashMap;
 
 /// The amount of one principal's state.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -50,12 +51,24 @@ impl GroupStateMachine {
 
     /// Returns the principal that created the group, or `caller` if the group is new. A group keeps
     /// its creator when it changes its protocol, so that it stays shared.
-    pub(super) fn creator_or(&self, id: &str, caller: &Name) -> Name {
-        match self.groups.get(id) {
-            Some(group) => group.owner().clone(),
-            // A replay drops a group that changed its protocol and has no new record yet.
-            None if self.offset_owners(id).next().is_some() => Name::default(),
-            None => caller.clone(),
+    pub fn creator_or(&self, id: &str, caller: &Name) -> Name {
+        self.groups.get(id).map_or(caller, Group::owner).clone()
+    }
+
+    /// Stores an empty classic group in place of a group that was removed to change its protocol,
+    /// if offsets remain. Without a group, they could not be listed, expired or released.
+    pub(super) fn keep_group_of_offsets(
+        &mut self,
+        effects: &mut Effects,
+        id: &str,
+        creator: &Name,
+    ) {
+        if self.offset_owners(id).next().is_none() {
+            return;
+        }
+        self.ensure_group(id, creator);
+        if let Some(Group::Classic(group)) = self.groups.get(id) {
+            effects.records.push(group.record(&HashMap::new(), -1));
         }
     }
 

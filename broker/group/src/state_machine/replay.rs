@@ -78,6 +78,11 @@ impl GroupStateMachine {
 
     /// Starts the timers of all groups. Call this after replaying the last record.
     pub fn resume(&mut self, now: Now, effects: &mut Effects) {
+        // An older version may have deleted a group's records and kept its offsets.
+        let with_offsets = Vec::from_iter(self.offsets.groups().map(|(id, _)| id.clone()));
+        for id in with_offsets {
+            self.ensure_group(&id, &Name::default());
+        }
         let GroupStateMachine {
             settings,
             catalog,

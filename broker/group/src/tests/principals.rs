@@ -1,8 +1,9 @@
 //! The memory of each principal, and the release of its state.
 
-use super::harness::Harness;
+use super::harness::{Harness, settings};
 use crate::effects::Effects;
 use millrace_limits::Holdings;
+use std::sync::Arc;
 
 /// Mallory has groups of both protocols to herself, and shares one group with Alice.
 fn populated() -> Harness {
@@ -123,6 +124,45 @@ fn group_stays_shared_if_a_reload_interrupts_its_change_of_protocol() {
          reload
          commit g - -1 t/0=2 as=mallory",
     );
+    assert_eq!(harness.state_machine.count_owned("mallory").offsets, 1);
+    assert_eq!(release(&mut harness, true), (0, 0));
+}
+
+#[test]
+fn offsets_can_be_released_after_an_unfinished_change_of_protocol() {
+    for (max_size, script) in [
+        (
+            1,
+            "beat g a 0 topics=t as=mallory
+             commit g a 2 t/0=1 v=9 as=mallory
+             quit g a -1
+             join g m range v=4 as=mallory",
+        ),
+        // This join fails, because a consumer group has no room for a member.
+        (
+            0,
+            "commit g - -1 t/0=1 as=mallory
+             beat g a 0 topics=t as=mallory",
+        ),
+    ] {
+        let mut settings = settings();
+        settings.consumer.max_size = max_size;
+        let mut harness = Harness::new();
+        harness.state_machine.set_settings(&Arc::new(settings));
+        harness.run("topics t=1");
+        harness.run(script);
+        assert_eq!(harness.state_machine.count_owned("mallory").offsets, 1);
+        harness.run("reload");
+        assert_eq!(release(&mut harness, true), (0, 1));
+    }
+}
+
+#[test]
+fn offsets_whose_group_has_no_record_get_a_group_of_an_unknown_creator() {
+    let mut harness = Harness::new();
+    harness.run("commit g - -1 t/0=1 as=mallory");
+    harness.log.push(crate::classic::tombstone("g"));
+    harness.run("reload");
     assert_eq!(harness.state_machine.count_owned("mallory").offsets, 1);
     assert_eq!(release(&mut harness, true), (0, 0));
 }
