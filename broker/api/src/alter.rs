@@ -17,7 +17,7 @@ use millrace_wire::messages::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The size of replaced configs that counts like one partition toward `controller_mutation_rate`.
-const CONFIG_BYTES_PER_MUTATION: f64 = 1024.0;
+pub(super) const CONFIG_BYTES_PER_MUTATION: usize = 1024;
 
 /// `ConfigResource.Type`
 pub mod resource {
@@ -196,7 +196,7 @@ fn charge_replaced(
     if bytes == 0 || ctx.holder().is_administrator() {
         return Ok(());
     }
-    ctx.charge_mutations_strict(bytes as f64 / CONFIG_BYTES_PER_MUTATION)
+    ctx.charge_mutations_strict(bytes as f64 / CONFIG_BYTES_PER_MUTATION as f64)
 }
 
 /// Removes the changes that only ask this broker to reload certificates, and returns their listeners.

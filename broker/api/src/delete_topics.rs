@@ -1,11 +1,12 @@
 //! DeleteTopics: deletes topics by name or, since version 6, by ID.
 
+use super::alter::CONFIG_BYTES_PER_MUTATION;
 use super::api_error::ApiError;
 use super::topics::duplicates;
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
-use millrace_metadata::MetadataCommand;
 use millrace_metadata::acls::{Operation, ResourceType};
+use millrace_metadata::{ConfigResource, MetadataCommand};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::delete_topics_request::DeleteTopicState;
 use millrace_wire::messages::delete_topics_response::DeletableTopicResult;
@@ -58,7 +59,15 @@ pub async fn handle(
 async fn delete(ctx: &RequestContext, id: Uuid, deadline: Instant) -> Result<(), ApiError> {
     let image = ctx.broker.metadata.image();
     let partitions = image.topic_by_id(&id).map(|topic| topic.partitions.len());
-    ctx.charge_mutations(partitions.unwrap_or(0), FIRST_STRICT_QUOTA_VERSION)?;
+    let mut mutations = partitions.unwrap_or(0);
+    // Deleting a topic deletes its configs, for which AlterConfigs also charges a tenant.
+    if let Some(configs) = image.configs(&ConfigResource::Topic(id))
+        && !ctx.holder().is_administrator()
+    {
+        let sizes = configs.iter().map(|(name, value)| name.len() + value.len());
+        mutations += sizes.sum::<usize>() / CONFIG_BYTES_PER_MUTATION;
+    }
+    ctx.charge_mutations(mutations, FIRST_STRICT_QUOTA_VERSION)?;
     let deleted = ctx
         .change_metadata(MetadataCommand::DeleteTopic(id), deadline)
         .await;

@@ -129,7 +129,14 @@ pub(super) async fn admit(
     ctx.check_group_id(coordinator, group)
         .map_err(|error| error.code)?;
     let owner = ctx.state_owner();
-    let record_bytes = |entry: &CommitPartition| entry.bytes(group, owner.name());
+    // Each record also names the group's creator, if that is another principal.
+    let creator = coordinator.inspect(|groups| groups.creator_or(group, owner.name()));
+    let creator_bytes = if creator == *owner.name() {
+        0
+    } else {
+        creator.len()
+    };
+    let record_bytes = |entry: &CommitPartition| entry.bytes(group, owner.name()) + creator_bytes;
     let bytes: usize = partitions.iter().map(record_bytes).sum();
     if bytes > MAX_COMMIT_BYTES || ctx.reserve_response(bytes).await.is_err() {
         return Err(ErrorCode::InvalidCommitOffsetSize);

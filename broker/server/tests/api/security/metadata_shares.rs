@@ -2,11 +2,12 @@
 
 use super::{connect_as, start};
 use crate::configs::{GROUP, SET, TOPIC, alter, change};
-use crate::harness::{Client, new_topic};
+use crate::harness::{Client, error, name, new_topic};
 use crate::quotas;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_wire::ErrorCode;
-use millrace_wire::messages::CreateTopicsRequest;
+use millrace_wire::messages::delete_topics_request::DeleteTopicState;
+use millrace_wire::messages::{CreateTopicsRequest, DeleteTopicsRequest};
 
 async fn configure_group(client: &mut Client, number: usize) -> ErrorCode {
     let setting = [(SET, "consumer.session.timeout.ms", Some("50000"))];
@@ -107,5 +108,36 @@ async fn replaced_configs_count_toward_the_mutation_quota_by_their_size() {
             }
         }
         assert_eq!(result, last);
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn configs_of_a_deleted_topic_count_toward_the_mutation_quota() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    let replicas = Vec::from_iter((0..4000).map(|index| format!("{index}:1"))).join(",");
+    let large = [("leader.replication.throttled.replicas", replicas.as_str())];
+    admin.create_topic("plain", 1, &[]).await;
+    admin.create_topic("large", 1, &large).await;
+    admin.create_topic("last", 1, &[]).await;
+    admin
+        .allow("alice", Operation::All, ResourceType::Topic, "*")
+        .await;
+    let entity = [("user", Some("alice"))];
+    quotas::set(&mut admin, &entity, "controller_mutation_rate", Some(0.5)).await;
+    for (topic, expected) in [
+        ("plain", ErrorCode::None),
+        ("large", ErrorCode::None),
+        ("last", ErrorCode::ThrottlingQuotaExceeded),
+    ] {
+        // The broker mutes a connection that has exceeded the quota.
+        let mut alice = connect_as(&broker, "alice").await;
+        let request = DeleteTopicsRequest::default()
+            .with_topics(vec![
+                DeleteTopicState::default().with_name(Some(name(topic))),
+            ])
+            .with_timeout_ms(10_000);
+        let response = alice.call(6, &request).await;
+        assert_eq!(error(response.responses[0].error_code), expected, "{topic}");
     }
 }
