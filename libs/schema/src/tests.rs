@@ -202,6 +202,19 @@ fn backtracking_is_charged_for_each_match() {
 }
 
 #[test]
+fn protobuf_record_with_many_scalars_is_decoded_with_and_without_a_nested_message() {
+    let source = "syntax = 'proto3';
+        message Series { Header header = 1; repeated float values = 2; }
+        message Header { int32 id = 1; }";
+    let schema = parse(Format::Protobuf, source);
+    let values = protobuf_field(2, &0.123_456_78_f32.to_le_bytes().repeat(400_000));
+    for header in [Vec::new(), protobuf_field(1, &[1 << 3, 7])] {
+        let payload = [&[0], &header[..], &values].concat();
+        assert_eq!(schema.decode(&payload, &cost::unlimited()).err(), None);
+    }
+}
+
+#[test]
 fn lookaround_at_each_character_fits_the_budget_of_a_batch() {
     let schema = parse(Format::Json, json!({"items": {"pattern": "^((?!--).)*$"}}));
     let record = json!(vec!["x".repeat(130); 3000]).to_string();

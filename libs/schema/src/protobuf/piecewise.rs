@@ -104,11 +104,13 @@ impl Serialize for EncodedMessage<'_> {
             return record::WithDefaults(&message).serialize(serializer);
         };
         let json = self.decode_piece(&remainder).and_then(|message| {
-            record::to_json(
-                &record::WithDefaults(&message),
-                self.max_fields,
-                self.budget,
-            )
+            // This text is charged when it is copied to the output, so here it only has to fit.
+            let limit = WorkBudget::new(self.budget.remaining());
+            let json = record::to_json(&record::WithDefaults(&message), self.max_fields, &limit);
+            if limit.remaining() == 0 {
+                cost::exhaust(self.budget);
+            }
+            json
         });
         let json = json.map_err(ser::Error::custom)?;
         let members: HashMap<&str, &RawValue> =
