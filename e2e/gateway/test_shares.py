@@ -22,6 +22,7 @@ from .rest_proxy import Instance, create_instance, media_type, post_values, text
 pytestmark = pytest.mark.quick
 
 MIB = 2**20
+TENANT_SHARE = 7 / 16
 
 
 @pytest.fixture
@@ -53,13 +54,13 @@ def start_upload(stack, api, topic, sent_bytes):
     upload.request("POST", f"/topics/{topic}", b" " * sent_bytes, api.headers | headers)
 
 
-def test_pools_and_jobs_of_all_tenants_fit_into_512_mib(gateway):
+def test_pools_and_jobs_of_one_tenant_fit_into_300_mib(gateway):
     series = r'millrace_gateway_pool_capacity{pool="(.*)"} (.*)'
     capacities = dict(re.findall(series, http(f"{gateway.metrics_url}/metrics").decode()))
     pool_bytes = [size for size in map(int, capacities.values()) if size >= MIB]
-    job_bytes, idle_bytes = int(capacities["work"]) * 100 * MIB, 27 * MIB
+    job_bytes, idle_bytes = int(capacities["work"]) // 2 * 100 * MIB, 27 * MIB
     assert len(pool_bytes) == 10
-    assert sum(pool_bytes) * 7 / 8 + job_bytes + idle_bytes < 512 * MIB
+    assert sum(pool_bytes) * TENANT_SHARE + job_bytes + idle_bytes < 300 * MIB
 
 
 def test_silent_connections_close_neither_the_listener_nor_a_tail(
@@ -92,9 +93,9 @@ def test_full_body_memory_rejects_a_stream_and_queues_other_bodies(
 ):
     gateway = start_gateway(cluster)
     rest, path = gateway.rest, f"/v3/clusters/{cluster.id}/topics/{topic}/records"
-    for _ in range(4):
+    for _ in range(8):
         start_upload(stack, rest, topic, 8 * MIB - 16 * 1024)
-    wait_until("the bodies have arrived", lambda: held(gateway, "request_bodies") > 31.85 * MIB)
+    wait_until("the bodies have arrived", lambda: held(gateway, "request_bodies") > 63.7 * MIB)
     for _ in range(3):
         start_upload(stack, rest, topic, 300_000)
     wait_until("the queue is full", lambda: held(gateway, "queued_bodies") > 15 * MIB)
@@ -298,3 +299,23 @@ def test_batch_is_charged_for_its_records_and_not_their_brackets(
         written = writers.submit(post_values, gateway.rest, name, [[{}] * 50_000])
         wait_until("one record is charged", lambda: 0 < held(gateway, "converted_data") < 1024, 8)
     written.result()
+
+
+def test_tenants_share_fits_the_most_pending_results_and_json_values(
+    secured_cluster, start_gateway, name, stack
+):
+    gateway = start_gateway(secured_cluster)
+    create_topic(secured_cluster, name)
+    user = create_user(gateway, name, ("TOPIC", name, "ALL"))
+    tenant = gateway.rest.as_user(user)
+    stream = stack.enter_context(closing(tenant.connect()))
+    # The responses to the invalid records are large enough to fill the sockets' buffers.
+    body = json.dumps(text_record("a")) + '{"a":1}' * 64_000
+    path = f"/v3/clusters/{secured_cluster.id}/topics/{name}/records"
+    stream.request("POST", path, body, tenant.headers | {"Content-Type": "application/json"})
+    wait_until("the results are pending", lambda: held(gateway, "stream_results", user) > 12 * MIB)
+    assert len(stream.getresponse().read().splitlines()) == 64_001
+
+    instance = Instance(tenant, name).assign(name, 0)
+    partitions = [{"topic": name, "partition": 0}] * 33_000
+    tenant.call("POST", f"{instance.path}/positions/end", {"partitions": partitions})

@@ -54,8 +54,8 @@ impl Pools {
             scans: pool(config.max_scans),
             consumer_instances: pool(config.max_instances),
             subscriptions: pool(16 * MIB),
-            // The largest record of a stream must fit into a tenant's share.
-            request_bodies: pool((32 * MIB).max(4 * config.max_request_bytes)),
+            // A tenant's share fits the largest body with the most JSON values.
+            request_bodies: pool((64 * MIB).max(4 * config.max_request_bytes)),
             queued_bodies: pool(16 * MIB),
             responses: pool(32 * MIB),
             // A tenant's share fits a full page of records.
@@ -63,7 +63,8 @@ impl Pools {
             fetched_records: pool(32 * MIB),
             // A tenant's share fits the largest rendered record, or the largest batch's overhead.
             converted_data: pool(56 * MIB),
-            stream_results: pool(24 * MIB),
+            // A tenant's share fits all pending results of a stream whose client reads them last.
+            stream_results: pool(56 * MIB),
         }
     }
 
