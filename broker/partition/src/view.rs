@@ -32,13 +32,15 @@ const MAX_DEFERRED_PRODUCERS: usize = 1_000;
 struct RetryOrderGuard {
     /// When a batch was last rejected with a retriable error.
     last_rejection: Option<Instant>,
+    /// The same by tenant, for rejections that concern only that tenant's producers.
+    tenant_rejections: BTreeMap<Arc<str>, Instant>,
     /// By producer id and epoch: the first sequence that the producer was told to retry, and when.
     deferred: BTreeMap<(i64, i16), (i32, Instant)>,
 }
 
 impl RetryOrderGuard {
     /// Returns true if `batch` must be rejected so that an earlier batch is retried first.
-    fn defer(&mut self, batch: &ProducerBatch, now: Instant) -> bool {
+    fn defer(&mut self, batch: &ProducerBatch, holder: Option<&Holder>, now: Instant) -> bool {
         let (producer, first_sequence) = ((batch.producer_id, batch.epoch), batch.first_sequence);
         let is_recent = |at: &Instant| now.saturating_duration_since(*at) < RETRY_WINDOW;
         if let Some((first, at)) = self.deferred.get(&producer)
@@ -48,7 +50,13 @@ impl RetryOrderGuard {
             // This applies even if the partition's retry window expired between the two batches.
             return true;
         }
-        if !self.last_rejection.as_ref().is_some_and(is_recent) {
+        let own_rejection = holder.and_then(|holder| self.tenant_rejections.get(holder.name()));
+        if !self
+            .last_rejection
+            .iter()
+            .chain(own_rejection)
+            .any(is_recent)
+        {
             self.deferred.remove(&producer);
             return false;
         }
@@ -237,6 +245,18 @@ impl PartitionView {
         self.record_retriable_rejection_at(Instant::now());
     }
 
+    /// Like [`PartitionView::record_retriable_rejection`], for a rejection that the client can cause
+    /// itself. A tenant's rejection delays only its own producers. Otherwise it could block every
+    /// producer that the partition has forgotten, for as long as it keeps being rejected.
+    pub fn record_retriable_rejection_of(&self, holder: Option<&Holder>) {
+        let Some(tenant) = holder.filter(|holder| !holder.is_administrator()) else {
+            return self.record_retriable_rejection();
+        };
+        let rejections = &mut self.shared.retry_guard.lock().tenant_rejections;
+        rejections.retain(|_, at| at.elapsed() < RETRY_WINDOW);
+        rejections.insert(tenant.name().clone(), Instant::now());
+    }
+
     /// Records a retriable rejection if `result` is one. Must be called before the client receives
     /// the response.
     pub fn record_result<T>(&self, result: &Result<T, RaftError<PartitionRejection>>) {
@@ -251,8 +271,13 @@ impl PartitionView {
 
     /// Returns true if `batch` must wait for the retry of an earlier batch. Call this only for a
     /// batch that is not next in its producer's sequence.
-    pub(super) fn must_await_earlier_batch(&self, batch: &ProducerBatch) -> bool {
-        self.shared.retry_guard.lock().defer(batch, Instant::now())
+    pub(super) fn must_await_earlier_batch(
+        &self,
+        batch: &ProducerBatch,
+        holder: Option<&Holder>,
+    ) -> bool {
+        let mut guard = self.shared.retry_guard.lock();
+        guard.defer(batch, holder, Instant::now())
     }
 
     /// Returns false if the producer must retry its batch later, because the partition would forget

@@ -254,7 +254,8 @@ async fn start_append(
         .as_ref()
         .is_err_and(|rejected| rejected.code == ErrorCode::RequestTimedOut)
     {
-        leader_replica.handle.view().record_retriable_rejection();
+        let view = leader_replica.handle.view();
+        view.record_retriable_rejection_of(Some(&params.holder));
     }
     match validated {
         Err(rejected) => AppendState::Rejected {

@@ -175,10 +175,8 @@ impl TransactionalBatch {
         rejected(match error {
             // Every producer retries this error without looking up its coordinator again.
             ErrorCode::CoordinatorNotAvailable => {
-                self.leader_replica
-                    .handle
-                    .view()
-                    .record_retriable_rejection();
+                let view = self.leader_replica.handle.view();
+                view.record_retriable_rejection_of(Some(&self.params.holder));
                 let reason =
                     "The transaction coordinator could not confirm the transaction in time.";
                 with_reason(ErrorCode::NotEnoughReplicas, reason)

@@ -155,7 +155,11 @@ impl Partition {
         })
     }
 
-    fn check_verified(&self, batch: &ProducerBatch) -> Result<(), PartitionRejection> {
+    fn check_verified(
+        &self,
+        append: &Append,
+        batch: &ProducerBatch,
+    ) -> Result<(), PartitionRejection> {
         let producer_id = batch.producer_id;
         if self
             .view
@@ -164,7 +168,8 @@ impl Partition {
         {
             return Ok(());
         }
-        self.view.record_retriable_rejection();
+        self.view
+            .record_retriable_rejection_of(append.holder.as_ref());
         Err(PartitionRejection::TransactionNotVerified { producer_id })
     }
 
@@ -174,7 +179,7 @@ impl Partition {
         if let Some(holder) = &append.holder
             && !self.view.admit_producer(holder, producer_id)
         {
-            self.view.record_retriable_rejection();
+            self.view.record_retriable_rejection_of(Some(holder));
             return Err(PartitionRejection::TooManyProducers);
         }
         Ok(())
@@ -228,14 +233,16 @@ impl Partition {
                         self.producer_in(&mut producers, tail, pending, batch.producer_id);
                     if is_client
                         && producer.has_gap_before(batch)
-                        && self.view.must_await_earlier_batch(batch)
+                        && self
+                            .view
+                            .must_await_earlier_batch(batch, append.holder.as_ref())
                     {
                         let producer_id = batch.producer_id;
                         return Err(PartitionRejection::AwaitingEarlierBatch { producer_id });
                     }
                     producer.check(batch, is_client)?;
                     if let TransactionGuard::Verified { is_v2 } = guard {
-                        self.check_verified(batch)?;
+                        self.check_verified(append, batch)?;
                         if is_v2 && is_client {
                             producer.check_first_sequence(batch)?;
                         }

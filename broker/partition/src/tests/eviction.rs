@@ -81,3 +81,23 @@ fn duplicate_and_rejected_batches_do_not_let_a_flood_evict_an_active_producer() 
     let retried = leader.submit(write("alice", PRODUCER_ID, 0)).unwrap();
     assert_eq!(offsets(&retried), offsets(&first));
 }
+
+#[test]
+fn rejected_flood_defers_only_the_unknown_producers_of_its_own_tenant() {
+    let mut leader = Replica::leader();
+    let write = |tenant: &str, producer_id, sequence| {
+        let batch = idempotent(producer_id, 0, sequence, 1);
+        let append = Append::new(batch, NOW_MS, AppendOrigin::Client, &TopicConfig::default());
+        Command::Append(append.unwrap().charged_to(Holder::tenant(tenant)))
+    };
+    leader.submit(write("alice", PRODUCER_ID, 0)).unwrap();
+    let producer_id = (1..=MAX_PRODUCERS as i64)
+        .find(|id| leader.submit(write("mallory", *id, 0)).is_err())
+        .expect("the flood is rejected");
+    assert_eq!(
+        leader.submit(write("mallory", producer_id, 1)),
+        Err(PartitionRejection::AwaitingEarlierBatch { producer_id })
+    );
+    // An idle producer that the partition has forgotten continues with its next sequence number.
+    leader.submit(write("alice", 1_000_000, 5)).unwrap();
+}
