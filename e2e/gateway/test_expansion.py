@@ -84,8 +84,7 @@ def test_idle_instances_release_their_buffers_and_lose_nothing(start_gateway, cl
 def test_slow_instances_do_not_starve_another(start_gateway, cluster, topic):
     gateway = start_gateway(cluster)
     batching = {"compression.type": "zstd", "batch.size": 50 * MIB, "linger.ms": 1000}
-    # Two copies of this batch fill the pool `fetched_records`.
-    write(cluster, topic, [b"1"] * 100 + [bytes(15 * MIB)], COMPRESSED | batching)
+    write(cluster, topic, [b"1"] * 100 + [bytes(30 * MIB)], COMPRESSED | batching)
     *slow, last = (Instance(gateway.rest, topic, name).assign(topic, 0) for name in "abc")
     for offset in range(40):
         for instance in slow:

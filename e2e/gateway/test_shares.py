@@ -54,13 +54,13 @@ def start_upload(stack, api, topic, sent_bytes):
     upload.request("POST", f"/topics/{topic}", b" " * sent_bytes, api.headers | headers)
 
 
-def test_pools_and_jobs_of_one_tenant_fit_into_300_mib(gateway):
+def test_pools_and_jobs_of_one_tenant_fit_into_320_mib(gateway):
     series = r'millrace_gateway_pool_capacity{pool="(.*)"} (.*)'
     capacities = dict(re.findall(series, http(f"{gateway.metrics_url}/metrics").decode()))
     pool_bytes = [size for size in map(int, capacities.values()) if size >= MIB]
     job_bytes, idle_bytes = int(capacities["work"]) // 2 * 100 * MIB, 27 * MIB
     assert len(pool_bytes) == 10
-    assert sum(pool_bytes) * TENANT_SHARE + job_bytes + idle_bytes < 300 * MIB
+    assert sum(pool_bytes) * TENANT_SHARE + job_bytes + idle_bytes < 320 * MIB
 
 
 def test_silent_connections_close_neither_the_listener_nor_a_tail(

@@ -60,7 +60,7 @@ impl Pools {
             responses: pool(32 * MIB),
             // A tenant's share fits a full page of records.
             queued_responses: pool(40 * MIB),
-            fetched_records: pool(32 * MIB),
+            fetched_records: pool(64 * MIB),
             // A tenant's share fits the largest rendered record, or the largest batch's overhead.
             converted_data: pool(56 * MIB),
             // A tenant's share fits all pending results of a stream whose client reads them last.
