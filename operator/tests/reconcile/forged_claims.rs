@@ -9,24 +9,24 @@ use millrace_client::admin::ScramChange;
 use millrace_client::security::{Password, ScramMechanism};
 use serde_json::{Value, json};
 
-const TENANT_USER: &str = "shop:kafkausers/billing";
+pub const TENANT_USER: &str = "shop:kafkausers/billing";
 const DENIED_USER: &str = "bank:kafkausers/billing";
-const LEDGER: &str = "secrets/events-kafkausers-claims";
+pub const LEDGER: &str = "secrets/events-kafkausers-claims";
 const OTHER_CLUSTER_ID: &str = "MkU3OEVBNTcwNTJENDM2Qg";
 const TENANT_TOPIC: &str = "shop:kafkatopics/orders";
 
-async fn with_ready_user(path: &str) -> Harness {
+pub async fn with_ready_user(path: &str) -> Harness {
     let harness = with_user(path).await;
     harness.wait_for_reason(path, "Ready").await;
     harness
 }
 
-fn abandon(harness: &Harness, path: &str) {
+pub fn abandon(harness: &Harness, path: &str) {
     harness.patch(path, json!({ "metadata": { "finalizers": [] } }));
     harness.delete(path);
 }
 
-fn ledger_with(text: &str) -> Value {
+pub fn ledger_with(text: &str) -> Value {
     json!({ "data": { "claims.json": BASE64_STANDARD.encode(text) } })
 }
 

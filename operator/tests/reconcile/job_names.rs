@@ -8,7 +8,7 @@ use millrace_client::wire::messages::add_partitions_to_txn_request::AddPartition
 use millrace_client::wire::messages::{AddPartitionsToTxnRequest, StrBytes};
 use serde_json::{Value, json};
 
-const TENANT_STREAM: &str = "shop:kafkastreams/totals";
+pub const TENANT_STREAM: &str = "shop:kafkastreams/totals";
 const JOB_MANAGER: &str = "deployments/totals-stream-jobmanager";
 
 fn spec_of(job_name: &str) -> Value {
@@ -18,7 +18,7 @@ fn spec_of(job_name: &str) -> Value {
     spec
 }
 
-async fn start_tenant_job(harness: &Harness, job_name: &str) {
+pub async fn start_tenant_job(harness: &Harness, job_name: &str) {
     harness.create_dependent(TENANT_STREAM, spec_of(job_name));
     harness.wait_for_reason(TENANT_STREAM, "Validating").await;
     let job = format!("shop:{}", harness.list("jobs")[0]);

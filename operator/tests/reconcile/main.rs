@@ -9,6 +9,7 @@
 
 mod adoption;
 mod api_errors;
+mod claim_limits;
 mod cluster;
 mod drift;
 mod forged_claims;

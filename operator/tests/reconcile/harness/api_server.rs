@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use std::collections::HashMap;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::time::Duration;
 use tokio::sync::watch;
 
 #[derive(Clone, Copy, Debug)]
@@ -20,6 +21,8 @@ pub enum Fault {
     LoseResponse,
     /// The request has no effect, and its response never ends.
     Hang,
+    /// The request takes effect, and its response arrives this much later.
+    Delay(Duration),
 }
 
 pub const SERVER_ERROR: Fault = Fault::Reject(StatusCode::INTERNAL_SERVER_ERROR);
@@ -107,6 +110,13 @@ impl ServerState {
             Some(Fault::Hang) => {
                 let body = stream::pending::<Result<String, Infallible>>();
                 return Response::new(Body::from_stream(body));
+            }
+            Some(Fault::Delay(delay)) => {
+                let object = self.execute(&request).expect("the request succeeds");
+                return Response::new(Body::from_stream(stream::once(async move {
+                    tokio::time::sleep(delay).await;
+                    Ok::<_, Infallible>(object.to_string())
+                })));
             }
             None if request.query.contains_key("watch") => return self.watch(request),
             None => self.execute(&request),
