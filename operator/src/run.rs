@@ -4,6 +4,7 @@ use crate::admin::AdminServer;
 use crate::api::{KafkaConnector, KafkaStream, KafkaTopic, KafkaUser};
 use crate::clients::{KafkaClients, KafkaTransport};
 use crate::cluster::{self, DependentTriggers};
+use crate::dependent::ledger_entries;
 use crate::dependent::release;
 use crate::events::EventPublisher;
 use crate::lease::{Candidate, Fence, LeaderElector};
@@ -89,7 +90,12 @@ pub async fn lead(
     admin
         .metrics
         .add_pool("response_bytes".to_owned(), &response_memory);
+    let ledger_memory = ledger_entries::new_pool();
+    admin
+        .metrics
+        .add_pool("claim_bytes".to_owned(), &ledger_memory);
     let runtime = ControllerRuntime {
+        ledger_memory,
         reporter: StatusReporter::new(client.clone(), events),
         clients: Arc::new(KafkaClients::new(
             kafka,

@@ -4,6 +4,7 @@ use crate::clients::KafkaClients;
 use crate::metrics::Metrics;
 use crate::report::StatusReporter;
 use crate::scope::WatchScope;
+use millrace_limits::Pool;
 use std::sync::Arc;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
@@ -13,6 +14,8 @@ pub struct ControllerRuntime {
     pub scope: WatchScope,
     pub reporter: StatusReporter,
     pub clients: Arc<KafkaClients>,
+    /// The memory for the cached ledgers of all kinds.
+    pub ledger_memory: Pool,
     pub metrics: Arc<Metrics>,
     /// Background tasks, which are awaited on shutdown.
     pub tasks: TaskTracker,

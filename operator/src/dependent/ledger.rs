@@ -15,6 +15,8 @@
 //! | KafkaStream | `JOB_NAME` | `NAMESPACE/UID` |
 //! | KafkaUser | `CLUSTER_ID/USER_NAME` | `NAMESPACE/UID` |
 //!
+//! A user's entry also has the size of its ACLs, which stay even if its KafkaUser is gone.
+//!
 //! A missing ledger, as after an upgrade, is filled from the objects that have a grant and are
 //! older than this process. It is stored at the first reconcile of any tenant's object, so a tenant
 //! cannot forge a status and wait for a restart.
@@ -22,11 +24,15 @@
 //! **Invariants:** a claim of another namespace counts only if the ledger has it. A change counts
 //! only once it is stored. Only the leader writes a ledger, so its cached copy is current.
 
-use super::{Dependent, Outcome};
+use super::ledger_entries::{self, ChargedEntries, Entries, join_value, split_value};
+use super::{Dependent, Outcome, find_cluster};
 use crate::api::KafkaCluster;
 use crate::api::conditions::whole_seconds;
+use crate::cluster::GuardedCluster;
 use crate::object_key::ObjectKey;
 use crate::objects::names;
+use crate::preconditions;
+use crate::runtime::ControllerRuntime;
 use jiff::Timestamp;
 use k8s_openapi::ByteString;
 use k8s_openapi::api::core::v1::Secret;
@@ -35,11 +41,11 @@ use kube::api::{Api, Patch, PatchParams};
 use kube::core::DeserializeGuard;
 use kube::runtime::reflector::Store;
 use kube::{Client, ResourceExt as _};
-use millrace_limits::ShareRule;
+use millrace_limits::{Holder, Pool, ShareRule};
 use parking_lot::Mutex;
 use serde::de::Error as _;
 use serde_json::json;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::OwnedMutexGuard;
@@ -53,6 +59,15 @@ const ENTRY_OVERHEAD_BYTES: usize = 6;
 /// Each write replaces the whole Secret in etcd. Changes wait for as long as the previous write
 /// takes at this rate, and are then written together.
 const WRITE_BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
+/// The broker metadata for the ACLs of other namespaces' users, of which each namespace has a
+/// share. It is half of the default `millrace.metadata.max.bytes`. The brokers apply no share,
+/// because the operator is a super user.
+const ACL_CAPACITY_BYTES: usize = 16 << 20;
+/// The Secrets that are read at once. Their memory is charged only when they have arrived.
+const LOAD_SLOTS: usize = 4;
+/// A deleted cluster's ledger stays cached for one to two of these intervals. If the cluster is
+/// restored meanwhile, it keeps the claims that are newer than its backup.
+const EVICTION_INTERVAL: Duration = Duration::from_mins(10);
 
 /// A kind whose claims are recorded.
 pub trait Recorded: Dependent {
@@ -70,13 +85,10 @@ pub trait Recorded: Dependent {
     fn is_granted(&self, cluster: &KafkaCluster) -> bool;
 }
 
-/// The owner for each key.
-type Entries = BTreeMap<String, String>;
-
 /// The content of a ledger at one time.
 #[derive(Clone, Debug, Default)]
 pub struct Claims {
-    pub entries: Arc<Entries>,
+    pub entries: Arc<ChargedEntries>,
     /// The start of the keys that apply to the cluster.
     pub key_prefix: String,
 }
@@ -85,7 +97,7 @@ impl Claims {
     /// Returns whether `claim` counts if the object's status has it.
     pub fn confirms(&self, object: &impl Recorded, claim: &str) -> bool {
         let key = format!("{}{claim}", self.key_prefix);
-        object.is_local() || self.entries.get(&key) == Some(&owner_of(object))
+        object.is_local() || is_owned_by(&self.entries, &key, object)
     }
 
     /// Returns each claim with its namespace.
@@ -103,6 +115,12 @@ fn owner_of<K: Recorded>(object: &K) -> String {
     } else {
         namespace
     }
+}
+
+fn is_owned_by(entries: &Entries, key: &str, object: &impl Recorded) -> bool {
+    entries
+        .get(key)
+        .is_some_and(|value| split_value(value).0 == owner_of(object))
 }
 
 fn namespace_of(owner: &str) -> &str {
@@ -131,22 +149,59 @@ fn exceeds_share(entries: &Entries, namespace: &str) -> bool {
     bytes(true) > ShareRule::DEFAULT.tenant_limit(CAPACITY_BYTES, bytes(false))
 }
 
+/// Returns the size to which the ACLs of the entry with `key` may grow.
+fn acl_limit(entries: &Entries, prefix: &str, namespace: &str, key: &str) -> usize {
+    let bytes = |is_own: bool| -> usize {
+        entries
+            .iter()
+            .filter(|(other, _)| other.starts_with(prefix) && *other != key)
+            .filter(|(_, value)| (namespace_of(value) == namespace) == is_own)
+            .map(|(_, value)| split_value(value).1)
+            .sum()
+    };
+    let share = ShareRule::DEFAULT.tenant_limit(ACL_CAPACITY_BYTES, bytes(false));
+    share.saturating_sub(bytes(true))
+}
+
 #[derive(Default)]
 struct CachedLedger {
     /// The KafkaCluster for which the ledger was read. A new one may be in a restored namespace.
     cluster_uid: Option<String>,
     /// The entries that count.
-    committed: Arc<Entries>,
+    committed: Arc<ChargedEntries>,
     /// The content of the next write, including changes whose own write has failed.
-    staged: Arc<Entries>,
+    staged: Arc<ChargedEntries>,
     /// Whether the Secret is known to hold `committed`.
     is_stored: bool,
     next_write_at: Option<Instant>,
 }
 
 impl CachedLedger {
-    fn is_committed(&self, key: &str) -> bool {
-        self.committed.get(key) == self.staged.get(key)
+    /// Returns whether the changes to `key`, or else to all keys, are stored.
+    fn is_committed(&self, key: Option<&str>) -> bool {
+        match key {
+            Some(key) => self.committed.get(key) == self.staged.get(key),
+            None => **self.committed == **self.staged,
+        }
+    }
+}
+
+/// Each inner lock is held while its Secret is read or written, which orders the writes.
+type LedgerCache = Mutex<HashMap<ObjectKey, Arc<tokio::sync::Mutex<CachedLedger>>>>;
+
+/// Drops the ledgers whose clusters are missing in two consecutive checks. Never returns.
+async fn evict_deleted(cached: Arc<LedgerCache>, clusters: Store<GuardedCluster>) {
+    let mut missing = HashSet::new();
+    loop {
+        tokio::time::sleep(EVICTION_INTERVAL).await;
+        let missing_before = std::mem::take(&mut missing);
+        cached.lock().retain(|key, ledger| {
+            if find_cluster(&clusters, key).is_some() || Arc::strong_count(ledger) > 1 {
+                return true;
+            }
+            missing.insert(key.clone());
+            !missing_before.contains(key)
+        });
     }
 }
 
@@ -155,17 +210,30 @@ pub struct ClaimLedger<K: Recorded> {
     client: Client,
     objects: Store<DeserializeGuard<K>>,
     started_at: Time,
-    /// Each inner lock is held while its Secret is read or written, which orders the writes.
-    cached: Mutex<HashMap<ObjectKey, Arc<tokio::sync::Mutex<CachedLedger>>>>,
+    cached: Arc<LedgerCache>,
+    memory: Pool,
+    load_slots: Pool,
 }
 
 impl<K: Recorded> ClaimLedger<K> {
-    pub fn new(client: Client, objects: Store<DeserializeGuard<K>>) -> ClaimLedger<K> {
+    pub fn new(
+        runtime: &ControllerRuntime,
+        clusters: Store<GuardedCluster>,
+        objects: Store<DeserializeGuard<K>>,
+    ) -> ClaimLedger<K> {
+        let cached = Arc::<LedgerCache>::default();
+        let eviction = evict_deleted(cached.clone(), clusters);
+        let stop = runtime.stop.clone();
+        runtime
+            .tasks
+            .spawn(stop.run_until_cancelled_owned(eviction));
         ClaimLedger {
-            client,
+            client: runtime.scope.client.clone(),
             objects,
             started_at: whole_seconds(Timestamp::now()),
-            cached: Mutex::default(),
+            cached,
+            memory: runtime.ledger_memory.clone(),
+            load_slots: Pool::new(LOAD_SLOTS, ShareRule::DEFAULT),
         }
     }
 
@@ -218,9 +286,11 @@ impl<K: Recorded> ClaimLedger<K> {
         let (key, owner) = (format!("{prefix}{claim}"), owner_of(object));
         let namespace = namespace_of(&owner);
         let mut ledger = self.open(cluster).await?;
-        if ledger.staged.get(&key) != Some(&owner) {
+        if !is_owned_by(&ledger.staged, &key, object) {
             let mut entries = Entries::clone(&ledger.staged);
-            let previous = entries.insert(key.clone(), owner.clone());
+            // A handover keeps the user's ACLs.
+            let acl_bytes = entries.get(&key).map_or(0, |value| split_value(value).1);
+            let previous = entries.insert(key.clone(), join_value(&owner, acl_bytes));
             // A handover within a namespace needs no room.
             if previous.is_none_or(|previous| namespace_of(&previous) != namespace)
                 && !self.make_room(cluster, &mut entries, namespace, &key)
@@ -229,9 +299,44 @@ impl<K: Recorded> ClaimLedger<K> {
                 let message = format!("this namespace has too many {kind}s in KafkaCluster {key}");
                 return Ok(Some(Outcome::rejected("TooManyClaims", message)));
             }
-            ledger.staged = Arc::new(entries);
+            ledger.staged = self.charge(cluster, entries)?;
         }
-        self.commit(cluster, ledger, &key).await.map(|()| None)
+        self.commit(cluster, ledger, Some(&key))
+            .await
+            .map(|()| None)
+    }
+
+    /// Records that the ACLs of the object's user grow from `existing_bytes` to `wanted_bytes`.
+    /// Returns false, and records the existing size, if that exceeds the namespace's share.
+    pub async fn reserve_acls(
+        &self,
+        cluster: &KafkaCluster,
+        object: &K,
+        claim: &str,
+        existing_bytes: usize,
+        wanted_bytes: usize,
+    ) -> Result<bool, kube::Error> {
+        if object.is_local() {
+            return Ok(true);
+        }
+        let prefix = key_prefix::<K>(cluster).unwrap_or_default();
+        let (key, owner) = (format!("{prefix}{claim}"), owner_of(object));
+        let mut ledger = self.open(cluster).await?;
+        if !is_owned_by(&ledger.staged, &key, object) {
+            return Err(preconditions::conflict("the claim to", claim));
+        }
+        let recorded_bytes = split_value(&ledger.staged[&key]).1;
+        let fits = wanted_bytes <= existing_bytes.max(recorded_bytes)
+            || wanted_bytes <= acl_limit(&ledger.staged, &prefix, namespace_of(&owner), &key);
+        let bytes = if fits { wanted_bytes } else { existing_bytes };
+        if bytes != recorded_bytes {
+            let mut entries = Entries::clone(&ledger.staged);
+            entries.insert(key.clone(), join_value(&owner, bytes));
+            ledger.staged = self.charge(cluster, entries)?;
+        }
+        self.commit(cluster, ledger, Some(&key))
+            .await
+            .map(|()| fits)
     }
 
     pub async fn remove(&self, cluster: &KafkaCluster, claim: &str) -> Result<(), kube::Error> {
@@ -240,14 +345,67 @@ impl<K: Recorded> ClaimLedger<K> {
         };
         let key = format!("{prefix}{claim}");
         let mut ledger = self.open(cluster).await?;
-        if ledger.staged.contains_key(&key) {
-            Arc::make_mut(&mut ledger.staged).remove(&key);
-            // Unclaimed entries are removed one at a time, and a delay would slow their revocation.
-            if K::KEEPS_UNCLAIMED {
-                ledger.next_write_at = None;
-            }
+        self.stage_removal(cluster, &mut ledger, &key)?;
+        self.commit(cluster, ledger, Some(&key)).await
+    }
+
+    /// Removes `claim`, unless another object has it by now.
+    pub async fn release(
+        &self,
+        cluster: &KafkaCluster,
+        object: &K,
+        claim: &str,
+    ) -> Result<(), kube::Error> {
+        let key = format!("{}{claim}", key_prefix::<K>(cluster).unwrap_or_default());
+        let mut ledger = self.open(cluster).await?;
+        if !is_owned_by(&ledger.staged, &key, object) {
+            return Ok(());
         }
-        self.commit(cluster, ledger, &key).await
+        self.stage_removal(cluster, &mut ledger, &key)?;
+        self.commit(cluster, ledger, Some(&key)).await
+    }
+
+    /// Removes one of a series of claims without waiting for a write. `flush` ends the series.
+    pub async fn remove_later(
+        &self,
+        cluster: &KafkaCluster,
+        claim: &str,
+    ) -> Result<(), kube::Error> {
+        let key = format!("{}{claim}", key_prefix::<K>(cluster).unwrap_or_default());
+        let mut ledger = self.open(cluster).await?;
+        self.stage_removal(cluster, &mut ledger, &key)?;
+        // A series that times out must not start from its beginning again.
+        if ledger.next_write_at.is_none_or(|at| at <= Instant::now()) {
+            self.store(cluster, &mut ledger).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until all changes are stored.
+    pub async fn flush(&self, cluster: &KafkaCluster) -> Result<(), kube::Error> {
+        self.commit(cluster, self.open(cluster).await?, None).await
+    }
+
+    fn stage_removal(
+        &self,
+        cluster: &KafkaCluster,
+        ledger: &mut CachedLedger,
+        key: &str,
+    ) -> Result<(), kube::Error> {
+        if ledger.staged.contains_key(key) {
+            let mut entries = Entries::clone(&ledger.staged);
+            entries.remove(key);
+            ledger.staged = self.charge(cluster, entries)?;
+        }
+        Ok(())
+    }
+
+    fn charge(
+        &self,
+        cluster: &KafkaCluster,
+        entries: Entries,
+    ) -> Result<Arc<ChargedEntries>, kube::Error> {
+        ChargedEntries::new(&self.memory, cluster, entries)
     }
 
     /// Returns whether the namespace's entries fit in its share. Unused entries stay while there is
@@ -279,7 +437,7 @@ impl<K: Recorded> ClaimLedger<K> {
         &self,
         cluster: &KafkaCluster,
         mut ledger: OwnedMutexGuard<CachedLedger>,
-        key: &str,
+        key: Option<&str>,
     ) -> Result<(), kube::Error> {
         if !ledger.is_committed(key)
             && let Some(next_write_at) = ledger.next_write_at
@@ -314,15 +472,22 @@ impl<K: Recorded> ClaimLedger<K> {
             let merge = |cached: &Entries| {
                 let mut merged = stored.clone();
                 merged.extend(cached.clone());
-                Arc::new(merged)
+                self.charge(cluster, merged)
             };
-            (ledger.committed, ledger.staged) = (merge(&ledger.committed), merge(&ledger.staged));
-            is_stored = *ledger.committed == stored;
+            let committed = merge(&ledger.committed)?;
+            ledger.staged = if ledger.is_committed(None) {
+                committed.clone()
+            } else {
+                merge(&ledger.staged)?
+            };
+            is_stored = **committed == stored;
+            ledger.committed = committed;
         } else if ledger.cluster_uid.is_none() {
-            ledger.committed = Arc::new(self.claimed(cluster, |object| {
+            let claimed = self.claimed(cluster, |object| {
                 let created_at = object.creation_timestamp();
                 created_at.is_some_and(|time| time < self.started_at) && object.is_granted(cluster)
-            }));
+            });
+            ledger.committed = self.charge(cluster, claimed)?;
             ledger.staged = ledger.committed.clone();
         }
         (ledger.cluster_uid, ledger.is_stored) = (cluster.uid(), is_stored);
@@ -345,10 +510,14 @@ impl<K: Recorded> ClaimLedger<K> {
 
     async fn load(&self, cluster: &KafkaCluster) -> Result<Option<Entries>, kube::Error> {
         let (api, name) = self.secret(cluster);
+        let namespace = Holder::tenant(ObjectKey::of(cluster).namespace.as_str());
+        let _slot = self.load_slots.reserve(&namespace, 1).await;
         let secret = api.get_opt(&name).await?;
         let Some(ByteString(text)) = secret.and_then(|secret| secret.data?.remove(DATA_KEY)) else {
             return Ok(None);
         };
+        let max_entries = text.iter().filter(|byte| **byte == b':').count();
+        let _parsed = ledger_entries::reserve(&self.memory, cluster, max_entries, text.len())?;
         // Tenants see this message, and the parser's own could quote the claims of others.
         serde_json::from_slice(&text).map(Some).map_err(|error| {
             kube::Error::SerdeError(serde_json::Error::custom(format!(
@@ -367,7 +536,7 @@ impl<K: Recorded> ClaimLedger<K> {
         ledger: &mut CachedLedger,
     ) -> Result<(), kube::Error> {
         let (api, name) = self.secret(cluster);
-        let text = json!(*ledger.staged).to_string();
+        let text = json!(**ledger.staged).to_string();
         let interval = Duration::from_secs_f64(text.len() as f64 / WRITE_BYTES_PER_SECOND);
         let secret = json!({
             "apiVersion": "v1",

@@ -3,6 +3,7 @@
 pub mod claim;
 pub mod finalizer;
 pub mod ledger;
+pub mod ledger_entries;
 mod outcome;
 pub mod release;
 pub mod teardown;

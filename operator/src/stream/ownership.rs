@@ -60,6 +60,22 @@ impl StreamReconciler {
         Ok(self.ledger.record(cluster, stream, &name).await?)
     }
 
+    /// Removes the claim of a resource that has lost its finalizer. It names the resource's UID, so
+    /// no later resource could use it.
+    pub(super) async fn release_claim(&self, stream: &KafkaStream) {
+        let cluster = dependent::find_cluster(&self.context.clusters, &stream.cluster_key());
+        let Some(Ok(cluster)) = cluster.as_ref().map(|cluster| &cluster.0) else {
+            return;
+        };
+        if let Err(error) = self
+            .ledger
+            .release(cluster, stream, &stream.job_name())
+            .await
+        {
+            tracing::debug!(%error, "cannot store the removal of a claim");
+        }
+    }
+
     /// Returns the other KafkaStreams with the same job name, of any cluster.
     pub(super) async fn with_same_job_name(
         &self,

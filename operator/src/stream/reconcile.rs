@@ -96,6 +96,7 @@ impl Reconciler<KafkaStream> for StreamReconciler {
             Some(outcome) => outcome,
             None => {
                 finalizer::set_present::<KafkaStream>(client, stream, false).await?;
+                self.release_claim(stream).await;
                 return Ok(Action::await_change());
             }
         };
@@ -126,7 +127,7 @@ impl StreamReconciler {
         streams: Store<DeserializeGuard<KafkaStream>>,
     ) -> StreamReconciler {
         StreamReconciler {
-            ledger: ClaimLedger::new(context.client().clone(), streams),
+            ledger: ClaimLedger::new(&context.runtime, context.clusters.clone(), streams),
             context,
             validation: ValidationCache::default(),
         }

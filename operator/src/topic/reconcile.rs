@@ -58,8 +58,8 @@ impl TopicReconciler {
         TopicReconciler {
             scope: runtime.scope.clone(),
             reporter: runtime.reporter.clone(),
+            ledger: ClaimLedger::new(runtime, clusters.clone(), topics.clone()),
             clusters,
-            ledger: ClaimLedger::new(runtime.scope.client.clone(), topics.clone()),
             topics,
             clients: runtime.clients.clone(),
             validation: ValidationCache::default(),

@@ -6,6 +6,7 @@
 
 use super::reconcile::{Interruption, UserReconciler};
 use crate::api::{KafkaCluster, grant};
+use crate::dependent::ledger::Claims;
 use crate::dependent::{self, Outcome, teardown};
 use crate::object_key::ObjectKey;
 use futures_util::future::join_all;
@@ -44,12 +45,15 @@ impl UserReconciler {
         }
     }
 
+    /// Continues after a user that cannot be revoked, and then returns the first failure.
     async fn sweep(&self, watched: &KafkaCluster) -> Result<(), Interruption> {
-        if self.find_ungranted(watched).await?.is_none() {
+        let mut next = self.next_ungranted(watched, None).await?;
+        if next.is_none() {
             return Ok(());
         }
-        let key = ObjectKey::of(watched);
-        loop {
+        let (key, mut result) = (ObjectKey::of(watched), Ok(()));
+        while let Some(name) = next {
+            let lock = self.locks.lock(watched, &name).await;
             // A stale spec could lack the grant for a user that has just been recorded.
             let current =
                 teardown::surviving_cluster(&self.scope.client, &self.clusters, &key).await?;
@@ -57,18 +61,39 @@ impl UserReconciler {
                 return Ok(());
             }
             let cluster = dependent::parsed(current.as_ref(), &key)?;
-            match self.find_ungranted(cluster).await? {
-                Some(name) => self.revoke(&name, cluster).await?,
-                None => return Ok(()),
+            let is_ungranted =
+                ungranted(&self.ledger.read(cluster).await?, cluster).any(|other| other == name);
+            if is_ungranted {
+                dependent::endpoint(cluster)?;
+                match self.revoke_in_kafka(&name, cluster).await {
+                    Ok(()) => self.ledger.remove_later(cluster, &name).await?,
+                    failure => result = result.and(failure),
+                }
+            }
+            drop(lock);
+            next = self.next_ungranted(cluster, Some(&name)).await?;
+            if next.is_none() {
+                self.ledger.flush(cluster).await?;
             }
         }
+        result
     }
 
-    async fn find_ungranted(&self, cluster: &KafkaCluster) -> Result<Option<String>, kube::Error> {
-        let (claims, grants) = (self.ledger.read(cluster).await?, &cluster.spec.grants);
-        let found = claims
-            .iter()
-            .find(|(name, namespace)| grant::access(grants, namespace, name).is_err());
-        Ok(found.map(|(name, _)| name.to_owned()))
+    async fn next_ungranted(
+        &self,
+        cluster: &KafkaCluster,
+        after: Option<&str>,
+    ) -> Result<Option<String>, kube::Error> {
+        let claims = self.ledger.read(cluster).await?;
+        let found = ungranted(&claims, cluster).find(|name| Some(*name) > after);
+        Ok(found.map(str::to_owned))
     }
+}
+
+/// Returns the recorded users whose names are not granted, in ascending order.
+fn ungranted<'a>(claims: &'a Claims, cluster: &'a KafkaCluster) -> impl Iterator<Item = &'a str> {
+    claims
+        .iter()
+        .filter(|(name, namespace)| grant::access(&cluster.spec.grants, namespace, name).is_err())
+        .map(|(name, _)| name)
 }

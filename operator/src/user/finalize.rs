@@ -44,8 +44,18 @@ impl UserReconciler {
         }
     }
 
-    /// Deletes the user's credentials, ACLs and quotas.
+    /// Revokes the user, and removes its claim.
     pub(super) async fn revoke(
+        &self,
+        name: &str,
+        cluster: &KafkaCluster,
+    ) -> Result<(), Interruption> {
+        self.revoke_in_kafka(name, cluster).await?;
+        Ok(self.ledger.remove(cluster, name).await?)
+    }
+
+    /// Deletes the user's credentials, ACLs and quotas.
+    pub(super) async fn revoke_in_kafka(
         &self,
         name: &str,
         cluster: &KafkaCluster,
@@ -57,7 +67,6 @@ impl UserReconciler {
         let revoke = |client| kafka::revoke(client, principals);
         self.clients.call(&endpoint, revoke).await?;
         tracing::info!(user = name, cluster = %ObjectKey::of(cluster), "revoked the user");
-        self.ledger.remove(cluster, name).await?;
         Ok(())
     }
 

@@ -11,6 +11,8 @@ use std::collections::BTreeMap;
 /// any other count shows that the password was changed outside the operator.
 const SCRAM_ITERATIONS: u32 = 4100;
 const QUOTA_ENTITY: &str = "user";
+/// The brokers refuse to delete more than 4 MiB of ACLs at once, and a name can have 1,020 bytes.
+const MAX_DELETIONS_PER_REQUEST: usize = 500;
 
 /// What Kafka holds for a user.
 #[derive(Debug, Default)]
@@ -74,9 +76,8 @@ pub async fn change_rights(client: Client, changes: RightsChanges) -> Result<(),
     if !changes.create.is_empty() {
         client.create_acls(&changes.create).await?;
     }
-    if !changes.delete.is_empty() {
-        let filters = changes
-            .delete
+    for chunk in changes.delete.chunks(MAX_DELETIONS_PER_REQUEST) {
+        let filters = chunk
             .iter()
             .map(|it| AclFilter::for_entry(&it.pattern, &it.entry));
         client.delete_acls(&Vec::from_iter(filters)).await?;
@@ -113,13 +114,18 @@ pub async fn revoke(client: Client, principals: [String; 2]) -> Result<(), Error
         credential_deletions(),
     )
     .await?;
-    unless_disabled(
-        client
-            .delete_acls(&principals.each_ref().map(|it| acls_of(it)))
-            .await,
-    )?;
+    let all_acls = principals.each_ref().map(|principal| acls_of(principal));
+    // The brokers refuse filters that match too much. Those ACLs are deleted in chunks first.
+    let is_refused = match unless_disabled(client.delete_acls(&all_acls).await) {
+        Err(error) if error.is_retriable() => return Err(error),
+        result => result.is_err(),
+    };
     let remaining = describe(client.clone(), principals).await?.rights;
-    change_rights(client, remaining.changes_to(&Rights::default())).await
+    change_rights(client.clone(), remaining.changes_to(&Rights::default())).await?;
+    if is_refused {
+        client.delete_acls(&all_acls).await?;
+    }
+    Ok(())
 }
 
 fn acls_of(principal: &str) -> AclFilter {

@@ -4,7 +4,8 @@
 //! - `secret.rs` decides the content of the user's Secret. None of these does I/O.
 //! - `kafka.rs` sends the requests to the cluster.
 //! - `reconcile.rs` reconciles one user, and `finalize.rs` handles the deletion of its object.
-//! - `abandoned.rs` revokes users that have lost both their object and their grant.
+//! - `abandoned.rs` revokes users that have lost both their object and their grant, and
+//!   `locks.rs` orders that with the reconciles.
 //!
 //! **Invariant:** Kafka is changed only for an object that has the finalizer and whose status
 //! records that it manages the user. Whatever was granted is therefore revoked on deletion, or
@@ -14,6 +15,7 @@ mod abandoned;
 mod access;
 mod finalize;
 mod kafka;
+mod locks;
 mod reconcile;
 mod rights;
 mod secret;

@@ -2,7 +2,8 @@
 
 use super::access;
 use super::kafka::{self, UserState};
-use super::rights::{Rights, RightsChanges};
+use super::locks::UserLocks;
+use super::rights::{Rights, RightsChanges, acl_bytes};
 use super::secret::{
     self, CredentialSource, PASSWORD_KEY, ROTATION_ANNOTATION, Target, UserSecret,
 };
@@ -96,6 +97,7 @@ pub struct UserReconciler {
     pub(super) users: Store<DeserializeGuard<KafkaUser>>,
     pub(super) ledger: ClaimLedger<KafkaUser>,
     pub(super) clients: Arc<KafkaClients>,
+    pub(super) locks: UserLocks,
     validation: ValidationCache,
 }
 
@@ -162,8 +164,9 @@ impl UserReconciler {
         UserReconciler {
             scope: runtime.scope.clone(),
             reporter: runtime.reporter.clone(),
+            ledger: ClaimLedger::new(runtime, clusters.clone(), users.clone()),
             clusters,
-            ledger: ClaimLedger::new(runtime.scope.client.clone(), users.clone()),
+            locks: UserLocks::default(),
             users,
             clients: runtime.clients.clone(),
             validation: ValidationCache::default(),
@@ -220,6 +223,7 @@ impl UserReconciler {
             );
             return Ok(Outcome::rejected(ADOPTION_NOT_ALLOWED, message));
         }
+        let _lock = self.locks.lock(cluster, user.user_name()).await;
         if let Some(refusal) = self.ledger.record(cluster, user, user.user_name()).await? {
             return Ok(refusal);
         }
@@ -252,7 +256,23 @@ impl UserReconciler {
         let applied = rules
             .iter()
             .filter(|rule| state.has_authorizer && is_granted(rule));
-        let changes = state.rights.changes_to(&Rights::desired(user, applied));
+        let mut changes = state.rights.changes_to(&Rights::desired(user, applied));
+        // The ACLs to delete count too, because they stay if the brokers reject a new one.
+        let existing_bytes = acl_bytes(&state.rights.acls);
+        let wanted_bytes = existing_bytes + acl_bytes(&changes.create);
+        let fits = self
+            .ledger
+            .reserve_acls(
+                cluster,
+                user,
+                user.user_name(),
+                existing_bytes,
+                wanted_bytes,
+            )
+            .await?;
+        if !fits {
+            changes.keep_only_acl_withdrawals();
+        }
         if changes != RightsChanges::default() {
             let (created, deleted) = (changes.create.len(), changes.delete.len());
             self.clients
@@ -261,6 +281,13 @@ impl UserReconciler {
             tracing::info!(user = %ObjectKey::of(user), created, deleted, "updated the ACLs and quotas");
         }
         let key = user.cluster_key();
+        if !fits {
+            let message = format!(
+                "the new rules are not applied, because the ACLs of this namespace's users would \
+                 exceed its share of KafkaCluster {key}; remove rules, or use patternType: prefix"
+            );
+            return Ok(Some(Outcome::rejected("TooManyAcls", message)));
+        }
         if let Some(index) = rules.iter().position(|rule| !is_granted(rule)) {
             let resource = rules[index]
                 .resource

@@ -8,6 +8,9 @@ use millrace_client::admin::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 
+/// The fixed part of what the brokers charge for an ACL in `millrace.metadata.max.bytes`.
+const ACL_OVERHEAD_BYTES: usize = 640;
+
 /// The ACLs and quotas of both principals of a user.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Rights {
@@ -25,6 +28,23 @@ pub struct RightsChanges {
     /// Deny rules come last.
     pub delete: Vec<AclBinding>,
     pub quotas: BTreeMap<String, Vec<QuotaChange>>,
+}
+
+impl RightsChanges {
+    /// Drops the changes that add ACLs, and those that would lift a denial without its replacement.
+    pub fn keep_only_acl_withdrawals(&mut self) {
+        self.create.clear();
+        self.delete
+            .retain(|acl| acl.entry.permission != AclPermission::Deny);
+    }
+}
+
+/// Returns the size of the ACLs in the brokers' metadata.
+pub fn acl_bytes<'a>(acls: impl IntoIterator<Item = &'a AclBinding>) -> usize {
+    let bytes = |AclBinding { pattern, entry }: &AclBinding| {
+        ACL_OVERHEAD_BYTES + 2 * (pattern.name.len() + entry.principal.len() + entry.host.len())
+    };
+    acls.into_iter().map(bytes).sum()
 }
 
 impl Rights {

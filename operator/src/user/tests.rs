@@ -6,6 +6,7 @@ use crate::api::grant::Access;
 use crate::api::{KafkaCluster, KafkaUser};
 use crate::dependent::claim;
 use crate::dependent::ledger::Claims;
+use crate::dependent::ledger_entries::{self, ChargedEntries};
 use crate::objects::test_util::{cluster, generated_ca};
 use crate::pki::{Authority, TRUSTED_KEY};
 use crate::secrets::StoredSecret;
@@ -15,7 +16,6 @@ use millrace_client::admin::{AclPermission, QuotaChange, ScramChange};
 use millrace_client::properties::Properties;
 use millrace_client::security::ScramMechanism::{Sha256, Sha512};
 use serde_json::{Value, json};
-use std::sync::Arc;
 
 fn user(namespace: &str, name: &str, mut spec: Value) -> KafkaUser {
     spec["clusterRef"] = json!({ "name": "events", "namespace": "kafka" });
@@ -80,8 +80,10 @@ fn rule_must_match_only_granted_names() {
 
 #[test]
 fn managing_object_keeps_its_user_and_one_without_a_grant_blocks_no_other() {
+    let entries = [("id/shop.app".into(), "shop/shop".into())].into();
+    let entries = ChargedEntries::new(&ledger_entries::new_pool(), &shared_cluster(), entries);
     let claims = Claims {
-        entries: Arc::new([("id/shop.app".into(), "shop/shop".into())].into()),
+        entries: entries.expect("room for one entry"),
         key_prefix: "id/".to_owned(),
     };
     let precedes =

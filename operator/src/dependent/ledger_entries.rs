@@ -1,0 +1,86 @@
+//! The entries of a ledger, and the memory that they use.
+//!
+//! A tenant with a KafkaCluster of its own can write that cluster's ledgers, and a reconcile keeps
+//! the version that it has read. Each version is therefore charged to the cluster's namespace.
+
+use crate::api::KafkaCluster;
+use crate::object_key::ObjectKey;
+use millrace_limits::{Holder, Pool, Reservation, ShareRule};
+use std::collections::BTreeMap;
+use std::ops::Deref;
+use std::sync::Arc;
+
+/// A namespace's share holds three versions of a full ledger, as many as a change needs.
+const POOL_BYTES: usize = 32 << 20;
+/// The memory of an entry without its text: two allocations, and a slot in a tree node.
+const ENTRY_MEMORY_BYTES: usize = 128;
+
+/// The owner for each key. A space and the size of a user's ACLs may follow the owner.
+pub type Entries = BTreeMap<String, String>;
+
+pub fn new_pool() -> Pool {
+    Pool::new(POOL_BYTES, ShareRule::DEFAULT)
+}
+
+/// One version of a ledger's entries.
+#[derive(Debug, Default)]
+pub struct ChargedEntries {
+    entries: Entries,
+    _memory: Option<Reservation>,
+}
+
+impl ChargedEntries {
+    pub fn new(
+        pool: &Pool,
+        cluster: &KafkaCluster,
+        entries: Entries,
+    ) -> Result<Arc<ChargedEntries>, kube::Error> {
+        let text_bytes = entries.iter().map(|(key, value)| key.len() + value.len());
+        let memory = reserve(pool, cluster, entries.len(), text_bytes.sum())?;
+        Ok(Arc::new(ChargedEntries {
+            entries,
+            _memory: Some(memory),
+        }))
+    }
+}
+
+impl Deref for ChargedEntries {
+    type Target = Entries;
+
+    fn deref(&self) -> &Entries {
+        &self.entries
+    }
+}
+
+/// Reserves the memory for `count` entries. Waiting could deadlock, so this fails at once.
+pub fn reserve(
+    pool: &Pool,
+    cluster: &KafkaCluster,
+    count: usize,
+    text_bytes: usize,
+) -> Result<Reservation, kube::Error> {
+    let namespace = ObjectKey::of(cluster).namespace;
+    let bytes = count * ENTRY_MEMORY_BYTES + text_bytes;
+    pool.try_reserve(&Holder::tenant(namespace.as_str()), bytes)
+        .map_err(|_| {
+            let message = format!(
+                "the claims Secrets of the KafkaClusters in namespace {namespace} exceed its \
+                 share of the operator's memory"
+            );
+            kube::Error::Service(message.into())
+        })
+}
+
+/// Splits an entry's value into its owner and the size of its ACLs.
+pub fn split_value(value: &str) -> (&str, usize) {
+    let (owner, bytes) = value.split_once(' ').unwrap_or((value, ""));
+    // The narrow type keeps a sum of crafted sizes from overflowing.
+    (owner, bytes.parse::<u32>().unwrap_or(0) as usize)
+}
+
+pub fn join_value(owner: &str, acl_bytes: usize) -> String {
+    match acl_bytes {
+        0 => owner.to_owned(),
+        _ => format!("{owner} {acl_bytes}"),
+    }
+}
