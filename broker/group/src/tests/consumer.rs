@@ -592,6 +592,7 @@ fn empty_group_can_change_protocol() {
             > join g c range
               + target assignment epoch None
               + group g deleted
+              + group g generation 0 - leader - []
             > advance 3000
               c joins: c is in generation 1 range leader c [c c:range]
             > beat g a 0 topics=t
