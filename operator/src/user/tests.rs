@@ -86,15 +86,18 @@ fn managing_object_keeps_its_user_and_one_without_a_grant_blocks_no_other() {
         entries: entries.expect("room for one entry"),
         key_prefix: "id/".to_owned(),
     };
-    let precedes =
-        |a: &KafkaUser, b: &KafkaUser| claim::takes_precedence(a, b, &shared_cluster(), &claims);
+    let precedes = |a: &KafkaUser, b: &KafkaUser, claims: &Claims| {
+        claim::takes_precedence(a, b, &shared_cluster(), claims)
+    };
     // Without creation times, the UIDs decide the age.
     let [ungranted, older, mut newer] =
         ["bank", "kafka", "shop"].map(|it| user(it, "shop.app", json!({})));
-    assert!(precedes(&older, &newer) && !precedes(&newer, &older) && !precedes(&older, &older));
-    assert!(!precedes(&ungranted, &older));
+    assert!(precedes(&newer, &older, &claims) && !precedes(&older, &newer, &claims));
+    // A tenant's status counts for nothing without an entry in the ledger.
     newer.status.get_or_insert_default().username = Some("shop.app".to_owned());
-    assert!(precedes(&newer, &older) && !precedes(&older, &newer));
+    let none = &Claims::default();
+    assert!(precedes(&older, &newer, none) && !precedes(&newer, &older, none));
+    assert!(!precedes(&older, &older, none) && !precedes(&ungranted, &older, none));
 }
 
 #[test]
