@@ -306,7 +306,7 @@ def test_tenants_share_fits_the_most_pending_results_and_json_values(
 ):
     gateway = start_gateway(secured_cluster)
     create_topic(secured_cluster, name)
-    user = create_user(gateway, name, ("TOPIC", name, "ALL"))
+    user = create_user(gateway, name, ("TOPIC", name, "ALL"), ("GROUP", name, "ALL"))
     tenant = gateway.rest.as_user(user)
     stream = stack.enter_context(closing(tenant.connect()))
     # The responses to the invalid records are large enough to fill the sockets' buffers.
