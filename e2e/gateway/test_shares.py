@@ -318,4 +318,6 @@ def test_tenants_share_fits_the_most_pending_results_and_json_values(
 
     instance = Instance(tenant, name).assign(name, 0)
     partitions = [{"topic": name, "partition": 0}] * 33_000
-    tenant.call("POST", f"{instance.path}/positions/end", {"partitions": partitions})
+    # The body is parsed, and then rejected for its duplicates and not for its size.
+    response = tenant.request("POST", f"{instance.path}/positions/end", {"partitions": partitions})
+    response.assert_error(400)
