@@ -9,6 +9,11 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+/// How long an idle blocking thread lives. Each thread keeps allocator pages of its own, and Tokio
+/// wakes idle threads in turn, so with its default of ten seconds a trickle of jobs keeps every
+/// thread that a burst has started.
+const IDLE_THREAD_TIMEOUT: Duration = Duration::from_millis(100);
+
 /// Time limit for shutting down after a failure, since the disk may be hung.
 const FAILURE_SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(15);
 
@@ -51,6 +56,7 @@ pub fn run(options: Options, filter: LogFilter) -> Result<(), String> {
     millrace_common::injected::init_from_env()?;
     raise_open_file_limit();
     let mut runtime = tokio::runtime::Builder::new_multi_thread();
+    runtime.thread_keep_alive(IDLE_THREAD_TIMEOUT);
     millrace_process::block_on(runtime.thread_name("clients"), serve(options, filter))
         .map_err(|error| format!("cannot start threads: {error}"))?
 }
