@@ -1,11 +1,13 @@
 //! Limits that keep one caller from stalling or exhausting a server that many callers share.
 
 mod holder;
+mod keyed_locks;
 mod pattern;
 mod shares;
 mod work;
 
 pub use holder::Holder;
+pub use keyed_locks::KeyedLocks;
 pub use pattern::{Pattern, PatternError, Syntax};
 pub use shares::{
     Holdings, Ledger, MEDIUM_CLASS_BYTES, MemoryBudget, Pool, Reservation, ShareExceeded, ShareRule,
