@@ -7,6 +7,7 @@ use super::group_log::{EntryData, EntryRef};
 use super::log;
 use super::log_dir::{GroupStorage, LogDir, RunStore};
 use super::rows::SealedRun;
+use super::seal::MAX_SEAL_BATCH_BYTES;
 use bytes::{Bytes, BytesMut};
 use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
@@ -207,8 +208,8 @@ fn read_max_timestamp(
 }
 
 /// Estimates the bytes between two offsets by counting whole runs and entries, and may stop
-/// once it reaches `enough`. Never waits for the disk: while the sealed state is locked, the
-/// estimate omits the runs but is at least one byte.
+/// once it reaches `enough`. Never waits for the disk: while the sealed state is locked, a range
+/// that starts in the runs is assumed to cover one run of the largest size.
 pub fn bytes_between(
     log_dir: &LogDir,
     group: GroupId,
@@ -222,7 +223,8 @@ pub fn bytes_between(
         return Ok(in_log);
     }
     let Some(sealed) = group.sealed.try_lock() else {
-        return Ok(in_log.max(1));
+        let is_sealed = from < upto && group.log.pieces(from, from, 0).is_none();
+        return Ok(in_log + if is_sealed { MAX_SEAL_BATCH_BYTES } else { 0 });
     };
     let runs = sealed
         .runs

@@ -111,3 +111,16 @@ fn entry_that_is_corrupted_after_planning_is_not_returned() {
     let read = read::records(&harness.log_dir, group(1), rest);
     assert!(read.expect_err("a corrupt entry").is_corruption());
 }
+
+#[test]
+fn estimate_covers_the_sealed_runs_while_they_are_locked() {
+    let harness = harness();
+    harness.seal(&[1]).expect("seal");
+    let log_dir = &harness.log_dir;
+    assert!(read::is_sealed(log_dir, group(1), Offset(0)));
+    let estimate = || read::bytes_between(log_dir, group(1), Offset(0), Offset(12), u64::MAX);
+    let unlocked = estimate().expect("the group exists");
+    let storage = log_dir.groups.get(group(1)).expect("the group exists");
+    let _sealed = storage.sealed.lock();
+    assert!(estimate().expect("the group exists") >= unlocked);
+}
