@@ -84,16 +84,18 @@ impl QuotaLimiter {
     }
 
     /// Returns the label and the ledger of each table of meters.
-    pub fn pools(&self, now_ms: u64) -> [(&'static str, Ledger); 5] {
+    pub fn pools(&self, now_ms: u64) -> [(&'static str, Ledger); 6] {
         let produce = self.produce.lock().ledger(now_ms);
         let fetch = self.fetch.lock().ledger(now_ms);
         let request = self.request.lock().ledger(now_ms);
+        let pacers = self.pacers.lock().ledger(now_ms);
         let mutations = self.mutations.lock().ledger(now_ms);
         let addresses = self.addresses.lock().ledger(now_ms);
         [
             ("produce_meters", produce),
             ("fetch_meters", fetch),
             ("request_meters", request),
+            ("pacing_meters", pacers),
             ("mutation_meters", mutations),
             ("connection_meters", addresses),
         ]
@@ -173,56 +175,52 @@ impl QuotaLimiter {
 
     /// Decides whether the client's request quota admits expensive work, on any of its connections.
     pub fn pace(&self, client: ClientIdentity<'_>, now_ms: u64) -> Pacing {
-        let Some((bound, throttle_ms)) = self.exceeded_request_quota(client, now_ms) else {
+        let Some((bound, key, throttle_ms)) = self.exceeded_request_quota(client, now_ms) else {
             return Pacing::WithinQuota;
         };
         let pace = |pacer: &mut Pacer| pacer.pace(self.windows, bound, throttle_ms, now_ms);
-        self.with_pacer(client, now_ms, pace)
-            .unwrap_or(Pacing::WithinQuota)
+        self.with_pacer(key, client, now_ms, pace)
     }
 
     /// Returns the queue for [`QuotaLimiter::pace`], if the client exceeds its request quota.
     pub fn pacing_queue(&self, client: ClientIdentity<'_>, now_ms: u64) -> Option<PacingQueue> {
-        self.exceeded_request_quota(client, now_ms)?;
-        self.with_pacer(client, now_ms, |pacer| pacer.queue.clone())
+        let (_, key, _) = self.exceeded_request_quota(client, now_ms)?;
+        Some(self.with_pacer(key, client, now_ms, |pacer| pacer.queue.clone()))
     }
 
     /// Deducts the time of a request that passed in excess of the quota. The time must be charged as
     /// well.
     pub fn spend_allowance(&self, client: ClientIdentity<'_>, percent: f64, now_ms: u64) {
-        self.with_pacer(client, now_ms, |pacer| pacer.spend_allowance(percent));
+        if let Some((_, key)) = self.limit(QuotaKind::Request, client) {
+            self.with_pacer(key, client, now_ms, |pacer| pacer.spend_allowance(percent));
+        }
     }
 
-    /// Returns the request quota and the throttle time, if the client exceeds that quota.
+    /// Returns the request quota, its key and the throttle time, if the client exceeds that quota.
     fn exceeded_request_quota(
         &self,
         client: ClientIdentity<'_>,
         now_ms: u64,
-    ) -> Option<(f64, u64)> {
+    ) -> Option<(f64, u64, u64)> {
         let (limit, key) = self.limit(QuotaKind::Request, client)?;
         let mut rates = self.request.lock();
         let rate = rates.get(key, now_ms, || client.holder(), Rate::default);
         let excess_ms = rate.excess_ms(self.windows, limit.bound, now_ms);
-        (excess_ms > 0).then_some((limit.bound, excess_ms.min(self.windows.length_ms)))
+        (excess_ms > 0).then_some((limit.bound, key, excess_ms.min(self.windows.length_ms)))
     }
 
     /// Users that share a quota by client ID have a pacer each, so that the backlog of one user does
     /// not delay another.
     fn with_pacer<T>(
         &self,
+        quota_key: u64,
         client: ClientIdentity<'_>,
         now_ms: u64,
         visit: impl FnOnce(&mut Pacer) -> T,
-    ) -> Option<T> {
-        let (_, quota_key) = self.limit(QuotaKind::Request, client)?;
+    ) -> T {
         let key = self.hasher.hash_one((quota_key, client.user));
         let mut pacers = self.pacers.lock();
-        Some(visit(pacers.get(
-            key,
-            now_ms,
-            || client.holder(),
-            Pacer::default,
-        )))
+        visit(pacers.get(key, now_ms, || client.holder(), Pacer::default))
     }
 
     /// Reverses an earlier charge.
