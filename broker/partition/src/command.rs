@@ -59,6 +59,10 @@ impl Append {
         let holder = Some(holder);
         Append { holder, ..self }
     }
+
+    pub fn holder(&self) -> Option<&Holder> {
+        self.holder.as_ref()
+    }
 }
 
 /// The source of an append, which determines the checks that apply.

@@ -23,8 +23,8 @@ use tokio::sync::Notify;
 /// response before retrying (`request.timeout.ms`).
 pub(super) const RETRY_WINDOW: Duration = Duration::from_secs(30);
 
-/// The maximum number of deferred producers that are tracked.
-const MAX_DEFERRED_PRODUCERS: usize = 1_000;
+/// The maximum number of deferred producers that are tracked for each tenant.
+pub(super) const MAX_DEFERRED_PRODUCERS: usize = 1_000;
 
 /// Keeps a producer's later batches from overtaking an earlier batch that was rejected with a
 /// retriable error or lost in a leader change (KAFKA-14359).
@@ -34,16 +34,22 @@ struct RetryOrderGuard {
     last_rejection: Option<Instant>,
     /// The same by tenant, for rejections that concern only that tenant's producers.
     tenant_rejections: BTreeMap<Arc<str>, Instant>,
-    /// By producer id and epoch: the first sequence that the producer was told to retry, and when.
-    deferred: BTreeMap<(i64, i16), (i32, Instant)>,
+    /// The deferred producers by tenant. Administrators share the key `None`.
+    deferred: BTreeMap<Option<Arc<str>>, DeferredProducers>,
 }
+
+/// By producer id and epoch: the first sequence that the producer was told to retry, and when.
+type DeferredProducers = BTreeMap<(i64, i16), (i32, Instant)>;
 
 impl RetryOrderGuard {
     /// Returns true if `batch` must be rejected so that an earlier batch is retried first.
     fn defer(&mut self, batch: &ProducerBatch, holder: Option<&Holder>, now: Instant) -> bool {
         let (producer, first_sequence) = ((batch.producer_id, batch.epoch), batch.first_sequence);
         let is_recent = |at: &Instant| now.saturating_duration_since(*at) < RETRY_WINDOW;
-        if let Some((first, at)) = self.deferred.get(&producer)
+        let tenant = holder.filter(|holder| !holder.is_administrator());
+        let tenant = tenant.map(|tenant| tenant.name().clone());
+        if let Some(deferred) = self.deferred.get(&tenant)
+            && let Some((first, at)) = deferred.get(&producer)
             && is_recent(at)
             && is_ahead(first_sequence, *first)
         {
@@ -57,14 +63,21 @@ impl RetryOrderGuard {
             .chain(own_rejection)
             .any(is_recent)
         {
-            self.deferred.remove(&producer);
+            if let Some(deferred) = self.deferred.get_mut(&tenant) {
+                deferred.remove(&producer);
+            }
             return false;
         }
-        if self.deferred.len() >= MAX_DEFERRED_PRODUCERS {
-            self.deferred.retain(|_, (_, at)| is_recent(at));
+        if !self.deferred.contains_key(&tenant) {
+            let is_in_use = |other: &DeferredProducers| other.values().any(|(_, at)| is_recent(at));
+            self.deferred.retain(|_, other| is_in_use(other));
         }
-        if self.deferred.len() < MAX_DEFERRED_PRODUCERS || self.deferred.contains_key(&producer) {
-            self.deferred.insert(producer, (first_sequence, now));
+        let deferred = self.deferred.entry(tenant).or_default();
+        if deferred.len() >= MAX_DEFERRED_PRODUCERS {
+            deferred.retain(|_, (_, at)| is_recent(at));
+        }
+        if deferred.len() < MAX_DEFERRED_PRODUCERS || deferred.contains_key(&producer) {
+            deferred.insert(producer, (first_sequence, now));
         }
         true
     }
@@ -259,9 +272,15 @@ impl PartitionView {
 
     /// Records a retriable rejection if `result` is one. Must be called before the client receives
     /// the response.
-    pub fn record_result<T>(&self, result: &Result<T, RaftError<PartitionRejection>>) {
-        if matches!(result, Err(failure) if !matches!(failure, RaftError::Rejected(_))) {
-            self.record_retriable_rejection();
+    pub fn record_result<T>(
+        &self,
+        result: &Result<T, RaftError<PartitionRejection>>,
+        holder: Option<&Holder>,
+    ) {
+        match result {
+            Ok(_) | Err(RaftError::Rejected(_)) => {}
+            Err(RaftError::Overloaded) => self.record_retriable_rejection_of(holder),
+            Err(_) => self.record_retriable_rejection(),
         }
     }
 

@@ -234,9 +234,11 @@ impl PartitionHandle {
             Err(rejection) => return callback(Err(RaftError::Rejected(rejection).into())),
         };
         let view = self.view().clone();
-        let command = Command::Append(complete(append));
+        let append = complete(append);
+        let holder = append.holder().cloned();
+        let command = Command::Append(append);
         self.shared.command(command, ack, move |result| {
-            view.record_result(&result);
+            view.record_result(&result, holder.as_ref());
             callback(match result {
                 Ok(Output::Appended(appended)) => Ok(appended),
                 Ok(Output::LogStart(_)) => unreachable!("an append returns its offsets"),

@@ -2,9 +2,18 @@
 
 use super::*;
 use crate::producers::MAX_PRODUCERS;
+use crate::view::{MAX_DEFERRED_PRODUCERS, RETRY_WINDOW};
 use millrace_limits::Holder;
+use millrace_raft::RaftError;
+use std::time::Instant;
 
 const PRODUCER_ID: i64 = 0;
+
+fn write_as(tenant: &str, producer_id: i64, sequence: i32) -> Command {
+    let batch = idempotent(producer_id, 0, sequence, 1);
+    let append = Append::new(batch, NOW_MS, AppendOrigin::Client, &TopicConfig::default());
+    Command::Append(append.unwrap().charged_to(Holder::tenant(tenant)))
+}
 
 /// Writes one batch each for more producers than the partition tracks.
 fn flood(leader: &mut Replica, batch: fn(i64, i16, i32, usize) -> Bytes) {
@@ -62,42 +71,61 @@ fn open_transactions_leave_room_for_idempotent_producers() {
 #[test]
 fn duplicate_and_rejected_batches_do_not_let_a_flood_evict_an_active_producer() {
     let mut leader = Replica::leader();
-    let write = |tenant: &str, producer_id, sequence| {
-        let batch = idempotent(producer_id, 0, sequence, 1);
-        let append = Append::new(batch, NOW_MS, AppendOrigin::Client, &TopicConfig::default());
-        Command::Append(append.unwrap().charged_to(Holder::tenant(tenant)))
-    };
-    let first = leader.submit(write("alice", PRODUCER_ID, 0)).unwrap();
+    let first = leader.submit(write_as("alice", PRODUCER_ID, 0)).unwrap();
     let mut last_result = Ok(());
     for producer_id in (1..).take(MAX_PRODUCERS + 1) {
         if producer_id == 5_000 {
-            leader.submit(write("alice", PRODUCER_ID, 0)).unwrap();
-            leader.submit(write("alice", PRODUCER_ID, 7)).unwrap_err();
+            leader.submit(write_as("alice", PRODUCER_ID, 0)).unwrap();
+            leader
+                .submit(write_as("alice", PRODUCER_ID, 7))
+                .unwrap_err();
         }
-        last_result = leader.submit(write("mallory", producer_id, 0)).map(drop);
+        last_result = leader.submit(write_as("mallory", producer_id, 0)).map(drop);
     }
     assert_eq!(last_result, Err(PartitionRejection::TooManyProducers));
     leader.apply_all();
-    let retried = leader.submit(write("alice", PRODUCER_ID, 0)).unwrap();
+    let retried = leader.submit(write_as("alice", PRODUCER_ID, 0)).unwrap();
     assert_eq!(offsets(&retried), offsets(&first));
 }
 
 #[test]
 fn rejected_flood_defers_only_the_unknown_producers_of_its_own_tenant() {
     let mut leader = Replica::leader();
-    let write = |tenant: &str, producer_id, sequence| {
-        let batch = idempotent(producer_id, 0, sequence, 1);
-        let append = Append::new(batch, NOW_MS, AppendOrigin::Client, &TopicConfig::default());
-        Command::Append(append.unwrap().charged_to(Holder::tenant(tenant)))
-    };
-    leader.submit(write("alice", PRODUCER_ID, 0)).unwrap();
+    leader.submit(write_as("alice", PRODUCER_ID, 0)).unwrap();
     let producer_id = (1..=MAX_PRODUCERS as i64)
-        .find(|id| leader.submit(write("mallory", *id, 0)).is_err())
+        .find(|id| leader.submit(write_as("mallory", *id, 0)).is_err())
         .expect("the flood is rejected");
     assert_eq!(
-        leader.submit(write("mallory", producer_id, 1)),
+        leader.submit(write_as("mallory", producer_id, 1)),
         Err(PartitionRejection::AwaitingEarlierBatch { producer_id })
     );
     // An idle producer that the partition has forgotten continues with its next sequence number.
-    leader.submit(write("alice", 1_000_000, 5)).unwrap();
+    leader.submit(write_as("alice", 1_000_000, 5)).unwrap();
+}
+
+#[test]
+fn overload_defers_only_the_unknown_producers_of_the_rejected_tenant() {
+    let mut leader = Replica::leader();
+    let (view, mallory) = (leader.partition.view(), Holder::tenant("mallory"));
+    view.record_result::<()>(&Err(RaftError::Overloaded), Some(&mallory));
+    leader.submit(write_as("mallory", 1, 5)).unwrap_err();
+    leader.submit(write_as("alice", 2, 5)).unwrap();
+}
+
+#[test]
+fn deferred_producers_of_one_tenant_do_not_let_the_batches_of_another_overtake() {
+    let mut leader = Replica::leader();
+    let view = leader.partition.view();
+    view.record_retriable_rejection();
+    for producer_id in (1..).take(MAX_DEFERRED_PRODUCERS) {
+        leader
+            .submit(write_as("mallory", producer_id, 5))
+            .unwrap_err();
+    }
+    leader.submit(write_as("alice", 0, 5)).unwrap_err();
+    view.record_retriable_rejection_at(Instant::now().checked_sub(RETRY_WINDOW).unwrap());
+    assert_eq!(
+        leader.submit(write_as("alice", 0, 6)),
+        Err(PartitionRejection::AwaitingEarlierBatch { producer_id: 0 })
+    );
 }

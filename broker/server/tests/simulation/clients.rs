@@ -198,7 +198,7 @@ impl Clients {
         let reply = Reply::new(move |response| {
             let response = into_partition_result(response);
             if let Some(partition) = partition {
-                partition.record_result(&response);
+                partition.record_result(&response, None);
             }
             responses.lock().push((id, response));
         });
