@@ -4,10 +4,12 @@
 //! partition has an error or a redirect to report, or `max_wait_ms` has elapsed.
 //!
 //! - [`session`] and [`session_cache`] implement incremental fetch sessions (KIP-227).
+//! - [`lookup`] finds the partitions and estimates the size of their records.
 //! - [`read`] reads the partitions, or defers that until the response is sent.
 //! - [`read_ahead`] prefetches the records that a client is likely to request next.
 //! - [`replica_selector`] redirects consumers to a follower in their rack (KIP-392).
 
+mod lookup;
 mod read;
 mod read_ahead;
 mod replica_selector;
@@ -20,6 +22,7 @@ pub use session_cache::FetchSessions;
 use super::memory;
 use super::{FramePart, Reply, RequestContext, code, topics};
 use futures_util::future::select_all;
+use lookup::{FetchLimits, LookupEnv, PartitionLookup};
 use millrace_common::injected::{self, InjectedBug};
 use millrace_metadata::acls::Operation;
 use millrace_partition::FetchIsolation;
@@ -31,7 +34,7 @@ use millrace_wire::messages::fetch_response::{
 use millrace_wire::messages::metadata_response::MetadataResponseBroker;
 use millrace_wire::messages::traits::Encodable as _;
 use millrace_wire::messages::{BrokerId, FetchRequest, FetchResponse, TopicName, Uuid};
-use read::{FetchLimits, LookupEnv, PartitionLookup, PartitionResult};
+use read::PartitionResult;
 use replica_selector::RackSelector;
 use session::FetchTarget;
 use session_cache::FetchContext;
@@ -198,7 +201,7 @@ async fn fetch(
     let (min_bytes, deadline) = (plan.min_bytes, plan.deadline);
     loop {
         let (partitions, respond_now) = look_up(ctx, plan, limits);
-        let available = read::readable_bytes(&partitions, limits, min_bytes);
+        let available = lookup::readable_bytes(&partitions, limits, min_bytes);
         let timed_out = Instant::now() >= deadline || ctx.broker.stopping.is_cancelled();
         if timed_out
             || respond_now

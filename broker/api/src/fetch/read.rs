@@ -1,40 +1,26 @@
-//! Looks up the partitions of a fetch and reads their records.
+//! Reads the records of a fetch's partitions, within the response's size limit and reservation.
 
-use super::replica_selector::RackSelector;
-use super::session::FetchTarget;
+use super::lookup::{
+    FetchLimits, LookupState, PartitionLookup, batch_bytes_at, limit_to_estimates,
+};
 use super::{PartitionKey, RequestContext, read_ahead};
+use crate::FramePart;
 use crate::api_error::ApiError;
-use crate::topics::{self, LocalReplica};
-use crate::{Broker, FramePart};
+use crate::topics::LocalReplica;
 use bytes::Bytes;
 use futures_util::future::join_all;
-use millrace_cluster::reconcile::HostedTopics;
 use millrace_common::ids::Offset;
 use millrace_limits::MEDIUM_CLASS_BYTES;
-use millrace_metadata::BrokerId;
-use millrace_partition::{FetchIsolation, Positions, WaitError};
+use millrace_partition::{FetchIsolation, Positions};
 use millrace_replica::{ReadError, next_offset};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::fetch_response::{
     AbortedTransaction, EpochEndOffset, LeaderIdAndEpoch, PartitionData,
 };
 use millrace_wire::messages::{self, ProducerId};
-use std::future::Future;
-use std::time::Duration;
-
-/// Backoff after a wait ends because the replica is being removed. Lookups may still find it for a
-/// short time.
-const REMOVAL_BACKOFF: Duration = Duration::from_millis(10);
 
 /// Smaller reads are not prefetched, since reading them on demand is fast enough.
 const MIN_READ_AHEAD_BYTES: u64 = 64 << 10;
-
-/// The lowest estimate for a sealed batch, which may predate a reduction of `max.message.bytes`.
-const MIN_SEALED_BATCH_ESTIMATE_BYTES: u64 = 1 << 20;
-
-/// A read may exceed its estimate by this much, because entries without records count toward its
-/// limit.
-const ESTIMATE_MARGIN_BYTES: u64 = 1 << 10;
 
 /// A response ends once this many bytes have been read and discarded because they did not fit. The
 /// partitions that were left out come first in the client's next fetch (KIP-74).
@@ -45,74 +31,6 @@ const MAX_CONCURRENT_READS: usize = 4;
 
 /// A response is nearly full when less than its limit divided by this is left.
 const NEARLY_FULL_DIVISOR: u64 = 8;
-
-/// The request parameters that apply to all partitions.
-#[derive(Clone, Copy, Debug)]
-pub struct FetchLimits {
-    pub max_bytes: u64,
-    /// The offset up to which the client may read.
-    pub mark: FetchIsolation,
-    pub by_id: bool,
-    /// Whether followers may serve the fetch.
-    pub allow_follower: bool,
-}
-
-/// The state needed to look up the partitions of a fetch.
-pub struct LookupEnv<'a> {
-    pub broker: &'a Broker,
-    pub hosting: &'a HostedTopics,
-    /// The listener that the client connected to.
-    pub listener: &'a str,
-    pub selector: Option<&'a RackSelector>,
-}
-
-impl LookupEnv<'_> {
-    fn find(&self, target: &FetchTarget, limits: &FetchLimits) -> Result<LocalReplica, ErrorCode> {
-        let key = &target.key;
-        let topic = topics::find(self.hosting, &key.name, &key.id, limits.by_id)?;
-        let epoch = target.partition.current_leader_epoch;
-        if limits.allow_follower {
-            let cluster = self.broker.replicas.cluster();
-            topics::readable_replica(cluster, topic, key.partition, epoch)
-        } else {
-            topics::leader_replica(topic, key.partition, epoch)
-        }
-    }
-
-    /// Returns the preferred read replica, if it is on another broker.
-    fn preferred_replica(&self, replica: &LocalReplica, index: i32) -> Option<BrokerId> {
-        let selector = self
-            .selector
-            .filter(|_| replica.positions.is_serving_leader())?;
-        let index = usize::try_from(index).ok()?;
-        let partition = replica.topic.topic.partitions.get(index)?;
-        selector.preferred_replica(self.broker, self.listener, partition)
-    }
-}
-
-/// A requested partition and its state at the time of the lookup.
-pub struct PartitionLookup {
-    key: PartitionKey,
-    offset: Offset,
-    max_bytes: u64,
-    state: LookupState,
-}
-
-enum LookupState {
-    Failed(ErrorCode),
-    /// The client's log diverges from this replica's at `end` (KIP-595).
-    Diverges {
-        replica: Box<LocalReplica>,
-        epoch: i32,
-        end: Offset,
-    },
-    Readable(Box<LocalReplica>),
-    /// The client should read from a follower in its rack.
-    Redirected {
-        replica: Box<LocalReplica>,
-        preferred_replica: BrokerId,
-    },
-}
 
 /// One partition of a response.
 pub struct PartitionResult {
@@ -125,202 +43,6 @@ pub struct PartitionResult {
 impl PartitionResult {
     pub fn record_bytes(&self) -> usize {
         self.records.remaining_bytes()
-    }
-}
-
-impl LookupState {
-    fn resolve(
-        env: &LookupEnv<'_>,
-        replica: LocalReplica,
-        target: &FetchTarget,
-        offset: Offset,
-    ) -> LookupState {
-        match diverging(&replica, target.partition.last_fetched_epoch, offset) {
-            Err(error) => return LookupState::Failed(error),
-            Ok(Some((epoch, end))) => {
-                return LookupState::Diverges {
-                    replica: Box::new(replica),
-                    epoch,
-                    end,
-                };
-            }
-            Ok(None) => {}
-        }
-        // Uncommitted offsets are in range, and the fetch waits for them. A follower also accepts
-        // offsets beyond its log end, because the leader may have them.
-        let is_beyond = replica.positions.is_serving_leader() && offset > replica.positions.log_end;
-        if offset < replica.positions.log_start || is_beyond {
-            return LookupState::Failed(ErrorCode::OffsetOutOfRange);
-        }
-        match env.preferred_replica(&replica, target.key.partition) {
-            Some(preferred_replica) => LookupState::Redirected {
-                replica: Box::new(replica),
-                preferred_replica,
-            },
-            None => LookupState::Readable(Box::new(replica)),
-        }
-    }
-}
-
-impl PartitionLookup {
-    pub fn look_up(
-        env: &LookupEnv<'_>,
-        target: &FetchTarget,
-        access: Result<(), ErrorCode>,
-        limits: &FetchLimits,
-    ) -> PartitionLookup {
-        let requested = &target.partition;
-        let offset = Offset(requested.fetch_offset);
-        let state = match access.and_then(|()| env.find(target, limits)) {
-            Err(error) => LookupState::Failed(error),
-            Ok(replica) => LookupState::resolve(env, replica, target, offset),
-        };
-        PartitionLookup {
-            key: target.key.clone(),
-            offset,
-            max_bytes: u64::try_from(requested.partition_max_bytes).unwrap_or(0),
-            state,
-        }
-    }
-
-    /// Returns whether the partition has a result that more records would not change. As in Kafka,
-    /// an unknown or denied partition does not end the wait, because clients keep fetching it.
-    pub fn must_respond(&self) -> bool {
-        match &self.state {
-            LookupState::Failed(
-                ErrorCode::UnknownTopicId
-                | ErrorCode::UnknownTopicOrPartition
-                | ErrorCode::TopicAuthorizationFailed,
-            ) => false,
-            LookupState::Failed(_)
-            | LookupState::Diverges { .. }
-            | LookupState::Redirected { .. } => true,
-            LookupState::Readable(_) => false,
-        }
-    }
-
-    /// Returns whether every batch of the topic fits in a small response. The first batch is always
-    /// sent, whatever its size.
-    fn has_small_batches(&self) -> bool {
-        match &self.state {
-            LookupState::Readable(replica) => {
-                replica.topic.config.max_message_bytes as usize <= MEDIUM_CLASS_BYTES
-            }
-            _ => true,
-        }
-    }
-
-    pub fn is_readable(&self) -> bool {
-        matches!(self.state, LookupState::Readable(_))
-    }
-
-    fn has_records(&self, limits: &FetchLimits) -> bool {
-        matches!(&self.state, LookupState::Readable(replica) if replica.positions.at(limits.mark) > self.offset)
-    }
-
-    /// Estimates the readable bytes. An exact figure would require the read itself.
-    fn readable_bytes(&self, limits: &FetchLimits) -> u64 {
-        match &self.state {
-            LookupState::Readable(replica) if self.has_records(limits) => {
-                let limit = replica.positions.at(limits.mark);
-                let max = self.max_bytes.max(1);
-                let bytes = replica.handle.bytes_between(self.offset, limit, max);
-                bytes.clamp(1, max)
-            }
-            _ => 0,
-        }
-    }
-
-    /// Estimates the size of the next batch, if there is one.
-    fn next_batch_bytes(&self, limits: &FetchLimits) -> Option<u64> {
-        match &self.state {
-            LookupState::Readable(replica) if self.has_records(limits) => {
-                Some(batch_bytes_at(replica, self.offset))
-            }
-            _ => None,
-        }
-    }
-
-    pub fn wait_past(
-        &self,
-        limits: &FetchLimits,
-    ) -> Option<impl Future<Output = Result<Positions, WaitError>> + Send + use<>> {
-        match &self.state {
-            LookupState::Readable(replica) => {
-                let handle = replica.handle.clone();
-                let mark = limits.mark;
-                let seen = replica.positions.at(mark).max(self.offset);
-                Some(async move {
-                    match handle.wait_past(mark, seen).await {
-                        Ok(positions) => Ok(positions),
-                        // An immediate retry could still find the replica and spin, starving the
-                        // task that removes it.
-                        Err(ended) => {
-                            tokio::time::sleep(REMOVAL_BACKOFF).await;
-                            Err(ended)
-                        }
-                    }
-                })
-            }
-            _ => None,
-        }
-    }
-}
-
-/// Returns the epoch and offset at which the client's log diverges from this one, if it sent its
-/// last fetched epoch.
-fn diverging(
-    replica: &LocalReplica,
-    last_fetched_epoch: i32,
-    offset: Offset,
-) -> Result<Option<(i32, Offset)>, ErrorCode> {
-    if last_fetched_epoch < 0 {
-        return Ok(None);
-    }
-    match replica.handle.view().end_offset_for(last_fetched_epoch) {
-        Some((epoch, end)) if epoch < last_fetched_epoch || end < offset => Ok(Some((epoch, end))),
-        Some(_) => Ok(None),
-        // The epoch is not in this log, so the client must reset its position.
-        None => Err(ErrorCode::OffsetOutOfRange),
-    }
-}
-
-/// Estimates the readable bytes of all partitions. Stops counting once they exceed `enough`.
-pub fn readable_bytes(partitions: &[PartitionLookup], limits: &FetchLimits, enough: u64) -> u64 {
-    let mut bytes = 0;
-    for partition in partitions {
-        bytes += partition.readable_bytes(limits);
-        if bytes > enough {
-            break;
-        }
-    }
-    bytes
-}
-
-/// Like [`readable_bytes`], and lowers the limit of each counted partition to its estimate, so that
-/// the response stays within its reservation even if more records arrive before the read.
-fn limit_to_estimates(partitions: &mut [PartitionLookup], limits: &FetchLimits) -> u64 {
-    let mut bytes = 0;
-    for partition in partitions {
-        let estimate = partition.readable_bytes(limits);
-        partition.max_bytes = partition.max_bytes.min(estimate + ESTIMATE_MARGIN_BYTES);
-        bytes += estimate;
-        if bytes > limits.max_bytes {
-            break;
-        }
-    }
-    bytes
-}
-
-/// Estimates the size of the batch at `offset`. The size of a sealed batch is unknown until it is
-/// read. Its estimate is capped, so that a generous `max.message.bytes` does not make the topic's
-/// consumers take turns.
-fn batch_bytes_at(replica: &LocalReplica, offset: Offset) -> u64 {
-    if replica.handle.is_sealed(offset) {
-        u64::from(replica.topic.config.max_message_bytes)
-            .clamp(MIN_SEALED_BATCH_ESTIMATE_BYTES, MEDIUM_CLASS_BYTES as u64)
-    } else {
-        replica.handle.bytes_between(offset, offset + 1, 1)
     }
 }
 
