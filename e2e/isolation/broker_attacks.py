@@ -14,6 +14,7 @@ from harness.wire_client import GROUP_KEY
 from security.raw_client import protocol
 
 from .attacker import LONG_TOPICS, costly_pattern
+from .tenant import batch_of
 
 MIB = 2**20
 GZIP = 1
@@ -114,6 +115,16 @@ def group_configs(attacker):
         errors = until_rejected(functools.partial(create, length, count))
     assert errors == {POLICY_VIOLATION}
     return "metadata"
+
+
+def repeated_batches(attacker):
+    """Lists one partition more often than a raft worker's queue has room for commands."""
+    for node in attacker.nodes:
+        partitions = [{"Index": node - 1, "Records": batch_of(1)}] * 20_000
+        topics = [{"Name": attacker.topic, "PartitionData": partitions}]
+        body = {"Acks": -1, "TimeoutMs": 30_000, "TopicData": topics}
+        response = attacker.request(node, "Produce", 9, body)["Responses"][0]
+        assert {result["ErrorCode"] for result in response["PartitionResponses"]} == {0}
 
 
 def slow_frames(attacker):

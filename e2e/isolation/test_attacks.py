@@ -25,6 +25,7 @@ ATTACKS = [
     broker_attacks.subscription_pattern,
     broker_attacks.log_filter,
     broker_attacks.telemetry,
+    broker_attacks.repeated_batches,
     gateway_attacks.topic_pattern,
     gateway_attacks.large_subscriptions,
     gateway_attacks.schema_pattern,

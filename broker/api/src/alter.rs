@@ -17,7 +17,7 @@ use millrace_wire::messages::StrBytes;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The size of replaced configs that counts like one partition toward `controller_mutation_rate`.
-pub(super) const CONFIG_BYTES_PER_MUTATION: usize = 1024;
+const CONFIG_BYTES_PER_MUTATION: f64 = 1024.0;
 
 /// `ConfigResource.Type`
 pub mod resource {
@@ -126,8 +126,13 @@ async fn alter_resource(
             "The request repeats a config key for this resource; list each key only once.",
         ));
     }
+    // A broker's configs are validated together with the cluster-wide defaults.
+    let locked_name = match alteration.kind {
+        resource::BROKER | resource::BROKER_LOGGER => String::new(),
+        _ => alteration.name.to_string(),
+    };
     let locks = &ctx.broker.config_locks;
-    let _guard = locks.lock(alteration.kind, &alteration.name).await;
+    let _guard = locks.lock((alteration.kind, locked_name)).await;
     let (resource, before, after) = match alteration.kind {
         resource::TOPIC => plan_topic(ctx, alteration)?,
         resource::BROKER => {
@@ -190,13 +195,20 @@ fn charge_replaced(
     changes: &BTreeMap<String, Option<String>>,
 ) -> Result<(), ApiError> {
     let replaced = changes.keys().filter_map(|name| before.get_key_value(name));
-    let bytes: usize = replaced
-        .map(|(name, value)| resource_name.len() + name.len() + value.len())
-        .sum();
-    if bytes == 0 || ctx.holder().is_administrator() {
-        return Ok(());
+    let sizes = replaced.map(|(name, value)| resource_name.len() + name.len() + value.len());
+    match config_mutations(ctx, sizes.sum()) {
+        0.0 => Ok(()),
+        mutations => ctx.charge_mutations_strict(mutations),
     }
-    ctx.charge_mutations_strict(bytes as f64 / CONFIG_BYTES_PER_MUTATION as f64)
+}
+
+/// Returns the charge to the caller's mutation quota for replacing or deleting `bytes` of configs.
+pub(super) fn config_mutations(ctx: &RequestContext, bytes: usize) -> f64 {
+    if ctx.holder().is_administrator() {
+        0.0
+    } else {
+        bytes as f64 / CONFIG_BYTES_PER_MUTATION
+    }
 }
 
 /// Removes the changes that only ask this broker to reload certificates, and returns their listeners.

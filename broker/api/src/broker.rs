@@ -1,7 +1,6 @@
 //! Broker state shared by all request handlers.
 
 use super::api_error::ApiError;
-use super::config_locks::ConfigLocks;
 use super::fetch::FetchSessions;
 use super::init_producer_id::ProducerIds;
 use super::memory::MemoryPools;
@@ -9,6 +8,7 @@ use super::metadata_barrier;
 use super::metadata_changes;
 use super::net::ConnectionLimits;
 use super::pools;
+use super::raft_commands::MAX_RAFT_COMMANDS;
 use super::throttle::Quotas;
 use super::work::WorkPools;
 use millrace_cluster::reconcile::{EffectiveConfig, Replicas};
@@ -17,7 +17,7 @@ use millrace_common::memory_plan::MemoryHolder;
 use millrace_common::metrics::Metrics;
 use millrace_config::BrokerConfig;
 use millrace_coordinator::{GroupCoordinators, TransactionCoordinators};
-use millrace_limits::{Pool, ShareRule};
+use millrace_limits::{KeyedLocks, Pool, ShareRule};
 use millrace_metadata as metadata;
 use millrace_process::log_filter::LogFilter;
 use millrace_quota::telemetry::Telemetry;
@@ -72,11 +72,13 @@ pub struct Broker {
     /// Metrics pushed by clients (KIP-714).
     pub telemetry: Telemetry,
     pub work: WorkPools,
-    pub(super) config_locks: ConfigLocks,
+    pub(super) config_locks: KeyedLocks<(i8, String)>,
     /// The metadata commands of clients that have been submitted and have not completed.
     pub(super) metadata_commands: Pool,
     /// The metadata read barriers of clients that are in flight.
     pub metadata_barriers: Pool,
+    /// The commands of tenants that the partitions have in progress.
+    pub raft_commands: Pool,
     pub stopping: CancellationToken,
 }
 
@@ -94,6 +96,7 @@ impl Broker {
             quotas: Quotas::new(QuotaLimiter::new(windows, controller_windows, rule)),
             metadata_commands: Pool::new(metadata_changes::COMMAND_POOL_BYTES, rule),
             metadata_barriers: Pool::new(metadata_barrier::MAX_BARRIERS, rule),
+            raft_commands: Pool::new(MAX_RAFT_COMMANDS, rule),
             effective: Mutex::new(EffectiveConfig::new(parts.config.clone())),
             static_config: parts.config,
             log_filter: parts.log_filter,
@@ -114,7 +117,7 @@ impl Broker {
             producer_ids: ProducerIds::default(),
             telemetry: Telemetry::new(rule),
             work: WorkPools::default(),
-            config_locks: ConfigLocks::default(),
+            config_locks: KeyedLocks::default(),
             memory: parts.memory,
             connections: parts.connections,
             disk_reads: Pool::new(pools::MAX_DISK_READS, rule),

@@ -82,6 +82,10 @@ async fn delete(
         offset if offset < 0 => return Err(ErrorCode::OffsetOutOfRange.into()),
         offset => Some(Offset(offset)),
     };
+    let slot = ctx
+        .broker
+        .reserve_raft_command(&ctx.memory_holder, deadline);
+    let slot = slot.await.map_err(|_| ErrorCode::RequestTimedOut)?;
     let (index, offset) = (requested.partition_index, requested.offset);
     let change = format!("delete the records of partition {index} before offset {offset}");
     // A tenant can repeat a request that deletes nothing, so its audit line is rate-limited.
@@ -91,6 +95,7 @@ async fn delete(
     let (caller, requester) = (ctx.caller.clone(), ctx.requester());
     let deletion = Uncancellable::new(async move {
         let deleted = leader.handle.delete_records(before).await;
+        drop(slot);
         let deleted = deleted.map_err(ApiError::from);
         let error = deleted.as_ref().err().map(|error| error.code);
         let had_no_effect = match &deleted {

@@ -1,6 +1,6 @@
 //! DeleteTopics: deletes topics by name or, since version 6, by ID.
 
-use super::alter::CONFIG_BYTES_PER_MUTATION;
+use super::alter::config_mutations;
 use super::api_error::ApiError;
 use super::topics::duplicates;
 use super::{Reply, RequestContext, code, text};
@@ -60,12 +60,11 @@ async fn delete(ctx: &RequestContext, id: Uuid, deadline: Instant) -> Result<(),
     let image = ctx.broker.metadata.image();
     let partitions = image.topic_by_id(&id).map(|topic| topic.partitions.len());
     let mut mutations = partitions.unwrap_or(0);
-    // Deleting a topic deletes its configs, for which AlterConfigs also charges a tenant.
-    if let Some(configs) = image.configs(&ConfigResource::Topic(id))
-        && !ctx.holder().is_administrator()
-    {
+    // Deleting a topic deletes its configs, for which AlterConfigs also charges a tenant. Rounding
+    // down keeps the charge for an ordinary topic equal to Kafka's.
+    if let Some(configs) = image.configs(&ConfigResource::Topic(id)) {
         let sizes = configs.iter().map(|(name, value)| name.len() + value.len());
-        mutations += sizes.sum::<usize>() / CONFIG_BYTES_PER_MUTATION;
+        mutations += config_mutations(ctx, sizes.sum()) as usize;
     }
     ctx.charge_mutations(mutations, FIRST_STRICT_QUOTA_VERSION)?;
     let deleted = ctx

@@ -2,6 +2,8 @@
 //! replica can serve it.
 
 use super::api_error::ApiError;
+use super::audit::Uncancellable;
+use super::raft_commands::RAFT_SLOT_TIMEOUT;
 use super::topics;
 use super::{Reply, RequestContext, code, text};
 use millrace_cluster::reconcile::HostedTopic;
@@ -14,6 +16,7 @@ use millrace_wire::messages::describe_producers_response::{
 };
 use millrace_wire::messages::{DescribeProducersRequest, DescribeProducersResponse, ProducerId};
 use std::sync::Arc;
+use tokio::time::Instant;
 
 const NO_TRANSACTION: i64 = -1;
 
@@ -22,6 +25,7 @@ pub async fn handle(
     request: DescribeProducersRequest,
 ) -> Reply<DescribeProducersResponse> {
     let hosting = ctx.broker.replicas.hosted();
+    let deadline = Instant::now() + RAFT_SLOT_TIMEOUT;
     let mut response = DescribeProducersResponse::default();
     for topic in request.topics {
         let found = topic_name::check(&topic.name)
@@ -32,7 +36,7 @@ pub async fn handle(
             });
         let mut topic_response = TopicResponse::default();
         for index in topic.partition_indexes {
-            let active = active_producers(&found, index).await;
+            let active = active_producers(ctx, &found, index, deadline).await;
             let entry = partition(index, active);
             if let Err(error) = ctx.count_entry(&entry).await {
                 return error.into();
@@ -46,8 +50,10 @@ pub async fn handle(
 }
 
 async fn active_producers(
+    ctx: &RequestContext,
     topic: &Result<&Arc<HostedTopic>, ApiError>,
     index: i32,
+    deadline: Instant,
 ) -> Result<Vec<(i64, Producer)>, ApiError> {
     let topic = topic.clone()?;
     // Kafka sends no error message for an unknown partition.
@@ -55,7 +61,15 @@ async fn active_producers(
         ErrorCode::UnknownTopicOrPartition => ApiError::new(code, ""),
         code => code.into(),
     })?;
-    Ok(replica.handle.producers().await?)
+    let slot = ctx
+        .broker
+        .reserve_raft_command(&ctx.memory_holder, deadline);
+    let slot = slot.await?;
+    let producers = Uncancellable::new(async move {
+        let _slot = slot;
+        replica.handle.producers().await
+    });
+    Ok(producers.await?)
 }
 
 fn partition(index: i32, active: Result<Vec<(i64, Producer)>, ApiError>) -> PartitionResponse {

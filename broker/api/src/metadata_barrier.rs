@@ -4,6 +4,7 @@
 //! change that another broker has already acknowledged.
 
 use super::RequestContext;
+use super::audit::Uncancellable;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -19,11 +20,17 @@ impl RequestContext {
     pub(super) async fn metadata_barrier(&self) -> bool {
         let broker = &self.broker;
         let barrier = async {
-            let _slot = broker
+            let slot = broker
                 .metadata_barriers
                 .reserve(&self.memory_holder, 1)
                 .await;
-            broker.metadata.read_barrier().await
+            let metadata = broker.metadata.clone();
+            // A timeout does not withdraw the command, so the command keeps the slot until it ends.
+            let command = Uncancellable::new(async move {
+                let _slot = slot;
+                metadata.read_barrier().await
+            });
+            command.await
         };
         matches!(timeout(METADATA_BARRIER_TIMEOUT, barrier).await, Ok(Ok(())))
     }

@@ -17,6 +17,7 @@ impl Broker {
         pools.extend(self.quotas.limiter.pools(self.quotas.now_ms()));
         pools.push(("disk_reads", self.disk_reads.ledger()));
         pools.push(("metadata_barriers", self.metadata_barriers.ledger()));
+        pools.push(("raft_commands", self.raft_commands.ledger()));
         pools
     }
 

@@ -15,6 +15,8 @@ pub use transactional::DeferredAppends;
 use super::topics::{self, LocalReplica};
 use super::work::Executor;
 use super::{Reply, RequestContext};
+use crate::Broker;
+use crate::raft_commands::RAFT_SLOT_TIMEOUT;
 use bytes::Bytes;
 use millrace_cluster::reconcile::HostedTopic;
 use millrace_common::ports::Ack;
@@ -95,6 +97,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
     let mut validator = BatchValidator::new(&ctx.broker.memory.codecs, ctx.request_bytes);
     let executor = ctx.executor();
     let mut backpressure_deadline = None;
+    let slot_deadline = Instant::now() + RAFT_SLOT_TIMEOUT;
     let mut started = Vec::with_capacity(request.topic_data.len());
     for topic in request.topic_data {
         let TopicProduceData {
@@ -125,6 +128,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
                 acks,
                 now_ms,
                 timeout,
+                slot_deadline,
             };
             let mut state =
                 start_append(ctx, found, data, params, &mut validator, &mut transactional).await;
@@ -135,7 +139,7 @@ pub async fn handle(ctx: &RequestContext, request: ProduceRequest) -> Reply<Prod
         }
         started.push((name, topic_id, appends));
     }
-    transactional.submit(ctx);
+    transactional.submit(ctx).await;
     ctx.move_to(executor).await;
     ctx.mark_started();
     if acks == 0 {
@@ -213,6 +217,8 @@ struct AppendParams {
     acks: i16,
     now_ms: i64,
     timeout: Duration,
+    /// When to stop waiting for the holder's share of the raft commands.
+    slot_deadline: Instant,
 }
 
 async fn start_append(
@@ -263,7 +269,10 @@ async fn start_append(
             log_start: Some(leader_replica.handle.positions().log_start.0),
         },
         Ok(batch) => match producer {
-            None => append(leader_replica, batch, ack, params, TransactionGuard::None),
+            None => {
+                let guard = TransactionGuard::None;
+                append(&ctx.broker, leader_replica, batch, ack, params, guard).await
+            }
             Some(producer) => transactional.add(
                 producer,
                 TransactionalBatch {
@@ -279,13 +288,26 @@ async fn start_append(
 }
 
 /// Submits a batch to the replica engine.
-fn append(
+async fn append(
+    broker: &Broker,
     leader_replica: LocalReplica,
     batch: Bytes,
     ack: Ack,
     params: AppendParams,
     guard: TransactionGuard,
 ) -> AppendState {
+    let slot = broker.reserve_raft_command(&params.holder, params.slot_deadline);
+    let slot = match slot.await {
+        Ok(slot) => slot,
+        Err(failure) => {
+            let view = leader_replica.handle.view();
+            view.record_retriable_rejection_of(Some(&params.holder));
+            return AppendState::Rejected {
+                rejected: AppendError::Failed(failure).into(),
+                log_start: None,
+            };
+        }
+    };
     let (sender, completion) = oneshot::channel();
     let (counters, bytes) = (leader_replica.topic.counters.clone(), batch.len());
     leader_replica.handle.count_produced(bytes);
@@ -297,6 +319,7 @@ fn append(
         params.now_ms,
         ack,
         move |result| {
+            drop(slot);
             if let Ok(appended) = &result {
                 let records = appended.last_offset.0 - appended.base_offset.0 + 1;
                 counters.produced(bytes, records.unsigned_abs());

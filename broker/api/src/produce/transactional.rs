@@ -7,8 +7,8 @@
 
 use super::rejection::ProduceRejection;
 use super::{AppendParams, AppendState, append};
-use crate::RequestContext;
 use crate::topics::LocalReplica;
+use crate::{Broker, RequestContext};
 use bytes::Bytes;
 use millrace_common::injected::{self, InjectedBug};
 use millrace_common::ports::Ack;
@@ -28,6 +28,14 @@ const FIRST_V2_VERSION: i16 = 12;
 /// Completes when a connection's latest deferred batches have been submitted.
 #[derive(Clone, Debug, Default)]
 pub struct DeferredAppends(Arc<Mutex<Option<oneshot::Receiver<()>>>>);
+
+impl DeferredAppends {
+    fn are_submitted(&self) -> bool {
+        let mut latest = self.0.lock();
+        latest.take_if(|latest| latest.try_recv() != Err(TryRecvError::Empty));
+        latest.is_none()
+    }
+}
 
 pub(super) struct TransactionalBatch {
     pub leader_replica: LocalReplica,
@@ -96,7 +104,7 @@ impl TransactionalAppends {
     }
 
     /// Appends the batches now if they are all verified and next in order, and otherwise later.
-    pub fn submit(self, ctx: &RequestContext) {
+    pub async fn submit(self, ctx: &RequestContext) {
         let (Some(transactional_id), Some(producer)) = (self.transactional_id, self.producer)
         else {
             return;
@@ -112,8 +120,7 @@ impl TransactionalAppends {
                 is_v2: protocol == Protocol::V2,
             }
         };
-        let mut latest = ctx.caller.deferred_appends.0.lock();
-        latest.take_if(|latest| latest.try_recv() != Err(TryRecvError::Empty));
+        let deferred = &ctx.caller.deferred_appends;
         let is_verified = batches.iter().all(|(it, _)| {
             it.leader_replica
                 .handle
@@ -121,14 +128,14 @@ impl TransactionalAppends {
                 .verifications()
                 .is_verified(producer.id, producer.epoch)
         });
-        if skips || (is_verified && latest.is_none()) {
+        if skips || (is_verified && deferred.are_submitted()) {
             for (batch, state) in batches {
-                let _ = state.send(batch.append(guard));
+                let _ = state.send(batch.append(&ctx.broker, guard).await);
             }
             return;
         }
         let (done, next) = oneshot::channel();
-        let (previous, broker) = (latest.replace(next), ctx.broker.clone());
+        let (previous, broker) = (deferred.0.lock().replace(next), ctx.broker.clone());
         let write = TransactionalWrite {
             transactional_id,
             producer,
@@ -151,7 +158,7 @@ impl TransactionalAppends {
             let results = broker.transactions.verify(&owner, &write, &leaders).await;
             for ((batch, state), result) in batches.into_iter().zip(results) {
                 let _ = state.send(match result {
-                    Ok(()) => batch.append(guard),
+                    Ok(()) => batch.append(&broker, guard).await,
                     Err(error) => batch.reject(error, version),
                 });
             }
@@ -161,14 +168,16 @@ impl TransactionalAppends {
 }
 
 impl TransactionalBatch {
-    fn append(self, guard: TransactionGuard) -> AppendState {
+    async fn append(self, broker: &Broker, guard: TransactionGuard) -> AppendState {
         append(
+            broker,
             self.leader_replica,
             self.batch,
             self.ack,
             self.params,
             guard,
         )
+        .await
     }
 
     fn reject(self, error: ErrorCode, version: i16) -> AppendState {

@@ -1,5 +1,6 @@
 //! AlterReplicaLogDirs and DescribeLogDirs: moving replicas between a broker's log directories.
 
+use crate::admin_http::harness::{captured_log, log_filter};
 use crate::harness::{Broker, Client, batch, error, name, text};
 use millrace_wire::ErrorCode;
 use millrace_wire::messages::alter_replica_log_dirs_request::{
@@ -198,4 +199,33 @@ async fn unknown_replica_or_directory_is_rejected() {
     }
     let (now, future) = locations(&mut client).await;
     assert_eq!((&*now.path, future), (source, None));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn move_that_fails_after_its_start_has_one_audited_outcome() {
+    const TOPIC: &str = "failed-move";
+    log_filter();
+    let broker = Broker::start(&[]).await;
+    let mut client = broker.connect().await;
+    client.create_topic(TOPIC, 1, &[]).await;
+    client.produce_records(TOPIC, 0, 1).await;
+    let replicas = &broker.server.broker.replicas;
+    let version = broker.server.broker.metadata.image().version;
+    let caught_up = tokio::time::timeout(TIMEOUT, replicas.caught_up(version)).await;
+    caught_up.expect("the topic is reconciled in time");
+
+    // The handler still finds the replica, as it does when a deletion overtakes the request.
+    let hosted = replicas.hosted();
+    let replica = hosted.topic(TOPIC).unwrap().partition(0).unwrap();
+    let path = replica.directory().unwrap();
+    replicas.engine().delete(replica.group()).unwrap();
+    let code = alter(&mut client, 2, &path, TOPIC, 0).await;
+    assert_eq!(code, ErrorCode::ReplicaNotAvailable);
+
+    let log = captured_log();
+    let is_audited = |line: &&str| line.contains(TOPIC) && line.contains("move partition 0");
+    let lines = Vec::from_iter(log.lines().filter(is_audited));
+    assert_eq!(lines.len(), 2, "{lines:#?}");
+    assert!(lines[0].contains("admin_started"), "{lines:#?}");
+    assert!(lines[1].contains("REPLICA_NOT_AVAILABLE"), "{lines:#?}");
 }

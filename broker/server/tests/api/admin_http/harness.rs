@@ -143,7 +143,7 @@ impl Write for CaptureWriter {
 
 /// Installs the global log subscriber once. All tests in the process share it, and each searches
 /// for its own lines.
-fn log_filter() -> LogFilter {
+pub fn log_filter() -> LogFilter {
     static FILTER: OnceLock<LogFilter> = OnceLock::new();
     let init = || {
         let (layer, filter) = LogFilter::new(EnvFilter::new("info"));

@@ -1,7 +1,7 @@
 //! Tests of the broker's HTTP admin endpoints (metrics, health probes and runtime control), over
 //! real sockets.
 
-mod harness;
+pub mod harness;
 mod liveness;
 
 use expect_test::expect;

@@ -39,14 +39,17 @@ impl Tenants {
     }
 
     async fn with_memory(bytes: usize) -> Tenants {
-        let broker = start(&[
-            &format!("millrace.memory.bytes={bytes}"),
+        Tenants::with_settings(&[&format!("millrace.memory.bytes={bytes}")]).await
+    }
+
+    async fn with_settings(settings: &[&str]) -> Tenants {
+        let common = [
             "millrace.principal.share.percent=2",
             "transaction.state.log.num.partitions=1",
             "offsets.topic.num.partitions=1",
             "group.initial.rebalance.delay.ms=0",
-        ])
-        .await;
+        ];
+        let broker = start(&[&common, settings].concat()).await;
         let mut admin = connect_as(&broker, "admin").await;
         admin.create_topic("t", 1, &[]).await;
         for kind in [
@@ -364,4 +367,37 @@ async fn join_that_waits_for_memory_during_a_release_adds_no_member() {
             .await,
         ""
     );
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn commit_reserves_memory_for_the_name_of_the_groups_creator() {
+    let creator = long_name(0);
+    let users = format!(
+        "listener.name.sasl_plaintext.plain.sasl.jaas.config=\
+         org.apache.kafka.common.security.plain.PlainLoginModule required \
+         user_admin=\"admin\" user_alice=\"alice\" user_bob=\"bob\" user_{creator}=\"{creator}\";"
+    );
+    let mut tenants = Tenants::with_settings(&["millrace.memory.bytes=67108864", &users]).await;
+    tenants.admin.create_topic("wide", 64, &[]).await;
+    let mut creator = connect_as(&tenants.broker, &creator).await;
+    assert_eq!(commit(&mut creator, "shared").await, 0);
+
+    // These offsets exceed the 16 KiB that need no reservation only with the creator's name.
+    let offset = |index| OffsetCommitRequestPartition::default().with_partition_index(index);
+    let topic = OffsetCommitRequestTopic::default()
+        .with_name(name("wide"))
+        .with_partitions((0..64).map(offset).collect());
+    let request = m::OffsetCommitRequest::default().with_topics(vec![topic]);
+    let [own, shared] =
+        ["own", "shared"].map(|group| request.clone().with_group_id(GroupId(text(group))));
+    let responses = tenants.broker.server.broker.memory.responses.clone();
+    let bob = Holder::tenant("User:bob");
+    let share = responses.reserve(&bob, 64 << 10).await;
+    let response = tenants.bob.call(8, &own).await;
+    assert_eq!(response.topics[0].partitions[0].error_code, 0);
+    tenants.bob.send(8, &shared).await;
+    eventually!("the commit to wait", responses.is_blocked_by(&bob));
+    drop(share);
+    let response = tenants.bob.receive::<m::OffsetCommitRequest>(8).await;
+    assert_eq!(response.topics[0].partitions[0].error_code, 0);
 }

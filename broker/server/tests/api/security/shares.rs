@@ -5,11 +5,17 @@ use crate::harness::{
     Broker, Client, batch, batch_with, error, fetch_request, name, produce_request,
 };
 use crate::quotas;
+use crate::transactions::eventually;
 use millrace_limits::Holder;
-use millrace_metadata::acls::Operation::{Alter, Describe, Read, Write};
+use millrace_metadata::acls::Operation::{All, Alter, Describe, Read, Write};
 use millrace_metadata::acls::ResourceType::{Cluster, Topic};
+use millrace_wire::messages::delete_records_request::DeleteRecordsTopic;
+use millrace_wire::messages::describe_producers_request::TopicRequest;
 use millrace_wire::messages::metadata_request::MetadataRequestTopic;
-use millrace_wire::messages::{DescribeAclsRequest, FetchRequest, MetadataRequest};
+use millrace_wire::messages::{
+    DeleteRecordsRequest, DescribeAclsRequest, DescribeProducersRequest, FetchRequest,
+    MetadataRequest,
+};
 use millrace_wire::{BatchSettings, ErrorCode};
 use std::time::{Duration, Instant};
 use tokio::net::TcpSocket;
@@ -307,6 +313,26 @@ async fn fetch_with_a_tiny_limit_stops_after_discarding_a_few_batches() {
     assert_eq!(bytes[1..], [0; 9], "the last partition is not read");
 }
 
+#[tokio::test(flavor = "multi_thread")]
+async fn prefetch_reserves_at_least_its_next_batch() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin.create_topic("t", 1, &[]).await;
+    admin.allow("bob", Read, Topic, "t").await;
+    for _ in 0..4 {
+        write(&mut admin, 150_000).await;
+    }
+    // A sealed batch is estimated at 1 MiB or more, which is five times the limit of this fetch.
+    let request = fetch_of(1, 200_000);
+    let mut bob = connect_as(&broker, "bob").await;
+    // An unclaimed prefetch expires after a second, so each attempt starts a new one.
+    eventually!("a prefetch that holds 1 MiB", {
+        broker.server.broker.replicas.engine().seal_all();
+        bob.call(12, &request).await;
+        held(&broker, "fetched_records", "User:bob") >= 1 << 20
+    });
+}
+
 #[tokio::test]
 async fn metadata_barrier_waits_for_the_callers_share() {
     let broker = start(&[]).await;
@@ -320,4 +346,58 @@ async fn metadata_barrier_waits_for_the_callers_share() {
     let started = Instant::now();
     bob.call(3, &DescribeAclsRequest::default()).await;
     assert!(started.elapsed() >= Duration::from_secs(2));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn request_with_more_batches_than_the_raft_queue_holds_is_appended_in_turns() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin.create_topic("t", 1, &[]).await;
+    admin.allow("bob", Write, Topic, "t").await;
+    let mut request = produce_request("t", 0, batch(&["v"]), -1);
+    let batches = &mut request.topic_data[0].partition_data;
+    batches.resize(30_000, batches[0].clone());
+    let response = connect_as(&broker, "bob").await.call(3, &request).await;
+    let results = response.responses[0].partition_responses.iter();
+    assert_eq!(results.filter(|result| result.error_code != 0).count(), 0);
+    wait_until_held(&broker, "raft_commands", "User:bob", 0).await;
+}
+
+#[tokio::test]
+async fn commands_for_a_partition_wait_for_the_tenants_share_and_delay_no_other() {
+    let broker = start(&[]).await;
+    let mut admin = connect_as(&broker, "admin").await;
+    admin.create_topic("t", 1, &[]).await;
+    for user in ["alice", "bob"] {
+        admin.allow(user, All, Topic, "t").await;
+    }
+    let mut alice = connect_as(&broker, "alice").await;
+    let (commands, holder) = (
+        &broker.server.broker.raft_commands,
+        Holder::tenant("User:bob"),
+    );
+    let produce = produce_request("t", 0, batch(&["v"]), -1);
+    let delete = DeleteRecordsTopic::default()
+        .with_name(name("t"))
+        .with_partitions(vec![Default::default()]);
+    let delete = DeleteRecordsRequest::default()
+        .with_topics(vec![delete])
+        .with_timeout_ms(30_000);
+    let describe = TopicRequest::default()
+        .with_name(name("t"))
+        .with_partition_indexes(vec![0]);
+    let describe = DescribeProducersRequest::default().with_topics(vec![describe]);
+    for api in ["Produce", "DeleteRecords", "DescribeProducers"] {
+        let share = commands.reserve(&holder, 8_192 * 7 / 16).await;
+        let mut bob = connect_as(&broker, "bob").await;
+        match api {
+            "Produce" => bob.send(3, &produce).await,
+            "DeleteRecords" => bob.send(2, &delete).await,
+            _ => bob.send(0, &describe).await,
+        }
+        wait_until(&format!("{api} waits"), || commands.is_blocked_by(&holder)).await;
+        write(&mut alice, 1).await;
+        drop(share);
+        assert!(bob.read_frame().await.is_some(), "{api}");
+    }
 }

@@ -4,7 +4,8 @@ use super::{BROKERS, Harness, PARTITIONS, TIMEOUT, TOPIC, create_topic, free_por
 use millrace_client::ClientConfig;
 use millrace_client::address::Address;
 use millrace_client::connection::Connection;
-use millrace_client::wire::messages::MetadataRequest;
+use millrace_client::wire::messages::incremental_alter_configs_request::AlterConfigsResource;
+use millrace_client::wire::messages::{IncrementalAlterConfigsRequest, MetadataRequest};
 use std::time::{Duration, Instant};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
@@ -185,4 +186,28 @@ async fn metrics_reflect_broker_failure_and_recovery() {
         });
     });
     wait_for_metrics("after recovery", &ports, &healthy).await;
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn read_barrier_that_times_out_keeps_its_slot_until_its_command_ends() {
+    let mut harness = Harness::new(false);
+    let ports = harness.enable_metrics();
+    let mut brokers = tokio::task::block_in_place(|| harness.start_all());
+    brokers.truncate(1);
+    wait_for_metrics(
+        "without a quorum",
+        &ports[..1],
+        &[("millrace_metadata_leader", 0.0)],
+    )
+    .await;
+    let address = Address::new("127.0.0.1", harness.client_ports[0]);
+    let config = ClientConfig::new(vec![address.clone()]);
+    let connection = Connection::open(&address, &config).await.expect("connect");
+    let all_brokers = AlterConfigsResource::default().with_resource_type(4);
+    let request = IncrementalAlterConfigsRequest::default()
+        .with_resources(vec![all_brokers])
+        .with_validate_only(true);
+    connection.send(&request).await.expect("a response");
+    let held = r#"millrace_pool_held{pool="metadata_barriers",principal="Address:127.0.0.1"}"#;
+    assert_eq!(Scrape::fetch(ports[0]).await.get(held), 1.0);
 }

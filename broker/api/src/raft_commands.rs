@@ -1,0 +1,35 @@
+//! The tenants' shares of the commands that the partitions' raft workers have in progress.
+//!
+//! A worker has one event queue for all of its partitions. While that queue is full, the worker
+//! rejects every client's commands and drops the messages of its peers. A tenant therefore takes a
+//! slot for each command, and the command keeps it until it completes.
+
+use super::Broker;
+use millrace_limits::{Holder, Reservation};
+use millrace_partition::PartitionRejection;
+use millrace_raft::RaftError;
+use std::time::Duration;
+use tokio::time::{Instant, timeout_at};
+
+/// Half of a worker's event queue. The other half is for administrators, who need no slots, and for
+/// raft's own messages.
+pub(crate) const MAX_RAFT_COMMANDS: usize = 8 << 10;
+
+/// Maximum time that one request waits for slots.
+pub(crate) const RAFT_SLOT_TIMEOUT: Duration = Duration::from_secs(10);
+
+impl Broker {
+    /// Waits for a slot, which the caller must keep until its command completes. Returns `None` for
+    /// an administrator.
+    pub(crate) async fn reserve_raft_command(
+        &self,
+        holder: &Holder,
+        deadline: Instant,
+    ) -> Result<Option<Reservation>, RaftError<PartitionRejection>> {
+        if holder.is_administrator() {
+            return Ok(None);
+        }
+        let slot = timeout_at(deadline, self.raft_commands.reserve(holder, 1)).await;
+        slot.map(Some).map_err(|_| RaftError::Overloaded)
+    }
+}
