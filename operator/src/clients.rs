@@ -197,6 +197,24 @@ impl KafkaClients {
         }
     }
 
+    /// Like [`KafkaClients::call`], and drops `guard` only when the operation has ended. The
+    /// operation outlives a reconcile that times out, so the reconcile's own guard is not enough.
+    pub async fn call_holding<T: Send + 'static, Fut>(
+        &self,
+        cluster: &ClusterEndpoint,
+        guard: impl Send + 'static,
+        operation: impl FnOnce(Client) -> Fut + Send + 'static,
+    ) -> Result<T, Error>
+    where
+        Fut: Future<Output = Result<T, Error>> + 'static,
+    {
+        let operation = move |client| async move {
+            let _guard = guard;
+            operation(client).await
+        };
+        self.call(cluster, operation).await
+    }
+
     pub fn admin_get(&self, ip: IpAddr, path: &str) -> AdminResponse {
         (self.transport.admin_get)(ip, path.to_owned())
     }

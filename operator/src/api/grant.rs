@@ -54,12 +54,19 @@ pub enum Denial {
     OutsidePrefixes(Vec<String>),
 }
 
+/// Like [`access`], without the cost of describing a denial.
+pub fn is_granted(grants: &[Grant], namespace: &str, name: &str) -> bool {
+    of_namespace(grants, namespace).any(|grant| grant.matches_name(name))
+}
+
+fn of_namespace<'a>(grants: &'a [Grant], namespace: &str) -> impl Iterator<Item = &'a Grant> {
+    let grants = grants.iter();
+    grants.filter(move |grant| grant.namespace == "*" || grant.namespace == namespace)
+}
+
 /// Returns the widest access to `name` that any of the grants gives `namespace`.
 pub fn access(grants: &[Grant], namespace: &str, name: &str) -> Result<Access, Denial> {
-    let granted = || {
-        let grants = grants.iter();
-        grants.filter(|grant| grant.namespace == "*" || grant.namespace == namespace)
-    };
+    let granted = || of_namespace(grants, namespace);
     let matching = granted().filter(|grant| grant.matches_name(name));
     match matching.map(|grant| grant.adopt_existing).max() {
         Some(true) => Ok(Access::Adopt),

@@ -8,6 +8,7 @@ use millrace_process::PanicPolicy;
 use std::process::Command;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
+use tokio::sync::oneshot;
 
 /// Returns clients that reach one cluster at `address`, without TLS.
 fn clients_of(address: Address) -> (KafkaClients, ClusterEndpoint) {
@@ -89,5 +90,25 @@ async fn client_is_replaced_after_many_responses() -> Result<(), Error> {
         assert_eq!(clients.clients.lock().len(), remaining);
     }
     assert_eq!(clients.response_memory.used(), 0);
+    Ok(())
+}
+
+#[tokio::test]
+async fn operation_of_a_canceled_call_keeps_its_guard_until_it_ends() -> anyhow::Result<()> {
+    let (clients, cluster) = clients_of(Address::new("127.0.0.1", 1));
+    let lock = Arc::new(tokio::sync::Mutex::new(()));
+    let (start, started) = oneshot::channel();
+    let (end, ended) = oneshot::channel::<()>();
+    let call = clients.call_holding(&cluster, lock.clone().lock_owned().await, async |_| {
+        let _ = start.send(());
+        Ok(ended.await)
+    });
+    tokio::select! {
+        result = call => panic!("the operation ended early: {result:?}"),
+        started = started => started?,
+    }
+    assert!(lock.try_lock().is_err());
+    drop(end);
+    drop(tokio::time::timeout(CALL_TIMEOUT, lock.lock()).await?);
     Ok(())
 }

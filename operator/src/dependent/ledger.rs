@@ -100,6 +100,12 @@ impl Claims {
         object.is_local() || is_owned_by(&self.entries, &key, object)
     }
 
+    /// Returns the namespace that has `claim`.
+    pub fn namespace_of(&self, claim: &str) -> Option<String> {
+        let owner = self.entries.get(&format!("{}{claim}", self.key_prefix))?;
+        Some(namespace_of(owner).to_owned())
+    }
+
     /// Returns each claim with its namespace.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &str)> {
         self.entries.iter().filter_map(|(key, owner)| {
@@ -340,13 +346,10 @@ impl<K: Recorded> ClaimLedger<K> {
     }
 
     pub async fn remove(&self, cluster: &KafkaCluster, claim: &str) -> Result<(), kube::Error> {
-        let Some(prefix) = key_prefix::<K>(cluster) else {
-            return Ok(());
-        };
-        let key = format!("{prefix}{claim}");
-        let mut ledger = self.open(cluster).await?;
-        self.stage_removal(cluster, &mut ledger, &key)?;
-        self.commit(cluster, ledger, Some(&key)).await
+        match self.stage_removal(cluster, claim, None).await? {
+            Some((ledger, key)) => self.commit(cluster, ledger, Some(&key)).await,
+            None => Ok(()),
+        }
     }
 
     /// Removes `claim`, unless another object has it by now.
@@ -356,13 +359,10 @@ impl<K: Recorded> ClaimLedger<K> {
         object: &K,
         claim: &str,
     ) -> Result<(), kube::Error> {
-        let key = format!("{}{claim}", key_prefix::<K>(cluster).unwrap_or_default());
-        let mut ledger = self.open(cluster).await?;
-        if !is_owned_by(&ledger.staged, &key, object) {
-            return Ok(());
+        match self.stage_removal(cluster, claim, Some(object)).await? {
+            Some((ledger, key)) => self.commit(cluster, ledger, Some(&key)).await,
+            None => Ok(()),
         }
-        self.stage_removal(cluster, &mut ledger, &key)?;
-        self.commit(cluster, ledger, Some(&key)).await
     }
 
     /// Removes one of a series of claims without waiting for a write. `flush` ends the series.
@@ -371,9 +371,9 @@ impl<K: Recorded> ClaimLedger<K> {
         cluster: &KafkaCluster,
         claim: &str,
     ) -> Result<(), kube::Error> {
-        let key = format!("{}{claim}", key_prefix::<K>(cluster).unwrap_or_default());
-        let mut ledger = self.open(cluster).await?;
-        self.stage_removal(cluster, &mut ledger, &key)?;
+        let Some((mut ledger, _)) = self.stage_removal(cluster, claim, None).await? else {
+            return Ok(());
+        };
         // A series that times out must not start from its beginning again.
         if ledger.next_write_at.is_none_or(|at| at <= Instant::now()) {
             self.store(cluster, &mut ledger).await?;
@@ -386,18 +386,28 @@ impl<K: Recorded> ClaimLedger<K> {
         self.commit(cluster, self.open(cluster).await?, None).await
     }
 
-    fn stage_removal(
+    /// Returns the ledger without `claim`, and the claim's key. Returns `None` if the key is not
+    /// known yet, or if `owner` is given and does not have the claim.
+    async fn stage_removal(
         &self,
         cluster: &KafkaCluster,
-        ledger: &mut CachedLedger,
-        key: &str,
-    ) -> Result<(), kube::Error> {
-        if ledger.staged.contains_key(key) {
+        claim: &str,
+        owner: Option<&K>,
+    ) -> Result<Option<(OwnedMutexGuard<CachedLedger>, String)>, kube::Error> {
+        let Some(prefix) = key_prefix::<K>(cluster) else {
+            return Ok(None);
+        };
+        let key = format!("{prefix}{claim}");
+        let mut ledger = self.open(cluster).await?;
+        if owner.is_some_and(|owner| !is_owned_by(&ledger.staged, &key, owner)) {
+            return Ok(None);
+        }
+        if ledger.staged.contains_key(&key) {
             let mut entries = Entries::clone(&ledger.staged);
-            entries.remove(key);
+            entries.remove(&key);
             ledger.staged = self.charge(cluster, entries)?;
         }
-        Ok(())
+        Ok(Some((ledger, key)))
     }
 
     fn charge(

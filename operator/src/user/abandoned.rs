@@ -2,11 +2,11 @@
 //!
 //! A tenant can remove its object's finalizer or status, or make the object unreadable. The ledger
 //! still has the user. A missing object alone is no evidence that the user is unwanted, so the user
-//! stays for as long as the cluster's spec grants its name.
+//! stays for as long as the cluster's spec grants its name and does not make it a super user.
 
+use super::access;
 use super::reconcile::{Interruption, UserReconciler};
 use crate::api::{KafkaCluster, grant};
-use crate::dependent::ledger::Claims;
 use crate::dependent::{self, Outcome, teardown};
 use crate::object_key::ObjectKey;
 use futures_util::future::join_all;
@@ -53,7 +53,7 @@ impl UserReconciler {
         }
         let (key, mut result) = (ObjectKey::of(watched), Ok(()));
         while let Some(name) = next {
-            let lock = self.locks.lock(watched, &name).await;
+            let lock = self.lock_user(key.clone(), &name).await;
             // A stale spec could lack the grant for a user that has just been recorded.
             let current =
                 teardown::surviving_cluster(&self.scope.client, &self.clusters, &key).await?;
@@ -61,14 +61,14 @@ impl UserReconciler {
                 return Ok(());
             }
             let cluster = dependent::parsed(current.as_ref(), &key)?;
-            let is_ungranted =
-                ungranted(&self.ledger.read(cluster).await?, cluster).any(|other| other == name);
-            if is_ungranted {
+            let namespace = self.ledger.read(cluster).await?.namespace_of(&name);
+            if namespace.is_some_and(|namespace| is_ungranted(cluster, &namespace, &name)) {
                 dependent::endpoint(cluster)?;
-                match self.revoke_in_kafka(&name, cluster).await {
-                    Ok(()) => self.ledger.remove_later(cluster, &name).await?,
-                    failure => result = result.and(failure),
-                }
+                let revocation = async {
+                    self.revoke_in_kafka(&name, cluster, &lock).await?;
+                    Ok(self.ledger.remove_later(cluster, &name).await?)
+                };
+                result = result.and(revocation.await);
             }
             drop(lock);
             next = self.next_ungranted(cluster, Some(&name)).await?;
@@ -85,15 +85,13 @@ impl UserReconciler {
         after: Option<&str>,
     ) -> Result<Option<String>, kube::Error> {
         let claims = self.ledger.read(cluster).await?;
-        let found = ungranted(&claims, cluster).find(|name| Some(*name) > after);
-        Ok(found.map(str::to_owned))
+        let found = claims.iter().find(|(name, namespace)| {
+            Some(*name) > after && is_ungranted(cluster, namespace, name)
+        });
+        Ok(found.map(|(name, _)| name.to_owned()))
     }
 }
 
-/// Returns the recorded users whose names are not granted, in ascending order.
-fn ungranted<'a>(claims: &'a Claims, cluster: &'a KafkaCluster) -> impl Iterator<Item = &'a str> {
-    claims
-        .iter()
-        .filter(|(name, namespace)| grant::access(&cluster.spec.grants, namespace, name).is_err())
-        .map(|(name, _)| name)
+fn is_ungranted(cluster: &KafkaCluster, namespace: &str, name: &str) -> bool {
+    !grant::is_granted(&cluster.spec.grants, namespace, name) || access::is_reserved(name, cluster)
 }

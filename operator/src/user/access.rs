@@ -30,6 +30,18 @@ pub fn to_user(user: &KafkaUser, cluster: &KafkaCluster) -> Result<Access, Strin
             prefixes.join(" or ")
         ),
     })?;
+    if is_reserved(name, cluster) {
+        return Err(format!(
+            "{name} is a super user or a reserved name in KafkaCluster {key}; use another name, \
+             or create this KafkaUser in namespace {}",
+            key.namespace
+        ));
+    }
+    Ok(access)
+}
+
+/// Returns whether no other namespace may have this user, whatever its grants.
+pub fn is_reserved(name: &str, cluster: &KafkaCluster) -> bool {
     // The brokers keep a removed super user until they restart.
     let on_brokers = cluster.status.iter().flat_map(|status| &status.super_users);
     let mut super_users = cluster
@@ -38,14 +50,8 @@ pub fn to_user(user: &KafkaUser, cluster: &KafkaCluster) -> Result<Access, Strin
         .iter()
         .flat_map(|authorization| &authorization.super_users)
         .chain(on_brokers);
-    if name == ANONYMOUS || super_users.any(|it| user.principals().contains(it)) {
-        return Err(format!(
-            "{name} is a super user or a reserved name in KafkaCluster {key}; use another name, \
-             or create this KafkaUser in namespace {}",
-            key.namespace
-        ));
-    }
-    Ok(access)
+    let principals = KafkaUser::principals_of(name);
+    name == ANONYMOUS || super_users.any(|super_user| principals.contains(super_user))
 }
 
 /// Returns whether the rule is within the namespace's grants. This bounds deny rules too, because
@@ -67,7 +73,7 @@ pub fn is_rule_granted(rule: &AclRule, user: &KafkaUser, cluster: &KafkaCluster)
         (Some(name), _) => name,
     };
     let namespace = user.namespace().unwrap_or_default();
-    grant::access(&cluster.spec.grants, &namespace, common_prefix).is_ok()
+    grant::is_granted(&cluster.spec.grants, &namespace, common_prefix)
 }
 
 impl Claimant for KafkaUser {

@@ -1,6 +1,7 @@
 //! Hands over or revokes the user of a deleted KafkaUser.
 
 use super::kafka;
+use super::locks::UserLock;
 use super::reconcile::{Interruption, UserReconciler, require_cluster_id};
 use super::secret::ROTATION_ANNOTATION;
 use crate::api::template::Metadata;
@@ -25,6 +26,7 @@ impl UserReconciler {
         if surviving.is_some() && !user.is_local() && user.is_managing() {
             require_cluster_id(user, cluster.clone()?)?;
         }
+        let lock = self.lock_user(key, user.user_name()).await;
         let claims = self.ledger.read_for(cluster.clone().ok(), user).await?;
         let has_claim = user.has_claim(&claims) || (cluster.is_err() && user.is_managing());
         if !has_claim {
@@ -38,9 +40,9 @@ impl UserReconciler {
             {
                 Ok(())
             }
-            Some(successor) => self.hand_over(user, &successor, cluster).await,
+            Some(successor) => self.hand_over(user, &successor, cluster, &lock).await,
             None if surviving.is_none() => Ok(()),
-            None => self.revoke(user.user_name(), cluster?).await,
+            None => self.revoke(user.user_name(), cluster?, &lock).await,
         }
     }
 
@@ -49,8 +51,9 @@ impl UserReconciler {
         &self,
         name: &str,
         cluster: &KafkaCluster,
+        lock: &UserLock,
     ) -> Result<(), Interruption> {
-        self.revoke_in_kafka(name, cluster).await?;
+        self.revoke_in_kafka(name, cluster, lock).await?;
         Ok(self.ledger.remove(cluster, name).await?)
     }
 
@@ -59,13 +62,11 @@ impl UserReconciler {
         &self,
         name: &str,
         cluster: &KafkaCluster,
+        lock: &UserLock,
     ) -> Result<(), Interruption> {
-        let (endpoint, principals) = (
-            dependent::endpoint(cluster)?,
-            KafkaUser::principals_of(name),
-        );
+        let principals = KafkaUser::principals_of(name);
         let revoke = |client| kafka::revoke(client, principals);
-        self.clients.call(&endpoint, revoke).await?;
+        self.change_user(cluster, lock, revoke).await?;
         tracing::info!(user = name, cluster = %ObjectKey::of(cluster), "revoked the user");
         Ok(())
     }
@@ -76,6 +77,7 @@ impl UserReconciler {
         user: &KafkaUser,
         successor: &KafkaUser,
         cluster: Result<&KafkaCluster, Outcome>,
+        lock: &UserLock,
     ) -> Result<(), Interruption> {
         let key = ObjectKey::of(successor);
         // Without the finalizer, deleting the successor would not revoke the user.
@@ -92,7 +94,7 @@ impl UserReconciler {
             }
         } else {
             // The old namespace knows the password, which must not get the successor's rights.
-            self.change_credentials(user, cluster.clone()?, kafka::credential_deletions())
+            self.change_credentials(user, cluster.clone()?, lock, kafka::credential_deletions())
                 .await?;
         }
         let name = user.user_name();
@@ -103,7 +105,7 @@ impl UserReconciler {
                 .await?
                 .is_some()
         {
-            return self.revoke(name, cluster).await;
+            return self.revoke(name, cluster, lock).await;
         }
         let before = successor.status.as_ref();
         let mut status = before.cloned().unwrap_or_default();

@@ -1,30 +1,37 @@
-//! Keeps the sweep from revoking a user while a reconcile grants it something.
+//! Orders the changes to one user in Kafka, so that none follows the user's revocation.
 //!
-//! The sweep removes the user's entry from the ledger, so nothing would revoke a password or an ACL
-//! that the reconcile creates afterwards. A reconcile that gets the lock later records the user
-//! again, and the next sweep finds it.
+//! A revocation removes the user's entry from the ledger, so nothing would revoke a password or an
+//! ACL that a reconcile creates afterwards. A reconcile that gets the lock later records the user
+//! again, and the next sweep finds it. A claim must also be read under the lock, because another
+//! object may have received it by the time that an earlier one revokes the user.
 
+use super::reconcile::{Interruption, UserReconciler};
 use crate::api::KafkaCluster;
+use crate::dependent;
 use crate::object_key::ObjectKey;
-use parking_lot::Mutex;
-use std::collections::HashMap;
+use millrace_client::{Client, Error};
 use std::sync::Arc;
 use tokio::sync::OwnedMutexGuard;
 
-type UserLock = Arc<tokio::sync::Mutex<()>>;
+/// The right to change one user of one cluster.
+pub(super) struct UserLock(Arc<OwnedMutexGuard<()>>);
 
-/// A lock for each cluster and user name that is in use.
-#[derive(Default)]
-pub struct UserLocks(Mutex<HashMap<(ObjectKey, String), UserLock>>);
+impl UserReconciler {
+    pub(super) async fn lock_user(&self, cluster: ObjectKey, name: &str) -> UserLock {
+        UserLock(Arc::new(self.locks.lock((cluster, name.to_owned())).await))
+    }
 
-impl UserLocks {
-    pub async fn lock(&self, cluster: &KafkaCluster, name: &str) -> OwnedMutexGuard<()> {
-        let lock = {
-            let mut locks = self.0.lock();
-            locks.retain(|_, lock| Arc::strong_count(lock) > 1);
-            let key = (ObjectKey::of(cluster), name.to_owned());
-            locks.entry(key).or_default().clone()
-        };
-        lock.lock_owned().await
+    /// Runs `change` with the cluster's client. The change keeps the lock until it ends.
+    pub(super) async fn change_user<Fut>(
+        &self,
+        cluster: &KafkaCluster,
+        lock: &UserLock,
+        change: impl FnOnce(Client) -> Fut + Send + 'static,
+    ) -> Result<(), Interruption>
+    where
+        Fut: Future<Output = Result<(), Error>> + 'static,
+    {
+        let (endpoint, guard) = (dependent::endpoint(cluster)?, lock.0.clone());
+        Ok(self.clients.call_holding(&endpoint, guard, change).await?)
     }
 }

@@ -2,7 +2,7 @@
 
 use super::access;
 use super::kafka::{self, UserState};
-use super::locks::UserLocks;
+use super::locks::UserLock;
 use super::rights::{Rights, RightsChanges, acl_bytes};
 use super::secret::{
     self, CredentialSource, PASSWORD_KEY, ROTATION_ANNOTATION, Target, UserSecret,
@@ -12,7 +12,7 @@ use crate::api::grant::Access;
 use crate::api::security::AuthorityRole;
 use crate::api::user::{SecretKeyRef, UserAuthenticationType};
 use crate::api::{KafkaCluster, KafkaUser, KafkaUserStatus, validation};
-use crate::clients::{ClusterEndpoint, KafkaClients};
+use crate::clients::KafkaClients;
 use crate::cluster::GuardedCluster;
 use crate::controller::{Failure, Reconciler, is_stale_write};
 use crate::dependent::claim::{self, ADOPTION_NOT_ALLOWED, Claimant as _};
@@ -33,6 +33,7 @@ use kube::core::DeserializeGuard;
 use kube::runtime::controller::Action;
 use kube::runtime::reflector::Store;
 use millrace_client::admin::ScramChange;
+use millrace_limits::KeyedLocks;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -97,7 +98,7 @@ pub struct UserReconciler {
     pub(super) users: Store<DeserializeGuard<KafkaUser>>,
     pub(super) ledger: ClaimLedger<KafkaUser>,
     pub(super) clients: Arc<KafkaClients>,
-    pub(super) locks: UserLocks,
+    pub(super) locks: KeyedLocks<(ObjectKey, String)>,
     validation: ValidationCache,
 }
 
@@ -166,7 +167,7 @@ impl UserReconciler {
             reporter: runtime.reporter.clone(),
             ledger: ClaimLedger::new(runtime, clusters.clone(), users.clone()),
             clusters,
-            locks: UserLocks::default(),
+            locks: KeyedLocks::default(),
             users,
             clients: runtime.clients.clone(),
             validation: ValidationCache::default(),
@@ -181,6 +182,7 @@ impl UserReconciler {
     ) -> Result<Outcome, Interruption> {
         let cluster = dependent::parsed(guarded, &user.cluster_key())?;
         require_cluster_id(user, cluster)?;
+        let lock = self.lock_user(user.cluster_key(), user.user_name()).await;
         let claims = self.ledger.read_for(Some(cluster), user).await?;
         let has_claim = user.has_claim(&claims);
         if !has_claim {
@@ -191,7 +193,7 @@ impl UserReconciler {
             Ok(access) => access,
             Err(outcome) => {
                 if has_claim && rival.is_none() && dependent::is_live(guarded) {
-                    self.revoke(user.user_name(), cluster).await?;
+                    self.revoke(user.user_name(), cluster, &lock).await?;
                 }
                 (
                     status.username,
@@ -223,7 +225,6 @@ impl UserReconciler {
             );
             return Ok(Outcome::rejected(ADOPTION_NOT_ALLOWED, message));
         }
-        let _lock = self.locks.lock(cluster, user.user_name()).await;
         if let Some(refusal) = self.ledger.record(cluster, user, user.user_name()).await? {
             return Ok(refusal);
         }
@@ -232,9 +233,9 @@ impl UserReconciler {
             return Ok(Outcome::waiting("Creating", "creating the user"));
         }
         // Rights come first, so that a problem with a Secret never delays taking one away.
-        let omitted_rules = self.sync_rights(user, cluster, &endpoint, &state).await?;
+        let omitted_rules = self.sync_rights(user, cluster, &lock, &state).await?;
         let target = secret::target(user, cluster);
-        self.sync_credentials(user, cluster, target.as_ref().ok(), &state, status)
+        self.sync_credentials(user, cluster, &lock, target.as_ref().ok(), &state, status)
             .await?;
         Ok(omitted_rules.or(target.err()).unwrap_or(Outcome::Ready))
     }
@@ -244,7 +245,7 @@ impl UserReconciler {
         &self,
         user: &KafkaUser,
         cluster: &KafkaCluster,
-        endpoint: &ClusterEndpoint,
+        lock: &UserLock,
         state: &UserState,
     ) -> Result<Option<Outcome>, Interruption> {
         let rules = user
@@ -275,16 +276,16 @@ impl UserReconciler {
         }
         if changes != RightsChanges::default() {
             let (created, deleted) = (changes.create.len(), changes.delete.len());
-            self.clients
-                .call(endpoint, |client| kafka::change_rights(client, changes))
-                .await?;
+            let change = |client| kafka::change_rights(client, changes);
+            self.change_user(cluster, lock, change).await?;
             tracing::info!(user = %ObjectKey::of(user), created, deleted, "updated the ACLs and quotas");
         }
         let key = user.cluster_key();
         if !fits {
             let message = format!(
                 "the new rules are not applied, because the ACLs of this namespace's users would \
-                 exceed its share of KafkaCluster {key}; remove rules, or use patternType: prefix"
+                 exceed its share of KafkaCluster {key}; remove rules first, and then add \
+                 fewer, for example with patternType: prefix"
             );
             return Ok(Some(Outcome::rejected("TooManyAcls", message)));
         }
@@ -321,6 +322,7 @@ impl UserReconciler {
         &self,
         user: &KafkaUser,
         cluster: &KafkaCluster,
+        lock: &UserLock,
         target: Option<&Target<'_>>,
         state: &UserState,
         status: &mut KafkaUserStatus,
@@ -328,7 +330,8 @@ impl UserReconciler {
         // A problem with a Secret must not keep alive a password that the spec no longer has.
         if user.spec.authentication.kind != UserAuthenticationType::ScramSha512 {
             let changes = state.credential_changes(None, false);
-            self.change_credentials(user, cluster, changes).await?;
+            self.change_credentials(user, cluster, lock, changes)
+                .await?;
             status.applied_secret_version = None;
         }
         let (before, secret, version) = self.write_secret(user, cluster, target).await?;
@@ -345,7 +348,8 @@ impl UserReconciler {
                 preconditions::check_unchanged(&self.scope.client, user).await?;
             }
             let changes = state.credential_changes(Some(password), is_applied);
-            self.change_credentials(user, cluster, changes).await?;
+            self.change_credentials(user, cluster, lock, changes)
+                .await?;
             status.applied_secret_version = Some(version);
         }
         Ok(())
@@ -355,12 +359,13 @@ impl UserReconciler {
         &self,
         user: &KafkaUser,
         cluster: &KafkaCluster,
+        lock: &UserLock,
         changes: Vec<ScramChange>,
     ) -> Result<(), Interruption> {
         if !changes.is_empty() {
             let name = user.user_name().to_owned();
             let change = |client| kafka::change_credentials(client, name, changes);
-            self.clients.call(&endpoint(cluster)?, change).await?;
+            self.change_user(cluster, lock, change).await?;
             tracing::info!(user = %ObjectKey::of(user), "updated the SCRAM credentials");
         }
         Ok(())

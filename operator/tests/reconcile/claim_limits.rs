@@ -1,9 +1,9 @@
 //! A tenant's claims cost a bounded amount, and its users can always be revoked.
 
 use crate::forged_claims::{LEDGER, TENANT_USER, abandon, ledger_with, with_ready_user};
-use crate::harness::{CLUSTER, Fault, Harness};
+use crate::harness::{CLUSTER, Fault, Harness, SERVER_ERROR};
 use crate::job_names::{TENANT_STREAM, start_tenant_job};
-use crate::user::{passwords_and_acls, with_user};
+use crate::user::{USER, passwords_and_acls, with_user};
 use crate::workloads::with_cluster;
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use millrace_client::admin::{AclBinding, AclFilter};
@@ -169,4 +169,51 @@ async fn claim_of_a_deleted_stream_is_removed() {
     harness.delete(TENANT_STREAM);
     let is_removed = || entries(&harness, STREAM_LEDGER).is_empty();
     harness.wait_until("the claim's removal", is_removed).await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn ledger_that_cannot_be_written_does_not_protect_the_next_user() {
+    let mut harness = with_ready_user(TENANT_USER).await;
+    harness.allow_warning("cannot revoke abandoned users");
+    abandon(&harness, TENANT_USER);
+    add_ungranted(&mut harness, ["alice".to_owned()]).await;
+    harness.api.inject(|request| {
+        let is_ledger = request.key.name.ends_with("-claims");
+        (is_ledger && request.is_controller_write()).then_some(SERVER_ERROR)
+    });
+    harness.patch_spec(CLUSTER, json!({ "grants": [] }));
+    harness.run_for_secs(40).await;
+    assert_eq!(passwords_and_acls(&harness).await, (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn abandoned_user_is_revoked_when_its_name_becomes_a_super_user() {
+    let harness = with_ready_user(TENANT_USER).await;
+    abandon(&harness, TENANT_USER);
+    let authorization = json!({ "superUsers": ["billing"] });
+    harness.patch_spec(CLUSTER, json!({ "authorization": authorization }));
+    harness.run_for_secs(20).await;
+    assert_eq!(passwords_and_acls(&harness).await, (0, 0));
+}
+
+#[tokio::test(start_paused = true)]
+async fn slow_deletion_of_an_earlier_object_keeps_the_claim_of_a_later_one() {
+    let harness = with_ready_user(USER).await;
+    let (earlier, later) = ("shop:kafkausers/earlier", "shop:kafkausers/bills");
+    let authentication = json!({ "type": "tls-external" });
+    let spec = json!({ "userName": "bills", "authentication": authentication });
+    harness.create_dependent(earlier, spec);
+    harness.wait_for_reason(earlier, "Ready").await;
+    // The deletion looks for a successor, and gets each response late.
+    harness.api.inject(|request| {
+        let is_list = request.key.resource == "kafkausers" && request.key.name.is_empty();
+        is_list.then_some(Fault::Delay(Duration::from_secs(10)))
+    });
+    harness.delete(earlier);
+    harness.run_for_secs(2).await;
+    harness.patch(earlier, json!({ "metadata": { "finalizers": [] } }));
+    harness.create_dependent(later, json!({}));
+    harness.run_for_secs(30).await;
+    assert_eq!(entries(&harness, LEDGER).len(), 1);
+    assert_eq!(passwords_and_acls(&harness).await, (2, 1));
 }
