@@ -125,7 +125,10 @@ def test_topic_is_deleted_only_with_the_deletion_policy_delete(kafka, shop):
     set_access(kafka, allowed=["shop"])
     kafka.add("KafkaTopic", "retained", shop)
     kafka.add("KafkaTopic", "deleted", shop, deletionPolicy="Delete")
+    topic_id = shop.status("kafkatopics", "deleted")["topicId"]
+    assert kafka.claims("kafkatopics")[topic_id] == "shop"
     shop.kubectl("delete", "kafkatopics", "retained", "deleted", "--timeout=60s")
+    assert topic_id not in kafka.claims("kafkatopics")
     assert kafka.topics() & {"retained", "deleted"} == {"retained"}
 
 

@@ -86,6 +86,16 @@ def test_existing_scram_user_is_neither_adopted_nor_deleted(kafka, credentials, 
     assert login(config) == ACCEPTED
 
 
+def test_claim_is_recorded_in_the_clusters_namespace_until_the_user_is_deleted(kafka, shop):
+    kafka.add("KafkaUser", "shop.claimed", shop, **USER)
+    key = f"{kafka.status()['clusterId']}/shop.claimed"
+    # The size of the user's ACLs follows the owner.
+    owner = kafka.claims("kafkausers")[key].split()[0]
+    assert owner == f"shop/{shop.uids('kafkausers')['shop.claimed']}"
+    shop.kubectl("delete", "kafkauser", "shop.claimed", "--timeout=60s")
+    assert key not in kafka.claims("kafkausers")
+
+
 def test_removing_the_grant_revokes_the_users(kafka, shop):
     kafka.add("KafkaUser", "shop.revoked", shop, **USER)
     credentials = Credentials(shop, "shop.revoked")

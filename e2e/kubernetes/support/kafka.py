@@ -1,5 +1,6 @@
 """A KafkaCluster resource: its spec, its status, its pods, and the faults that tests inject."""
 
+import json
 from contextlib import contextmanager
 from functools import partial
 
@@ -68,6 +69,10 @@ class KafkaCluster:
 
     def status(self):
         return self.namespace.status("kafkaclusters", self.name)
+
+    def claims(self, plural):
+        """Returns the operator's record of the topics, users or jobs of other namespaces."""
+        return json.loads(self.namespace.secret(f"{self.name}-{plural}-claims")["claims.json"])
 
     def listener(self, name):
         return next(status for status in self.status()["listeners"] if status["name"] == name)
