@@ -21,6 +21,16 @@ fn nested(levels: usize) -> String {
 }
 
 #[test]
+fn long_comment_outside_ascii_does_not_overflow_the_stack() {
+    on_small_stack(|| {
+        drop(parse(&format!(
+            "// {}\nmessage M {{}}",
+            "語".repeat(50_000)
+        )))
+    });
+}
+
+#[test]
 fn deep_source_is_rejected() {
     on_small_stack(|| {
         parse(&parse(&nested(31)).serialized());
