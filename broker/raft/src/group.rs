@@ -16,6 +16,7 @@ use super::quiescence;
 use super::read_index::ReadIndexWaiters;
 use super::ready::WritePipeline;
 use super::reply::{RaftError, Reply};
+use super::settings::RaftSettings;
 use super::status::RaftStatus;
 use super::worker::GroupConfig;
 use millrace_common::ports::{Ack, GroupLog, PeerId, StateMachine, Transport};
@@ -43,12 +44,17 @@ pub(super) struct RaftGroup<L: GroupLog, S: StateMachine> {
 }
 
 impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
-    pub(super) fn new(node: Node<L>, machine: S, config: &GroupConfig, max_waiters: usize) -> Self {
+    pub(super) fn new(
+        node: Node<L>,
+        machine: S,
+        config: &GroupConfig,
+        settings: &RaftSettings,
+    ) -> Self {
         RaftGroup {
             machine,
             election: ElectionTimer::new(config.seed),
-            proposals: Proposals::new(max_waiters),
-            reads: ReadIndexWaiters::new(max_waiters),
+            proposals: Proposals::new(settings),
+            reads: ReadIndexWaiters::new(settings.max_waiters),
             membership: Membership::new(config.membership_index),
             inbox: Inbox::default(),
             writes: WritePipeline::new(&node),

@@ -6,6 +6,7 @@ use raft::eraftpb::Entry;
 
 use super::node::{Node, ReplicaFault};
 use super::reply::{RaftError, Reply};
+use super::settings::RaftSettings;
 use super::waiters::Waiters;
 use millrace_common::ports::{Ack, GroupLog, MergeResult, PreparedCommand, StateMachine};
 
@@ -15,6 +16,8 @@ struct Proposal<O, R> {
     data: Bytes,
     merged: Vec<Bytes>,
     callers: Vec<(Ack, O, Reply<O, R>)>,
+    /// Whether any of the merged commands bypasses backpressure.
+    bypasses_backpressure: bool,
 }
 
 impl<O, R> Proposal<O, R> {
@@ -49,14 +52,16 @@ pub(super) struct Proposals<S: StateMachine> {
     prepared: Option<Proposal<S::Output, S::Rejection>>,
     pub(super) waiters: Waiters<S::Output, S::Rejection>,
     max_waiters: usize,
+    max_uncommitted_bytes: usize,
 }
 
 impl<S: StateMachine> Proposals<S> {
-    pub(super) fn new(max_waiters: usize) -> Self {
+    pub(super) fn new(settings: &RaftSettings) -> Self {
         Proposals {
             prepared: None,
             waiters: Waiters::new(),
-            max_waiters,
+            max_waiters: settings.max_waiters,
+            max_uncommitted_bytes: settings.max_uncommitted_bytes as usize,
         }
     }
 
@@ -83,7 +88,8 @@ impl<S: StateMachine> Proposals<S> {
             return Ok(());
         }
         let waiting = self.waiters.len() + self.prepared.as_ref().map_or(0, Proposal::callers);
-        if waiting >= self.max_waiters {
+        let bypasses_backpressure = S::bypasses_backpressure(&command);
+        if waiting >= self.max_waiters && !bypasses_backpressure {
             reply.send(Err(RaftError::Overloaded));
             return Ok(());
         }
@@ -98,6 +104,7 @@ impl<S: StateMachine> Proposals<S> {
                 } => {
                     proposal.context = context;
                     proposal.merged.push(data);
+                    proposal.bypasses_backpressure |= bypasses_backpressure;
                     proposal.callers.push((ack, output, reply));
                     return Ok(());
                 }
@@ -139,6 +146,7 @@ impl<S: StateMachine> Proposals<S> {
                     data,
                     merged: Vec::new(),
                     callers: vec![(ack, output, reply)],
+                    bypasses_backpressure,
                 });
                 if !machine.can_merge() {
                     return self.propose_prepared(node, machine);
@@ -164,6 +172,16 @@ impl<S: StateMachine> Proposals<S> {
             data: concatenated(std::mem::take(&mut proposal.data), &proposal.merged),
             ..Entry::default()
         };
+        // One entry is always admitted, whatever its size, and so is an entry without data.
+        let (uncommitted_bytes, bytes) = (node.raft.uncommitted_size(), entry.data.len());
+        if uncommitted_bytes > 0
+            && bytes > 0
+            && uncommitted_bytes + bytes > self.max_uncommitted_bytes
+            && !proposal.bypasses_backpressure
+        {
+            proposal.fail(|| RaftError::Overloaded);
+            return Ok(());
+        }
         match node.propose(entry) {
             Ok(Some(index)) => {
                 machine.proposed(term, index);

@@ -20,7 +20,8 @@ pub struct RaftSettings {
     /// `max_append_bytes`, this bounds the memory that a slow follower uses on both the leader and
     /// itself.
     pub max_appends_in_flight: usize,
-    /// Maximum uncommitted entry bytes per group. Further proposals are rejected as overloaded.
+    /// Maximum uncommitted entry bytes per group. Further commands are rejected as overloaded,
+    /// unless they bypass backpressure.
     pub max_uncommitted_bytes: u64,
     /// Maximum committed entry bytes that a group applies at once, so that a replica with a large
     /// backlog does not starve the others.
@@ -67,7 +68,9 @@ impl RaftSettings {
             heartbeat_tick: self.heartbeat_ticks,
             max_size_per_msg: self.max_append_bytes,
             max_inflight_msgs: self.max_appends_in_flight,
-            max_uncommitted_size: self.max_uncommitted_bytes.max(self.max_append_bytes),
+            // Raft only counts the bytes, which it would not do for `u64::MAX`. `Proposals` applies
+            // the limit, because some commands are exempt.
+            max_uncommitted_size: u64::MAX / 2,
             max_committed_size_per_ready: self.max_apply_bytes,
             // Keeps a replica that rejoins after a network partition from deposing a healthy
             // leader.

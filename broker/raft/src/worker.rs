@@ -161,7 +161,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         self.incarnations += 1;
         let node = Node::open(config, &self.settings, log)?;
         let group = ScheduledGroup {
-            replica: RaftGroup::new(node, machine, config, self.settings.max_waiters),
+            replica: RaftGroup::new(node, machine, config, &self.settings),
             incarnation: self.incarnations,
             is_dirty: false,
             tick_mode: TickMode::Disabled,

@@ -99,6 +99,10 @@ impl StateMachine for Ledger {
         }
     }
 
+    fn bypasses_backpressure(command: &Command) -> bool {
+        matches!(command, Command::Append(text) if text.starts_with("decision"))
+    }
+
     fn can_merge(&self) -> bool {
         self.merges
     }
