@@ -18,6 +18,7 @@ from .tenant import batch_of
 
 MIB = 2**20
 GZIP = 1
+NOT_ENOUGH_REPLICAS = 19
 POLICY_VIOLATION, CONCURRENT_TRANSACTIONS, INVALID_REGULAR_EXPRESSION = 44, 51, 128
 # More requests than it takes to fill any pool.
 MAX_ATTEMPTS = 40_000
@@ -124,7 +125,9 @@ def repeated_batches(attacker):
         topics = [{"Name": attacker.topic, "PartitionData": partitions}]
         body = {"Acks": -1, "TimeoutMs": 30_000, "TopicData": topics}
         response = attacker.request(node, "Produce", 9, body)["Responses"][0]
-        assert {result["ErrorCode"] for result in response["PartitionResponses"]} == {0}
+        # The partition itself rejects the batches beyond 10,000 that wait for their commit.
+        errors = {result["ErrorCode"] for result in response["PartitionResponses"]}
+        assert errors - {NOT_ENOUGH_REPLICAS} == {0}
 
 
 def slow_frames(attacker):

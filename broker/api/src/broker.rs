@@ -77,7 +77,7 @@ pub struct Broker {
     pub(super) metadata_commands: Pool,
     /// The metadata read barriers of clients that are in flight.
     pub metadata_barriers: Pool,
-    /// The commands of tenants that the partitions have in progress.
+    /// The commands of tenants that wait for the partitions' raft workers.
     pub raft_commands: Pool,
     pub stopping: CancellationToken,
 }

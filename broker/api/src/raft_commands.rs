@@ -1,8 +1,9 @@
-//! The tenants' shares of the commands that the partitions' raft workers have in progress.
+//! The tenants' shares of the commands that wait for the partitions' raft workers.
 //!
 //! A worker has one event queue for all of its partitions. While that queue is full, the worker
 //! rejects every client's commands and drops the messages of its peers. A tenant therefore takes a
-//! slot for each command, and the command keeps it until it completes.
+//! slot for each command. An append frees its slot when it leaves the queue, so that a partition
+//! that cannot commit does not block the tenant's other partitions.
 
 use super::Broker;
 use millrace_limits::{Holder, Reservation};
@@ -11,16 +12,16 @@ use millrace_raft::RaftError;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Half of a worker's event queue. The other half is for administrators, who need no slots, and for
-/// raft's own messages.
+/// Half of a worker's event queue. The rest is for transaction markers, for administrators, who
+/// need no slots, and for raft's own messages.
 pub(crate) const MAX_RAFT_COMMANDS: usize = 8 << 10;
 
 /// Maximum time that one request waits for slots.
 pub(crate) const RAFT_SLOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Broker {
-    /// Waits for a slot, which the caller must keep until its command completes. Returns `None` for
-    /// an administrator.
+    /// Waits for a slot, which the caller must keep while its command is queued. Returns `None`
+    /// for an administrator.
     pub(crate) async fn reserve_raft_command(
         &self,
         holder: &Holder,

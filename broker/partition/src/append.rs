@@ -62,6 +62,7 @@ impl Append {
             origin,
             guard: TransactionGuard::None,
             holder: None,
+            _queue_slot: None,
         })
     }
 }

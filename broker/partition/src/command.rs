@@ -7,6 +7,8 @@ use bytes::Bytes;
 use millrace_common::ids::Offset;
 use millrace_limits::Holder;
 use millrace_wire::features::MillraceVersion;
+use std::any::Any;
+use std::sync::Arc;
 
 #[derive(Clone, Debug)]
 pub enum Command {
@@ -48,6 +50,8 @@ pub struct Append {
     pub(super) guard: TransactionGuard,
     /// The principal to which the batches' producers are charged, if any.
     pub(super) holder: Option<Holder>,
+    /// A permit that is dropped when the raft worker has taken the append from its queue.
+    pub(super) _queue_slot: Option<Arc<dyn Any + Send + Sync>>,
 }
 
 impl Append {
@@ -58,6 +62,15 @@ impl Append {
     pub fn charged_to(self, holder: Holder) -> Append {
         let holder = Some(holder);
         Append { holder, ..self }
+    }
+
+    /// Keeps `slot` for as long as the append waits in the raft worker's queue.
+    pub fn holding_while_queued(self, slot: Option<impl Any + Send + Sync>) -> Append {
+        let _queue_slot = slot.map(|slot| Arc::new(slot) as _);
+        Append {
+            _queue_slot,
+            ..self
+        }
     }
 
     pub fn holder(&self) -> Option<&Holder> {

@@ -9,7 +9,6 @@ use bytes::Bytes;
 use millrace_common::aborted::AbortedTransaction;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{Ack, GroupId, PeerId};
-use millrace_limits::Holder;
 use millrace_metadata::BrokerId;
 use millrace_partition::producer::Producer;
 use millrace_partition::timestamps::{TimestampAndOffset, first_record_at_or_after};
@@ -178,28 +177,8 @@ impl PartitionHandle {
         self.submit_append(origin, batches, now_ms, ack, complete, callback);
     }
 
-    /// Like [`PartitionHandle::append_from`] for a client, whose producer is charged to `holder`.
-    pub fn append_as(
-        &self,
-        holder: Holder,
-        guard: TransactionGuard,
-        batches: Bytes,
-        now_ms: i64,
-        ack: Ack,
-        callback: impl FnOnce(Result<AppendInfo, AppendError>) + Send + 'static,
-    ) {
-        let complete = |append: Append| append.with_guard(guard).charged_to(holder);
-        self.submit_append(
-            AppendOrigin::Client,
-            batches,
-            now_ms,
-            ack,
-            complete,
-            callback,
-        );
-    }
-
-    fn submit_append(
+    /// Like [`PartitionHandle::append_from`]. `complete` sets the optional parts of the command.
+    pub fn submit_append(
         &self,
         origin: AppendOrigin,
         batches: Bytes,

@@ -23,7 +23,7 @@ use millrace_common::ports::Ack;
 use millrace_limits::Holder;
 use millrace_metadata::acls::{Operation, ResourceType};
 use millrace_metadata::is_internal;
-use millrace_partition::{AppendInfo, TransactionGuard};
+use millrace_partition::{AppendInfo, AppendOrigin, TransactionGuard};
 use millrace_process::clock;
 use millrace_quota::QuotaKind;
 use millrace_raft::RaftError;
@@ -312,14 +312,16 @@ async fn append(
     let (counters, bytes) = (leader_replica.topic.counters.clone(), batch.len());
     leader_replica.handle.count_produced(bytes);
     let is_replicated = leader_replica.handle.members().len() > 1;
-    leader_replica.handle.append_as(
-        params.holder,
-        guard,
+    leader_replica.handle.submit_append(
+        AppendOrigin::Client,
         batch,
         params.now_ms,
         ack,
+        |append| {
+            let append = append.with_guard(guard).charged_to(params.holder);
+            append.holding_while_queued(slot)
+        },
         move |result| {
-            drop(slot);
             if let Ok(appended) = &result {
                 let records = appended.last_offset.0 - appended.base_offset.0 + 1;
                 counters.produced(bytes, records.unsigned_abs());

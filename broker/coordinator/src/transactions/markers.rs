@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::{oneshot, watch};
+use tokio::sync::{OwnedSemaphorePermit, oneshot, watch};
 use tokio::time::Instant;
 
 const MIN_RETRY_BACKOFF: Duration = Duration::from_millis(5);
@@ -215,17 +215,22 @@ impl TransactionCoordinators {
     }
 
     pub(super) async fn handle_markers(&self, request: &MarkerRequest) -> Vec<(Name, i32)> {
+        // Each request waits for one slot at a time, so a small transaction overtakes large ones.
+        let turn = tokio::sync::Mutex::new(());
+        let next_slot = async || {
+            let _turn = turn.lock().await;
+            self.marker_slots().acquire_owned().await.ok()
+        };
         let writes = request
             .partitions
             .iter()
             .map(async |(topic, index, leader_epoch)| {
-                let write = self.write_marker(
-                    topic,
-                    *index,
-                    *leader_epoch,
-                    request.marker,
-                    request.coordinator_epoch,
-                );
+                let (marker, epoch) = (request.marker, request.coordinator_epoch);
+                let write = async {
+                    let slot = next_slot().await;
+                    self.write_marker(topic, *index, *leader_epoch, marker, epoch, slot)
+                        .await
+                };
                 // Leave time for the response, so that one slow partition does not fail the others.
                 match tokio::time::timeout(RPC_TIMEOUT * 3 / 4, write).await {
                     // A higher epoch or a later transaction means that this one has ended already.
@@ -239,7 +244,7 @@ impl TransactionCoordinators {
     }
 
     /// Appends a marker to a partition that this broker leads, and waits until it is committed.
-    /// `leader_epoch` is ignored for an administrator's marker.
+    /// `leader_epoch` is ignored for an administrator's marker, which also needs no `slot`.
     pub async fn write_marker(
         &self,
         topic: &str,
@@ -247,6 +252,7 @@ impl TransactionCoordinators {
         leader_epoch: i32,
         marker: Marker,
         coordinator_epoch: i32,
+        slot: Option<OwnedSemaphorePermit>,
     ) -> Result<(), ErrorCode> {
         let hosted = self.replicas.hosted();
         let hosted = hosted
@@ -277,12 +283,12 @@ impl TransactionCoordinators {
         } else {
             let voters = hosted.required_voters(index);
             let (sender, appended) = oneshot::channel();
-            handle.append_from(
+            handle.submit_append(
                 origin,
-                guard,
                 batch,
                 now_ms,
                 Ack::Committed { voters },
+                |append| append.with_guard(guard).holding_while_queued(slot),
                 |result| {
                     let _ = sender.send(result);
                 },

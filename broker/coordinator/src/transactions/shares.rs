@@ -9,11 +9,16 @@ use millrace_transaction::{Partitions, Rejection, Usage};
 use millrace_wire::ErrorCode;
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Instant;
+use tokio::sync::Semaphore;
 
 /// The requests of one kind that may be in flight to one broker. Verifications and markers together
 /// stay below the limit of 1,024 for all requests, so that they cannot block metadata changes.
 const MAX_REQUESTS_PER_BROKER: usize = 384;
+
+/// The markers that may wait in the raft workers' queues, which all partitions share.
+const MAX_QUEUED_MARKERS: usize = 2 << 10;
 
 /// The size of the records that added partitions have caused and that are not committed yet.
 const RECORD_POOL_BYTES: usize = 16 << 20;
@@ -30,6 +35,7 @@ pub(crate) struct TransactionBudgets {
     /// A verification can wait for markers, so the two must not share a pool.
     pub(super) verifications: RequestPools,
     pub(super) markers: RequestPools,
+    queued_markers: Arc<Semaphore>,
 }
 
 impl TransactionBudgets {
@@ -45,6 +51,7 @@ impl TransactionBudgets {
             records: Pool::new(RECORD_POOL_BYTES, rule),
             verifications: requests(),
             markers: requests(),
+            queued_markers: Arc::new(Semaphore::new(MAX_QUEUED_MARKERS)),
         }
     }
 
@@ -121,6 +128,11 @@ impl TransactionCoordinators {
     /// Returns the pool for the uncommitted records of large transactions.
     pub fn record_pool(&self) -> &Pool {
         &self.budgets.records
+    }
+
+    /// Returns the slots for markers in the queues of this broker's raft workers.
+    pub fn marker_slots(&self) -> Arc<Semaphore> {
+        self.budgets.queued_markers.clone()
     }
 
     /// Checks that the holder owns the transactional ID, or has room for it.

@@ -401,3 +401,25 @@ async fn commit_reserves_memory_for_the_name_of_the_groups_creator() {
     let response = tenants.bob.receive::<m::OffsetCommitRequest>(8).await;
     assert_eq!(response.topics[0].partitions[0].error_code, 0);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn marker_waits_for_a_slot_in_the_raft_workers_queue() {
+    let mut tenants = Tenants::start().await;
+    write_in_transaction(&mut tenants.bob, "bob").await;
+    let slots = tenants.broker.server.broker.transactions.marker_slots();
+    let count = slots.available_permits();
+    let taken = slots.acquire_many(count as u32).await.unwrap();
+    // A new instance of the producer must first abort the open transaction.
+    let response = init(&mut tenants.bob, "bob").await;
+    assert_eq!(
+        error(response.error_code),
+        ErrorCode::ConcurrentTransactions
+    );
+    let fetch = crate::harness::fetch_request("t", 0, 0);
+    let mut end_offset =
+        async || tenants.alice.call(12, &fetch).await.responses[0].partitions[0].high_watermark;
+    assert_eq!(end_offset().await, 1);
+    drop(taken);
+    eventually!("the marker", end_offset().await == 2);
+    assert_eq!(slots.available_permits(), count);
+}

@@ -349,14 +349,14 @@ async fn metadata_barrier_waits_for_the_callers_share() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn request_with_more_batches_than_the_raft_queue_holds_is_appended_in_turns() {
+async fn request_with_more_batches_than_the_tenants_share_is_appended_in_turns() {
     let broker = start(&[]).await;
     let mut admin = connect_as(&broker, "admin").await;
     admin.create_topic("t", 1, &[]).await;
     admin.allow("bob", Write, Topic, "t").await;
     let mut request = produce_request("t", 0, batch(&["v"]), -1);
     let batches = &mut request.topic_data[0].partition_data;
-    batches.resize(30_000, batches[0].clone());
+    batches.resize(9_000, batches[0].clone());
     let response = connect_as(&broker, "bob").await.call(3, &request).await;
     let results = response.responses[0].partition_responses.iter();
     assert_eq!(results.filter(|result| result.error_code != 0).count(), 0);
