@@ -74,7 +74,8 @@ async fn write(
     }
     let started = ctx.start_change(ResourceType::Topic, topic, &change);
     let transactions = &ctx.broker.transactions;
-    let write = transactions.write_marker(topic, index, -1, marker, coordinator_epoch, None);
+    let write =
+        transactions.write_marker(topic, index, -1, marker, coordinator_epoch, async { None });
     let written = tokio::time::timeout_at(ctx.deadline(0), write).await;
     let written = written.unwrap_or(Err(ErrorCode::RequestTimedOut));
     started.finish(written.err());

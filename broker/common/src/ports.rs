@@ -150,9 +150,9 @@ pub trait StateMachine {
         term: u64,
         command: Self::Command,
     ) -> Result<PreparedCommand<Self::Output>, Self::Rejection>;
-    /// Returns whether a command is accepted even when the worker or the group is overloaded,
-    /// because its sender cannot undo the decision that it records. The sender must bound the
-    /// number and the size of such commands.
+    /// Returns whether a command is accepted even when the worker is overloaded, and up to a
+    /// multiple of its group's limits, because its sender cannot undo the decision that it records.
+    /// The sender must bound the number and the size of such commands.
     fn bypasses_backpressure(command: &Self::Command) -> bool {
         let _ = command;
         false

@@ -12,7 +12,7 @@ use bytes::Bytes;
 use millrace_group::effects::Effects;
 use millrace_group::state_machine::{CommitParams, GroupStateMachine};
 use millrace_partition::{
-    AppendInfo, AppendOrigin, PartitionRejection, ProducerRejection, TransactionGuard,
+    Append, AppendInfo, AppendOrigin, PartitionRejection, ProducerRejection, TransactionGuard,
 };
 use millrace_process::clock;
 use millrace_raft::RaftError;
@@ -20,7 +20,7 @@ use millrace_replica::AppendError;
 use millrace_transaction::{Marker, ProducerEpoch};
 use millrace_wire::{BatchSettings, ErrorCode};
 use std::sync::Arc;
-use tokio::sync::oneshot;
+use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 type AppendResult = Result<AppendInfo, AppendError>;
 
@@ -51,11 +51,12 @@ impl GroupCoordinator {
             };
             let origin = AppendOrigin::Coordinator { term: self.term };
             let guard = TransactionGuard::Verified { is_v2: false };
-            let appended = self.append_and_settle(origin, guard, batches, |groups, is_appended| {
-                if !is_appended {
-                    roll_back(groups);
-                }
-            });
+            let appended =
+                self.append_and_settle(origin, guard, None, batches, |groups, is_appended| {
+                    if !is_appended {
+                        roll_back(groups);
+                    }
+                });
             Ok((results, Some(appended)))
         });
         self.wait_committed(barrier).await?;
@@ -75,12 +76,13 @@ impl GroupCoordinator {
         self: &Arc<Self>,
         marker: Marker,
         (origin, guard): (AppendOrigin, TransactionGuard),
+        slot: Option<OwnedSemaphorePermit>,
         batch: Bytes,
     ) -> oneshot::Receiver<AppendResult> {
         self.update(|groups| {
             // Offsets that follow the marker in the log belong to the next transaction.
             let sequences = 0..groups.pending().next_sequence();
-            self.append_and_settle(origin, guard, batch, move |groups, is_appended| {
+            self.append_and_settle(origin, guard, slot, batch, move |groups, is_appended| {
                 if is_appended {
                     groups.end_transaction(marker.producer.id, sequences, marker.is_commit);
                 }
@@ -94,6 +96,7 @@ impl GroupCoordinator {
         self: &Arc<Self>,
         origin: AppendOrigin,
         guard: TransactionGuard,
+        slot: Option<OwnedSemaphorePermit>,
         batches: Bytes,
         settle: impl FnOnce(&mut GroupStateMachine, bool) + Send + 'static,
     ) -> oneshot::Receiver<AppendResult> {
@@ -105,8 +108,9 @@ impl GroupCoordinator {
             return appended;
         }
         let ack = self.ack();
+        let complete = |append: Append| append.with_guard(guard).holding_while_queued(slot);
         self.handle
-            .append_from(origin, guard, batches, clock::now_ms(), ack, |result| {
+            .submit_append(origin, batches, clock::now_ms(), ack, complete, |result| {
                 let _ = sender.send(result);
             });
         let (this, (sender, settled)) = (self.clone(), oneshot::channel());

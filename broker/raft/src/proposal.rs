@@ -10,6 +10,18 @@ use super::settings::RaftSettings;
 use super::waiters::Waiters;
 use millrace_common::ports::{Ack, GroupLog, MergeResult, PreparedCommand, StateMachine};
 
+/// Commands that bypass backpressure may exceed a group's limits by this factor. Their senders bound
+/// them while entries commit, but keep sending after a timeout.
+const BYPASS_FACTOR: usize = 4;
+
+fn limit_for(bypasses_backpressure: bool, limit: usize) -> usize {
+    if bypasses_backpressure {
+        limit * BYPASS_FACTOR
+    } else {
+        limit
+    }
+}
+
 /// An entry that is prepared but not yet proposed, with the callers waiting for it.
 struct Proposal<O, R> {
     context: Bytes,
@@ -89,7 +101,7 @@ impl<S: StateMachine> Proposals<S> {
         }
         let waiting = self.waiters.len() + self.prepared.as_ref().map_or(0, Proposal::callers);
         let bypasses_backpressure = S::bypasses_backpressure(&command);
-        if waiting >= self.max_waiters && !bypasses_backpressure {
+        if waiting >= limit_for(bypasses_backpressure, self.max_waiters) {
             reply.send(Err(RaftError::Overloaded));
             return Ok(());
         }
@@ -174,11 +186,8 @@ impl<S: StateMachine> Proposals<S> {
         };
         // One entry is always admitted, whatever its size, and so is an entry without data.
         let (uncommitted_bytes, bytes) = (node.raft.uncommitted_size(), entry.data.len());
-        if uncommitted_bytes > 0
-            && bytes > 0
-            && uncommitted_bytes + bytes > self.max_uncommitted_bytes
-            && !proposal.bypasses_backpressure
-        {
+        let max_bytes = limit_for(proposal.bypasses_backpressure, self.max_uncommitted_bytes);
+        if uncommitted_bytes > 0 && bytes > 0 && uncommitted_bytes + bytes > max_bytes {
             proposal.fail(|| RaftError::Overloaded);
             return Ok(());
         }

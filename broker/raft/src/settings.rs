@@ -20,8 +20,8 @@ pub struct RaftSettings {
     /// `max_append_bytes`, this bounds the memory that a slow follower uses on both the leader and
     /// itself.
     pub max_appends_in_flight: usize,
-    /// Maximum uncommitted entry bytes per group. Further commands are rejected as overloaded,
-    /// unless they bypass backpressure.
+    /// Maximum uncommitted entry bytes per group. Further commands are rejected as overloaded.
+    /// Commands that bypass backpressure have a higher limit.
     pub max_uncommitted_bytes: u64,
     /// Maximum committed entry bytes that a group applies at once, so that a replica with a large
     /// backlog does not starve the others.
@@ -69,7 +69,7 @@ impl RaftSettings {
             max_size_per_msg: self.max_append_bytes,
             max_inflight_msgs: self.max_appends_in_flight,
             // Raft only counts the bytes, which it would not do for `u64::MAX`. `Proposals` applies
-            // the limit, because some commands are exempt.
+            // the limit, because it depends on the command.
             max_uncommitted_size: u64::MAX / 2,
             max_committed_size_per_ready: self.max_apply_bytes,
             // Keeps a replica that rejoins after a network partition from deposing a healthy

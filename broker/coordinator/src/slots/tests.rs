@@ -145,7 +145,7 @@ async fn write_commit_marker(coordinator: &Arc<GroupCoordinator>) -> bool {
         transaction_version: 1,
     };
     let batch = marker.batch(0, millrace_process::clock::now_ms());
-    let written = coordinator.write_marker(marker, (origin, TransactionGuard::None), batch);
+    let written = coordinator.write_marker(marker, (origin, TransactionGuard::None), None, batch);
     written.await.expect("a result").is_ok()
 }
 

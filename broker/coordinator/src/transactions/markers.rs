@@ -226,11 +226,8 @@ impl TransactionCoordinators {
             .iter()
             .map(async |(topic, index, leader_epoch)| {
                 let (marker, epoch) = (request.marker, request.coordinator_epoch);
-                let write = async {
-                    let slot = next_slot().await;
-                    self.write_marker(topic, *index, *leader_epoch, marker, epoch, slot)
-                        .await
-                };
+                let write =
+                    self.write_marker(topic, *index, *leader_epoch, marker, epoch, next_slot());
                 // Leave time for the response, so that one slow partition does not fail the others.
                 match tokio::time::timeout(RPC_TIMEOUT * 3 / 4, write).await {
                     // A higher epoch or a later transaction means that this one has ended already.
@@ -244,7 +241,8 @@ impl TransactionCoordinators {
     }
 
     /// Appends a marker to a partition that this broker leads, and waits until it is committed.
-    /// `leader_epoch` is ignored for an administrator's marker, which also needs no `slot`.
+    /// `leader_epoch` is ignored for an administrator's marker. `slot` is awaited just before the
+    /// marker enters the raft worker's queue.
     pub async fn write_marker(
         &self,
         topic: &str,
@@ -252,7 +250,7 @@ impl TransactionCoordinators {
         leader_epoch: i32,
         marker: Marker,
         coordinator_epoch: i32,
-        slot: Option<OwnedSemaphorePermit>,
+        slot: impl Future<Output = Option<OwnedSemaphorePermit>>,
     ) -> Result<(), ErrorCode> {
         let hosted = self.replicas.hosted();
         let hosted = hosted
@@ -279,8 +277,9 @@ impl TransactionCoordinators {
         let appended = if topic == OFFSETS_TOPIC {
             let coordinator = self.groups.coordinator_at(index).await;
             let coordinator = coordinator.map_err(|_| ErrorCode::NotLeaderOrFollower)?;
-            coordinator.write_marker(marker, (origin, guard), batch)
+            coordinator.write_marker(marker, (origin, guard), slot.await, batch)
         } else {
+            let slot = slot.await;
             let voters = hosted.required_voters(index);
             let (sender, appended) = oneshot::channel();
             handle.submit_append(

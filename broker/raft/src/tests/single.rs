@@ -452,7 +452,7 @@ fn unsynced_bytes_and_waiter_limits_cause_overload() {
 }
 
 #[test]
-fn command_that_bypasses_backpressure_exceeds_the_limits_of_its_group() {
+fn command_that_bypasses_backpressure_has_higher_limits_in_its_group() {
     let settings = RaftSettings {
         max_uncommitted_bytes: 100,
         max_append_bytes: 100,
@@ -462,8 +462,10 @@ fn command_that_bypasses_backpressure_exceeds_the_limits_of_its_group() {
     let (mut worker, disk) = broker_with(settings, 1);
     let text = "decision".repeat(10);
     let responses = [(); 5].map(|()| append(&mut worker, GroupId(1), &text, ALL));
-    let ordinary = append(&mut worker, GroupId(1), "y", ALL);
-    assert_eq!(ordinary.get(), Some(Err(RaftError::Overloaded)));
+    for text in ["y", &text] {
+        let response = append(&mut worker, GroupId(1), text, ALL);
+        assert_eq!(response.get(), Some(Err(RaftError::Overloaded)));
+    }
     sync_all(&mut worker, &disk);
     for response in responses {
         assert_eq!(response.get(), Some(Ok(text.clone())));
