@@ -203,7 +203,8 @@ async fn slow_deletion_of_an_earlier_object_keeps_the_claim_of_a_later_one() {
     let authentication = json!({ "type": "tls-external" });
     let spec = json!({ "userName": "bills", "authentication": authentication });
     harness.create_dependent(earlier, spec);
-    harness.wait_for_reason(earlier, "Ready").await;
+    harness.wait_for_object("shop:secrets/earlier").await;
+    harness.run_for_secs(1).await;
     // The deletion looks for a successor, and gets each response late.
     harness.api.inject(|request| {
         let is_list = request.key.resource == "kafkausers" && request.key.name.is_empty();
