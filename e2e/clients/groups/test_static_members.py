@@ -1,5 +1,7 @@
 """Static membership (KIP-345): a member with an instance ID keeps its place over a restart."""
 
+import time
+
 import pytest
 from harness import assert_stays, wait_until
 
@@ -28,10 +30,12 @@ def restart_without_rebalance(group, member, stop):
     owned = member.assigned
     others = [other for other in group.members.values() if other is not member]
     assignment_counts = [other.assignment_count for other in others]
+    stopped_at = time.monotonic()
     stop(member.name)
     assert len(group.describe().members) == len(others) + 1
     successor = group.join(member.config)
-    assert successor.assigned == owned
+    restart_s = time.monotonic() - stopped_at
+    assert successor.assigned == owned, f"the restart took {restart_s:.0f} s"
     assert [other.assignment_count for other in others] == assignment_counts
     return successor
 

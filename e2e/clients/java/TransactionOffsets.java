@@ -87,6 +87,10 @@ final class TransactionOffsets {
                     TimeoutException.class,
                     () -> member.committed(Set.of(source), Duration.ofMillis(300)));
             producer.commitTransaction();
+        }
+        // With the consumer protocol, the client can hang if it repeats a request that has timed
+        // out and is still being retried (KAFKA-20765).
+        try (var member = join()) {
             Checks.expect(
                     "offset after the commit",
                     4L,
