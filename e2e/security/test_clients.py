@@ -7,6 +7,9 @@ from .administration import new_topic, request
 from .listeners import PRINCIPALS, SESSION_LIFETIME_S
 from .programs import CLIENTS, round_trip
 
+# When a Go client closes during a write, its TLS library skips that record's sequence number, and
+# then still sends the alert that closes the connection.
+GO_CLOSE = pytest.mark.expect_warnings("read failed: cannot decrypt peer's message")
 CASES = [
     ("TLS", "anonymous"),
     ("MTLS", "certificate"),
@@ -17,7 +20,7 @@ CASES = [
 REAUTHENTICATION_CASES = [
     ("java", "OAUTHBEARER"),
     ("librdkafka", "SCRAM-SHA-512"),
-    ("franz-go", "SCRAM-SHA-256"),
+    pytest.param("franz-go", "SCRAM-SHA-256", marks=GO_CLOSE),
     ("kafka-python", "PLAIN"),
     ("kafkajs", "SCRAM-SHA-512"),
 ]
@@ -41,7 +44,10 @@ def assert_round_trip(broker, directory, client, listener, method, count, interv
 
 
 @pytest.mark.parametrize("listener, method", CASES)
-@pytest.mark.parametrize("client", CLIENTS)
+@pytest.mark.parametrize(
+    "client",
+    [pytest.param(client, marks=GO_CLOSE if client == "franz-go" else ()) for client in CLIENTS],
+)
 def test_client_produces_and_consumes_in_a_group(broker, tmp_path, client, listener, method):
     assert_round_trip(broker, tmp_path, client, listener, method, count=5)
 
