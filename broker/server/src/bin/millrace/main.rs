@@ -9,6 +9,7 @@ mod strays;
 
 use clap::{Parser, Subcommand};
 use millrace_process::{Logging, PanicPolicy};
+use std::io::Write as _;
 use std::process::ExitCode;
 
 /// Entries are allocated by one thread and freed by another, which is slow with glibc's allocator.
@@ -43,8 +44,12 @@ enum Command {
     Strays(strays::StraysOptions),
 }
 
-fn main() -> ExitCode {
-    millrace_process::exit_code("millrace", run(Arguments::parse().command))
+fn main() {
+    let code = millrace_process::exit_code("millrace", run(Arguments::parse().command));
+    let _ = std::io::stdout().flush();
+    // Returning would run RocksDB's static destructors. After a failed or interrupted start, threads
+    // still use the database, and would abort the process on a destroyed mutex.
+    signal_hook::low_level::exit(i32::from(code != ExitCode::SUCCESS))
 }
 
 fn run(command: Command) -> Result<(), String> {
