@@ -418,6 +418,8 @@ async fn marker_waits_for_a_slot_in_the_raft_workers_queue() {
     let fetch = crate::harness::fetch_request("t", 0, 0);
     let mut end_offset =
         async || tenants.alice.call(12, &fetch).await.responses[0].partitions[0].high_watermark;
+    // A marker that needs no slot arrives within a few milliseconds.
+    tokio::time::sleep(Duration::from_millis(500)).await;
     assert_eq!(end_offset().await, 1);
     drop(taken);
     eventually!("the marker", end_offset().await == 2);
