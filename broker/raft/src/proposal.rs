@@ -10,8 +10,8 @@ use super::settings::RaftSettings;
 use super::waiters::Waiters;
 use millrace_common::ports::{Ack, GroupLog, MergeResult, PreparedCommand, StateMachine};
 
-/// Commands that bypass backpressure may exceed a group's limits by this factor. Their senders bound
-/// them while entries commit, but keep sending after a timeout.
+/// Commands that bypass backpressure may exceed a group's limits by this factor. Their senders
+/// bound them while entries commit, but keep sending after a timeout.
 const BYPASS_FACTOR: usize = 4;
 
 fn limit_for(bypasses_backpressure: bool, limit: usize) -> usize {

@@ -47,8 +47,8 @@ enum Command {
 fn main() {
     let code = millrace_process::exit_code("millrace", run(Arguments::parse().command));
     let _ = std::io::stdout().flush();
-    // Returning would run RocksDB's static destructors. After a failed or interrupted start, threads
-    // still use the database, and would abort the process on a destroyed mutex.
+    // Returning would run RocksDB's static destructors. After a failed or interrupted start,
+    // threads still use the database, and would abort the process on a destroyed mutex.
     signal_hook::low_level::exit(i32::from(code != ExitCode::SUCCESS))
 }
 
