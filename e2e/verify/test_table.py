@@ -61,3 +61,14 @@ def test_files_that_a_suite_uses_are_among_its_inputs(suites):
         if unlisted := used - with_directories(files):
             missing[suite.name] = unlisted
     assert missing == {}
+
+
+def test_libraries_that_a_program_links_are_among_its_inputs(suites):
+    libraries = suites.list_files(["libs/*/Cargo.toml"])
+    assert libraries
+    for suite in (suite for suite in suites.all if suite.tests):
+        files = suites.files(suite)
+        manifests = [path for path in files if path.endswith("/Cargo.toml")]
+        text = "".join((REPOSITORY / path).read_text() for path in manifests)
+        linked = {f"libs/{name}/Cargo.toml" for name in re.findall(r"millrace-([\w-]+)", text)}
+        assert linked & libraries <= set(files), suite.name
