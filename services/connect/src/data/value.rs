@@ -7,7 +7,9 @@ use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
 use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::fmt;
 
@@ -19,6 +21,8 @@ pub enum Value {
     Boolean(bool),
     Integer(i64),
     Float(f64),
+    /// The text of a JSON number whose digits neither `Integer` nor `Float` would keep.
+    Number(String),
     Text(String),
     /// Written to JSON in base64. Bytes that were read from JSON remain `Text` in base64.
     Bytes(Bytes),
@@ -27,6 +31,10 @@ pub enum Value {
 }
 
 impl Value {
+    pub fn from_json(json: &[u8]) -> Result<Value, serde_json::Error> {
+        serde_json::from_slice(json)
+    }
+
     pub fn get(&self, name: &str) -> Option<&Value> {
         match self {
             Value::Object(fields) => fields
@@ -63,7 +71,7 @@ impl Value {
         match self {
             Value::Null => "null",
             Value::Boolean(_) => "a boolean",
-            Value::Integer(_) | Value::Float(_) => "a number",
+            Value::Integer(_) | Value::Float(_) | Value::Number(_) => "a number",
             Value::Text(_) => "a string",
             Value::Bytes(_) => "bytes",
             Value::Array(_) => "an array",
@@ -79,6 +87,9 @@ impl Serialize for Value {
             Value::Boolean(value) => serializer.serialize_bool(*value),
             Value::Integer(value) => serializer.serialize_i64(*value),
             Value::Float(value) => serializer.serialize_f64(*value),
+            Value::Number(text) => serde_json::from_str::<&RawValue>(text)
+                .map_err(S::Error::custom)?
+                .serialize(serializer),
             Value::Text(text) => serializer.serialize_str(text),
             Value::Bytes(bytes) => serializer.serialize_str(&BASE64_STANDARD.encode(bytes)),
             Value::Array(items) => serializer.collect_seq(items),

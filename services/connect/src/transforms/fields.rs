@@ -235,7 +235,7 @@ fn mask(value: &Value, replacement: &str) -> Option<Value> {
         Value::Null => Value::Null,
         Value::Text(_) => Value::Text(replacement.to_owned()),
         Value::Integer(_) => Value::Integer(number.parse().ok()?),
-        Value::Float(_) => Value::Float(number.parse().ok()?),
+        Value::Float(_) | Value::Number(_) => Value::Float(number.parse().ok()?),
         _ if !replacement.is_empty() => return None,
         Value::Boolean(_) => Value::Boolean(false),
         Value::Bytes(_) => Value::Bytes(Default::default()),

@@ -5,11 +5,13 @@
 //!
 //! - `change.rs` turns a record into a change to a row, and `sql.rs` builds the statements.
 //! - `connection.rs` connects, and `tables.rs` creates tables and columns.
+//! - `types.rs` maps Connect's types and values to PostgreSQL's.
 
 mod change;
 mod connection;
 mod sql;
 mod tables;
+mod types;
 
 use super::PluginDescription;
 use crate::error::{Error, Result};

@@ -4,9 +4,10 @@
 //! the cache lacks, the table is read again, and is then created or extended as far as
 //! `auto.create` and `auto.evolve` allow. Existing columns are never changed or dropped.
 
-use super::change::{self, Change, Operation, Row, StatementShape};
+use super::change::{Change, Operation, Row, StatementShape};
 use super::connection::Database;
 use super::sql::{self, quote};
+use super::types;
 use crate::error::{Error, Result};
 use crate::settings::Config;
 use std::collections::HashMap;
@@ -166,7 +167,7 @@ impl TableCache {
             json.push(if index == 0 { b'{' } else { b',' });
             serde_json::to_writer(&mut json, &name).map_err(|error| error.to_string())?;
             json.push(b':');
-            change::write_value(data, &mut json)
+            types::write_value(data, &mut json)
                 .map_err(|error| format!("field {name}: {error}"))?;
             if index < key_columns {
                 key_bytes = json.len();
@@ -189,7 +190,7 @@ fn new_columns(row: &Row<'_>, columns: &Columns) -> impl Iterator<Item = String>
         .iter()
         .filter(|(name, _)| !columns.contains_key(name));
     missing
-        .filter_map(|(name, data)| Some(format!("{} {}", quote(name), change::column_type(data)?)))
+        .filter_map(|(name, data)| Some(format!("{} {}", quote(name), types::column_type(data)?)))
 }
 
 async fn read_columns(database: &Database, table: &str) -> Result<Option<Columns>> {
