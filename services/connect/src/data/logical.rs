@@ -5,20 +5,19 @@
 //! encoding in converters and transforms. A sink whose target expects `2024-01-31` calls
 //! [`decode`].
 
-use super::{Schema, Type, Value};
+use super::decimal::Decimal;
+use super::{Schema, Type, Value, temporal};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use jiff::{SignedDuration, Timestamp};
 
 pub const TIMESTAMP_NAME: &str = "org.apache.kafka.connect.data.Timestamp";
-/// Bounds the quadratic cost of converting a decimal. It allows about 2,400 digits.
-const MAX_DECIMAL_BYTES: usize = 1000;
+const MICROSECOND: i128 = 1000;
 const MILLISECOND: i128 = 1_000_000;
-const DAY: i128 = 86_400_000 * MILLISECOND;
 
 /// A logical type that is recognized by its schema's name. `Time`, `Timestamp` and `Duration` hold
-/// the length of their unit in nanoseconds.
+/// the length of their unit in nanoseconds. With the type `string`, a `Date`, a `Time` or a
+/// `Timestamp` is one of Debezium's `Iso` types, and is text instead of a count.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Logical {
     Decimal,
@@ -48,14 +47,15 @@ impl Logical {
                 .find_map(|package| name.strip_prefix(package))?
             {
                 "Decimal" | "VariableScaleDecimal" => Logical::Decimal,
-                "Date" => Logical::Date,
+                "Date" | "IsoDate" => Logical::Date,
                 "Time" => Logical::Time(MILLISECOND),
-                "MicroTime" => Logical::Time(1000),
-                "NanoTime" => Logical::Time(1),
+                "MicroTime" => Logical::Time(MICROSECOND),
+                "NanoTime" | "IsoTime" => Logical::Time(1),
                 "Timestamp" => Logical::Timestamp(MILLISECOND),
-                "MicroTimestamp" => Logical::Timestamp(1000),
-                "NanoTimestamp" => Logical::Timestamp(1),
-                "MicroDuration" => Logical::Duration(1000),
+                "MicroTimestamp" => Logical::Timestamp(MICROSECOND),
+                "NanoTimestamp" | "IsoTimestamp" => Logical::Timestamp(1),
+                "MicroDuration" => Logical::Duration(MICROSECOND),
+                "NanoDuration" => Logical::Duration(1),
                 "ZonedTime" => Logical::ZonedTime,
                 "ZonedTimestamp" => Logical::ZonedTimestamp,
                 "Interval" => Logical::Interval,
@@ -70,45 +70,37 @@ impl Logical {
 /// Replaces encoded decimals, dates and times with their standard text, and base64 with bytes.
 pub fn decode(schema: &Schema, value: &mut Value) -> Result<(), String> {
     match (Logical::of(schema), &mut *value) {
-        // The text of an unsigned 64-bit integer is not encoded.
-        (Some(Logical::Decimal), Value::Text(_) | Value::Bytes(_))
-            if schema.kind != Type::Int64 =>
-        {
-            let scale = schema
-                .parameters
-                .as_ref()
-                .and_then(|parameters| parameters.get("scale")?.parse().ok());
-            *value = Value::Text(decimal(value, scale.unwrap_or(0))?);
+        (_, Value::Null) => {}
+        (Some(Logical::Decimal), _) => *value = Value::Text(decimal(schema, value)?.to_string()),
+        (Some(logical), Value::Integer(count)) => {
+            *value = Value::Text(count_text(logical, *count)?)
         }
-        (Some(Logical::Decimal), Value::Object(_)) => {
-            match (value.get("value"), value.get("scale")) {
-                (Some(encoded), Some(Value::Integer(scale))) => {
-                    *value = Value::Text(decimal(encoded, *scale)?)
-                }
-                _ => return Err("a decimal lacks its value or its scale".to_owned()),
-            }
+        // Old versions of Debezium write a duration as a double.
+        (Some(Logical::Duration(MICROSECOND)), Value::Float(count)) => {
+            *value = Value::Text(format!("{count} microseconds"));
         }
-        (Some(logical), Value::Integer(count)) if logical != Logical::Decimal => {
-            *value = Value::Text(temporal(logical, *count)?)
+        // Debezium's `IsoDate` and `IsoTime` end with `Z`, although their columns have no zone.
+        (Some(Logical::Date | Logical::Time(_)), Value::Text(text)) => {
+            text.truncate(text.trim_end_matches('Z').len());
+            temporal::replace_infinite(text);
         }
+        (Some(Logical::Timestamp(_)), Value::Text(text)) => temporal::replace_infinite(text),
         (_, Value::Text(encoded)) if schema.kind == Type::Bytes => {
             *value = Value::Bytes(from_base64(encoded)?)
         }
-        (_, Value::Array(items)) => {
-            if let Some(schema) = &schema.items {
-                items.iter_mut().try_for_each(|item| decode(schema, item))?;
-            }
-        }
-        (_, Value::Object(fields)) => {
-            for (index, (name, value)) in fields.iter_mut().enumerate() {
-                if let Some(schema) = schema.field(name, index) {
-                    decode(schema, value).map_err(|error| format!("field {name}: {error}"))?;
-                }
-            }
-        }
-        _ => {}
+        _ => for_each_member(schema, value, decode)?,
     }
     Ok(())
+}
+
+/// Replaces Connect's decimals with JSON numbers. As in Kafka's `JsonConverter`, Debezium's
+/// `VariableScaleDecimal` remains a struct.
+pub fn decimals_to_numbers(schema: &Schema, value: &mut Value) -> Result<(), String> {
+    let is_decimal = schema.kind == Type::Bytes && Logical::of(schema) == Some(Logical::Decimal);
+    if is_decimal && *value != Value::Null {
+        *value = Value::Number(decimal(schema, value)?.to_string());
+    }
+    for_each_member(schema, value, decimals_to_numbers)
 }
 
 pub fn from_base64(text: &str) -> Result<Bytes, String> {
@@ -118,101 +110,92 @@ pub fn from_base64(text: &str) -> Result<Bytes, String> {
         .map_err(|error| format!("invalid base64: {error}"))
 }
 
-fn temporal(logical: Logical, count: i64) -> Result<String, String> {
-    // Debezium's encoding of PostgreSQL's infinite timestamps.
-    const INFINITY: i64 = 9_223_372_036_825_200_000;
-    let format = |unit: i128, pattern: &str| {
-        let nanoseconds = i128::from(count) * unit;
-        let time = SignedDuration::try_from_nanos_i128(nanoseconds)
-            .and_then(|since_epoch| Timestamp::from_duration(since_epoch).ok());
-        let time = time.ok_or_else(|| format!("{count} is outside the range of dates"))?;
-        Ok(time.strftime(pattern).to_string())
-    };
-    match logical {
-        Logical::Date => format(DAY, "%Y-%m-%d"),
-        Logical::Time(unit) if i128::from(count) * unit == DAY => Ok("24:00:00".to_owned()),
-        Logical::Time(unit) => format(unit, "%H:%M:%S%.f"),
-        Logical::Timestamp(_) if count >= INFINITY => Ok("infinity".to_owned()),
-        Logical::Timestamp(_) if count <= -INFINITY => Ok("-infinity".to_owned()),
-        Logical::Timestamp(unit) => format(unit, "%Y-%m-%dT%H:%M:%S%.fZ"),
-        Logical::Duration(unit) => Ok(format!("{} microseconds", i128::from(count) * unit / 1000)),
-        _ => Ok(count.to_string()),
+/// Calls `visit` for each item, field, key or value that has a schema.
+fn for_each_member(
+    schema: &Schema,
+    value: &mut Value,
+    visit: fn(&Schema, &mut Value) -> Result<(), String>,
+) -> Result<(), String> {
+    match value {
+        Value::Array(items) => {
+            for item in items {
+                match (&schema.items, item) {
+                    (Some(schema), item) => visit(schema, item)?,
+                    // A map whose keys are not strings is an array of pairs.
+                    (None, Value::Array(pair)) => {
+                        for (schema, part) in [&schema.keys, &schema.values].into_iter().zip(pair) {
+                            schema
+                                .as_ref()
+                                .map_or(Ok(()), |schema| visit(schema, part))?;
+                        }
+                    }
+                    _ => {}
+                }
+            }
+        }
+        Value::Object(fields) => {
+            for (index, (name, value)) in fields.iter_mut().enumerate() {
+                if let Some(schema) = schema.field(name, index) {
+                    visit(schema, value).map_err(|error| format!("field {name}: {error}"))?;
+                }
+            }
+        }
+        _ => {}
     }
+    Ok(())
 }
 
-/// Formats a big-endian two's complement integer that is multiplied by 10 to the power of `-scale`.
-fn decimal(encoded: &Value, scale: i64) -> Result<String, String> {
-    let bytes = match encoded {
-        Value::Text(text) => from_base64(text)?,
-        Value::Bytes(bytes) => bytes.clone(),
-        other => return Err(format!("a decimal is {}", other.type_name())),
-    };
-    if bytes.len() > MAX_DECIMAL_BYTES {
-        return Err(format!("a decimal has more than {MAX_DECIMAL_BYTES} bytes"));
-    }
-    let is_negative = bytes.first().is_some_and(|first| *first >= 0x80);
-    // Decimal digits, the least significant first. The magnitude of a negative number is its
-    // complement plus one.
-    let mut digits = vec![0];
-    let mut multiply_add = |factor: u32, mut carry: u32| {
-        for digit in &mut digits {
-            carry += *digit * factor;
-            (*digit, carry) = (carry % 10, carry / 10);
-        }
-        while carry > 0 {
-            digits.push(carry % 10);
-            carry /= 10;
-        }
-    };
-    for byte in bytes {
-        multiply_add(256, u32::from(if is_negative { !byte } else { byte }));
-    }
-    multiply_add(1, u32::from(is_negative));
-    let sign = if is_negative { "-" } else { "" };
-    let digits = String::from_iter(digits.iter().rev().map(u32::to_string));
-    Ok(match usize::try_from(scale) {
-        Ok(0) => format!("{sign}{digits}"),
-        Ok(scale @ ..=MAX_DECIMAL_BYTES) => {
-            let padded = format!("{digits:0>width$}", width = scale + 1);
-            let (whole, fraction) = padded.split_at(padded.len() - scale);
-            format!("{sign}{whole}.{fraction}")
-        }
-        _ => format!("{sign}{digits}e{}", scale.saturating_neg()),
+fn count_text(logical: Logical, count: i64) -> Result<String, String> {
+    Ok(match logical {
+        Logical::Date => temporal::date(count),
+        Logical::Time(unit) => temporal::time(count, unit)?,
+        Logical::Timestamp(unit) => temporal::timestamp(count, unit),
+        Logical::Duration(unit) => temporal::duration(count, unit),
+        _ => count.to_string(),
     })
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn decimals_keep_their_sign_and_all_digits() {
-        let format = |number: i128, scale| {
-            decimal(
-                &Value::Text(BASE64_STANDARD.encode(number.to_be_bytes())),
-                scale,
-            )
-            .expect("valid")
-        };
-        for number in [0, 1, -1, 255, -256, i128::MAX, i128::MIN] {
-            assert_eq!(format(number, 0), number.to_string());
+/// Reads a decimal from bytes, base64, a number, or a struct with its own scale. A number gets the
+/// schema's scale unless that would change its value.
+fn decimal(schema: &Schema, value: &Value) -> Result<Decimal, String> {
+    let from_encoded = |encoded: &Value, scale| match encoded {
+        Value::Text(text) => Decimal::from_bytes(&from_base64(text)?, scale),
+        Value::Bytes(bytes) => Decimal::from_bytes(bytes, scale),
+        other => Err(format!("a decimal is {}", other.type_name())),
+    };
+    let mut number = match value {
+        Value::Object(_) => {
+            return match (value.get("value"), value.get("scale")) {
+                (Some(encoded), Some(Value::Integer(scale))) => from_encoded(encoded, *scale),
+                _ => Err("a decimal lacks its value or its scale".to_owned()),
+            };
         }
-        assert_eq!(format(-5, 3), "-0.005");
-        assert_eq!(format(12345, 2), "123.45");
-        assert_eq!(format(7, -2), "7e2");
+        Value::Number(text) => Decimal::from_number(text)?,
+        Value::Integer(_) => Decimal::from_number(&value.to_text())?,
+        Value::Float(float) if float.is_finite() => Decimal::from_number(&value.to_text())?,
+        // The text of an unsigned 64-bit integer is not encoded.
+        Value::Text(text) if schema.kind == Type::Int64 && text.parse::<u64>().is_ok() => {
+            Decimal::from_number(text)?
+        }
+        _ => {
+            let scale =
+                scale(schema)?.ok_or("the schema of a decimal lacks the parameter scale")?;
+            return from_encoded(value, scale);
+        }
+    };
+    if let Some(scale) = scale(schema)? {
+        number.rescale(scale);
     }
+    Ok(number)
+}
 
-    #[test]
-    fn times_are_counted_from_the_epoch() {
-        assert_eq!(temporal(Logical::Date, -1).as_deref(), Ok("1969-12-31"));
-        assert_eq!(
-            temporal(Logical::Time(1000), 3_600_000_001).as_deref(),
-            Ok("01:00:00.000001")
-        );
-        assert_eq!(
-            temporal(Logical::Timestamp(MILLISECOND), -500).as_deref(),
-            Ok("1969-12-31T23:59:59.5Z")
-        );
-        assert!(temporal(Logical::Date, i64::MAX).is_err());
-    }
+fn scale(schema: &Schema) -> Result<Option<i64>, String> {
+    let text = (schema.parameters.as_ref()).and_then(|parameters| parameters.get("scale"));
+    let parse = |text: &String| match text.parse::<i32>() {
+        Ok(scale) => Ok(scale.into()),
+        Err(_) => Err(format!(
+            "the scale \"{text}\" of a decimal is not a 32-bit integer"
+        )),
+    };
+    text.map(parse).transpose()
 }

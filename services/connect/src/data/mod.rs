@@ -4,8 +4,11 @@
 //! optional [`Schema`]. The schema adds the details that the value lacks, such as the width of an
 //! integer or its [`logical`] type. Nothing here checks that a value matches its schema.
 
+pub(crate) mod decimal;
+pub(crate) mod json;
 pub mod logical;
 mod schema;
+mod temporal;
 pub mod time_format;
 mod value;
 

@@ -3,15 +3,15 @@
 //! The model is JSON's, except that a value can also hold bytes. An object is a list of fields,
 //! which keeps their order, for example for the columns of a new table.
 
+use super::json::JsonReader;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use bytes::Bytes;
-use serde::de::{MapAccess, SeqAccess, Visitor};
+use serde::de::Error as _;
 use serde::ser::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::value::RawValue;
 use std::borrow::Cow;
-use std::fmt;
 
 /// A dynamically typed value. `Object` represents both Connect's structs and its maps.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -20,19 +20,22 @@ pub enum Value {
     Null,
     Boolean(bool),
     Integer(i64),
+    /// Written to JSON as the string `NaN`, `Infinity` or `-Infinity` if it is not finite.
     Float(f64),
     /// The text of a JSON number whose digits neither `Integer` nor `Float` would keep.
     Number(String),
     Text(String),
-    /// Written to JSON in base64. Bytes that were read from JSON remain `Text` in base64.
+    /// Written to JSON in base64. Without a schema, such JSON is read as `Text`.
     Bytes(Bytes),
     Array(Vec<Value>),
     Object(Vec<(String, Value)>),
 }
 
 impl Value {
+    /// Parses JSON, and keeps the value of every number. Rejects an object that repeats a name.
     pub fn from_json(json: &[u8]) -> Result<Value, serde_json::Error> {
-        serde_json::from_slice(json)
+        let mut reader = JsonReader::new(serde_json::from_slice(json)?);
+        reader.value().map_err(serde::de::Error::custom)
     }
 
     pub fn get(&self, name: &str) -> Option<&Value> {
@@ -54,6 +57,9 @@ impl Value {
         match self {
             Value::Text(text) => text.as_bytes().into(),
             Value::Bytes(bytes) => bytes[..].into(),
+            Value::Float(float) if let Some(name) = name_if_not_finite(*float) => {
+                name.as_bytes().into()
+            }
             other => {
                 let mut json = Vec::new();
                 other.write_json(&mut json);
@@ -62,8 +68,10 @@ impl Value {
         }
     }
 
+    /// Like [`Value::to_bytes`], except that bytes that are not UTF-8 are returned in base64.
     pub fn to_text(&self) -> String {
-        String::from_utf8_lossy(&self.to_bytes()).into_owned()
+        String::from_utf8(self.to_bytes().into_owned())
+            .unwrap_or_else(|error| BASE64_STANDARD.encode(error.as_bytes()))
     }
 
     /// Names the value's type in an error message.
@@ -86,7 +94,10 @@ impl Serialize for Value {
             Value::Null => serializer.serialize_unit(),
             Value::Boolean(value) => serializer.serialize_bool(*value),
             Value::Integer(value) => serializer.serialize_i64(*value),
-            Value::Float(value) => serializer.serialize_f64(*value),
+            Value::Float(value) => match name_if_not_finite(*value) {
+                Some(name) => serializer.serialize_str(name),
+                None => serializer.serialize_f64(*value),
+            },
             Value::Number(text) => serde_json::from_str::<&RawValue>(text)
                 .map_err(S::Error::custom)?
                 .serialize(serializer),
@@ -102,57 +113,16 @@ impl Serialize for Value {
 
 impl<'de> Deserialize<'de> for Value {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Value, D::Error> {
-        deserializer.deserialize_any(ValueVisitor)
+        let json = Box::<RawValue>::deserialize(deserializer)?;
+        JsonReader::new(&json).value().map_err(D::Error::custom)
     }
 }
 
-struct ValueVisitor;
-
-impl<'de> Visitor<'de> for ValueVisitor {
-    type Value = Value;
-
-    fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        formatter.write_str("a JSON value")
-    }
-
-    fn visit_unit<E>(self) -> Result<Value, E> {
-        Ok(Value::Null)
-    }
-
-    fn visit_bool<E>(self, value: bool) -> Result<Value, E> {
-        Ok(Value::Boolean(value))
-    }
-
-    fn visit_i64<E>(self, value: i64) -> Result<Value, E> {
-        Ok(Value::Integer(value))
-    }
-
-    /// A number beyond 63 bits becomes text, which keeps all its digits.
-    fn visit_u64<E>(self, value: u64) -> Result<Value, E> {
-        Ok(i64::try_from(value).map_or_else(|_| Value::Text(value.to_string()), Value::Integer))
-    }
-
-    fn visit_f64<E>(self, value: f64) -> Result<Value, E> {
-        Ok(Value::Float(value))
-    }
-
-    fn visit_str<E>(self, text: &str) -> Result<Value, E> {
-        Ok(Value::Text(text.to_owned()))
-    }
-
-    fn visit_seq<A: SeqAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        let mut items = Vec::new();
-        while let Some(item) = access.next_element()? {
-            items.push(item);
-        }
-        Ok(Value::Array(items))
-    }
-
-    fn visit_map<A: MapAccess<'de>>(self, mut access: A) -> Result<Value, A::Error> {
-        let mut fields = Vec::new();
-        while let Some(field) = access.next_entry()? {
-            fields.push(field);
-        }
-        Ok(Value::Object(fields))
+/// Returns the name of a float that JSON has no number for, as Kafka's `JsonConverter` writes it.
+fn name_if_not_finite(float: f64) -> Option<&'static str> {
+    match float {
+        f64::INFINITY => Some("Infinity"),
+        f64::NEG_INFINITY => Some("-Infinity"),
+        _ => float.is_nan().then_some("NaN"),
     }
 }
