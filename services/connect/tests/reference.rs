@@ -54,7 +54,7 @@ fn reference_matches_the_settings() {
     page += &section("All connectors", COMMON_SETTINGS, fixed::CONNECTOR);
     page += &section("All sinks", SINK_SETTINGS, fixed::SINK);
     page += &section("All sources", SOURCE_SETTINGS, fixed::SOURCE);
-    page += &section("JsonConverter", JSON_SETTINGS, fixed::JSON_CONVERTER);
+    page += &section("JsonConverter", JSON_SETTINGS, &[]);
     page += &section("StringConverter", &[], fixed::STRING_CONVERTER);
     page += &section("ByteArrayConverter", &[], fixed::BYTES_CONVERTER);
     page += &section(

@@ -1,8 +1,8 @@
 //! Converts between the bytes in Kafka and [`Data`].
 //!
 //! A connector has one [`Converter`] for keys and one for values. Sinks decode with them, and
-//! sources encode. The converters for bytes, strings and JSON are in this file. The other three use
-//! a schema registry:
+//! sources encode. The converters for bytes and strings are in this file, and `json` has the one
+//! for JSON. The other three use a schema registry:
 //!
 //! - `registry` finds and caches the schema of each record, using `client` and `settings`.
 //! - `avro`, `protobuf` and `json_schema` convert the schemas and payloads of one format each.
@@ -10,6 +10,7 @@
 
 mod avro;
 mod client;
+mod json;
 mod json_schema;
 mod mapping;
 mod protobuf;
@@ -17,18 +18,17 @@ mod registry;
 mod settings;
 pub mod worker_defaults;
 
+pub use json::JSON_SETTINGS;
 pub use settings::REGISTRY_SETTINGS;
 
 use crate::data::{Data, Schema, Type, Value, logical};
 use crate::error::Error;
-use crate::settings::{Config, Kind, RawConfig, Setting, SettingError, fixed, simple_name};
+use crate::settings::{Config, RawConfig, Setting, SettingError, fixed, simple_name};
 use bytes::Bytes;
+use json::JsonConverter;
 use millrace_schema::Format;
 use registry::RegistryConverter;
-use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 use settings::RegistrySettings;
-use std::collections::HashMap;
 use std::sync::Arc;
 
 pub const CLASSES: [&str; 6] = [
@@ -40,26 +40,6 @@ pub const CLASSES: [&str; 6] = [
     "io.confluent.connect.json.JsonSchemaConverter",
 ];
 
-const DECIMAL_FORMAT: &str = "decimal.format";
-
-pub const JSON_SETTINGS: &[Setting] = &[
-    Setting::optional(
-        DECIMAL_FORMAT,
-        Kind::Choice(&["BASE64", "NUMERIC"]),
-        "BASE64",
-        "A sink reads both formats of decimals. A source can write only `BASE64`.",
-    ),
-    Setting::optional(
-        "schemas.enable",
-        Kind::Boolean,
-        "true",
-        "Whether JSON is wrapped in an object with `schema` and `payload`.",
-    ),
-];
-
-/// The cache of parsed schemas is emptied when their texts exceed this size.
-const MAX_CACHED_SCHEMA_BYTES: usize = 1 << 20;
-
 /// The converter for the keys or the values of a connector. Each task works on its own clone.
 #[derive(Clone)]
 pub enum Converter {
@@ -67,10 +47,8 @@ pub enum Converter {
     Bytes(Arc<Schema>),
     /// `StringConverter`, with the schema that all its values share.
     Text(Arc<Schema>),
-    /// `JsonConverter` with `schemas.enable=false`.
-    Json,
-    /// `JsonConverter` with a schema in every record. Parsed schemas are cached by their text.
-    JsonWithSchema(HashMap<Box<str>, Arc<Schema>>),
+    /// `JsonConverter`.
+    Json(JsonConverter),
     /// `AvroConverter`, `ProtobufConverter` or `JsonSchemaConverter`.
     Registry(Box<RegistryConverter>),
 }
@@ -105,20 +83,6 @@ impl ConvertError {
         *message = format!("{context}: {message}");
         self
     }
-}
-
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct ReadEnvelope<'a> {
-    #[serde(borrow)]
-    schema: &'a RawValue,
-    payload: Value,
-}
-
-#[derive(Serialize)]
-struct WrittenEnvelope<'a> {
-    schema: Option<Schema>,
-    payload: &'a Value,
 }
 
 impl Converter {
@@ -167,25 +131,8 @@ impl Converter {
             "JsonSchemaConverter" => registry(Format::Json)?,
             "StringConverter" => parse().map(|_| Converter::Text(optional(Type::String)))?,
             "ByteArrayConverter" => parse().map(|_| Converter::Bytes(optional(Type::Bytes)))?,
-            _ if parse()?.boolean("schemas.enable") => Converter::JsonWithSchema(HashMap::new()),
-            _ => Converter::Json,
+            _ => Converter::Json(JsonConverter::new(&parse()?)),
         })
-    }
-
-    /// Rejects the options of the converter `setting` that are supported only for reading.
-    pub fn check_for_source(
-        setting: &str,
-        connector: &RawConfig,
-        worker: &RawConfig,
-    ) -> Result<(), SettingError> {
-        let name = format!("{setting}.{DECIMAL_FORMAT}");
-        let inherited = worker_defaults::inherited(setting, connector, worker);
-        match connector.get(&name).or(inherited.get(&name)) {
-            Some(format) if format.trim().eq_ignore_ascii_case("NUMERIC") => {
-                Err(SettingError::new(&name, "must be BASE64 for a source"))
-            }
-            _ => Ok(()),
-        }
     }
 
     pub fn uses_latest_version(&self) -> bool {
@@ -211,27 +158,12 @@ impl Converter {
         let (schema, value) = match self {
             Converter::Registry(converter) => return converter.decode(topic, bytes),
             Converter::Bytes(schema) => (Some(schema.clone()), Value::Bytes(bytes.clone())),
-            Converter::Text(schema) => (
-                Some(schema.clone()),
-                Value::Text(String::from_utf8_lossy(bytes).into_owned()),
-            ),
-            Converter::Json => (
-                None,
-                serde_json::from_slice(bytes).map_err(|error| format!("invalid JSON: {error}"))?,
-            ),
-            Converter::JsonWithSchema(cache) => {
-                let envelope: ReadEnvelope<'_> =
-                    serde_json::from_slice(bytes).map_err(|error| {
-                        format!(
-                            "expected JSON with `schema` and `payload` ({error}); for plain \
-                        JSON, set the converter's schemas.enable=false"
-                        )
-                    })?;
-                (
-                    parse_schema(cache, envelope.schema.get())?,
-                    envelope.payload,
-                )
+            Converter::Text(schema) => {
+                let text = str::from_utf8(bytes)
+                    .map_err(|error| format!("{error}; for binary data, use ByteArrayConverter"))?;
+                (Some(schema.clone()), Value::Text(text.to_owned()))
             }
+            Converter::Json(converter) => return converter.decode(bytes),
         };
         Ok(Data { schema, value })
     }
@@ -241,38 +173,30 @@ impl Converter {
         topic: &str,
         data: &Data,
     ) -> Result<Option<Bytes>, ConvertError> {
-        if data.is_null()
-            && (data.schema.is_none() || !matches!(self, Converter::JsonWithSchema(_)))
-        {
+        let has_envelope = matches!(self, Converter::Json(converter) if converter.has_envelope());
+        if data.is_null() && (data.schema.is_none() || !has_envelope) {
             return Ok(None);
         }
-        let json = match (self, &data.value) {
-            (Converter::Registry(converter), _) => {
-                return converter.encode(topic, data).await.map(Some);
-            }
-            (Converter::Bytes(_), Value::Text(text))
-                if data
-                    .schema
-                    .as_ref()
-                    .is_some_and(|schema| schema.kind == Type::Bytes) =>
-            {
-                return Ok(Some(logical::from_base64(text)?));
-            }
-            (Converter::Bytes(_) | Converter::Text(_), value) => {
-                return Ok(Some(value.to_bytes().into_owned().into()));
-            }
-            (Converter::Json, value) => serde_json::to_vec(value),
-            (Converter::JsonWithSchema(_), payload) => {
-                let schema = data.schema.as_deref().map(|schema| Schema {
-                    field: None,
-                    ..schema.clone()
-                });
-                serde_json::to_vec(&WrittenEnvelope { schema, payload })
-            }
-        };
-        json.map(|json| Some(json.into()))
-            .map_err(|error| error.to_string().into())
+        Ok(Some(match self {
+            Converter::Registry(converter) => converter.encode(topic, data).await?,
+            Converter::Json(converter) => converter.encode(data)?.into(),
+            Converter::Bytes(_) | Converter::Text(_) => plain_bytes(data)?,
+        }))
     }
+}
+
+/// Returns text and bytes as they are, and other values as JSON. The result has no schema that
+/// could explain an encoded decimal or time, so those become text.
+fn plain_bytes(data: &Data) -> Result<Bytes, String> {
+    let mut value = data.value.clone();
+    if let Some(schema) = &data.schema {
+        logical::decode(schema, &mut value)?;
+    }
+    Ok(match value {
+        Value::Text(text) => text.into(),
+        Value::Bytes(bytes) => bytes,
+        other => other.to_bytes().into_owned().into(),
+    })
 }
 
 fn class_name(configured: Option<&String>) -> &str {
@@ -282,7 +206,7 @@ fn class_name(configured: Option<&String>) -> &str {
 /// Returns the settings that a converter's class has.
 fn table(class: &str) -> Vec<Setting> {
     match simple_name(class) {
-        "JsonConverter" => [JSON_SETTINGS, fixed::JSON_CONVERTER].concat(),
+        "JsonConverter" => JSON_SETTINGS.to_vec(),
         "StringConverter" => fixed::STRING_CONVERTER.to_vec(),
         "ByteArrayConverter" => fixed::BYTES_CONVERTER.to_vec(),
         "AvroConverter" => [
@@ -293,22 +217,6 @@ fn table(class: &str) -> Vec<Setting> {
         .concat(),
         _ => [REGISTRY_SETTINGS, fixed::REGISTRY_CONVERTER].concat(),
     }
-}
-
-fn parse_schema(
-    cache: &mut HashMap<Box<str>, Arc<Schema>>,
-    text: &str,
-) -> Result<Option<Arc<Schema>>, String> {
-    if let Some(schema) = cache.get(text) {
-        return Ok(Some(schema.clone()));
-    }
-    let schema: Option<Arc<Schema>> =
-        serde_json::from_str(text).map_err(|error| format!("invalid schema: {error}"))?;
-    if cache.keys().map(|cached| cached.len()).sum::<usize>() > MAX_CACHED_SCHEMA_BYTES {
-        cache.clear();
-    }
-    cache.extend(schema.clone().map(|schema| (text.into(), schema)));
-    Ok(schema)
 }
 
 #[cfg(test)]

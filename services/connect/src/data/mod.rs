@@ -3,6 +3,9 @@
 //! The key and the value of a [`Record`] are each a [`Data`]: a JSON-like [`Value`] with an
 //! optional [`Schema`]. The schema adds the details that the value lacks, such as the width of an
 //! integer or its [`logical`] type. Nothing here checks that a value matches its schema.
+//!
+//! `json` reads values without rounding their numbers. `decimal` and `temporal` produce the text
+//! of the logical types.
 
 pub(crate) mod decimal;
 pub(crate) mod json;
@@ -82,7 +85,7 @@ impl Data {
     }
 
     /// Builds an object. If `like` is given and every field has a schema, the object's schema is a
-    /// copy of `like` with those fields. Otherwise it has none.
+    /// copy of `like` with those fields and without its default. Otherwise it has none.
     pub fn from_fields(like: Option<&Schema>, fields: Vec<(String, Data)>) -> Data {
         let schema = like.and_then(|like| {
             let schemas = fields
@@ -90,6 +93,7 @@ impl Data {
                 .map(|(name, data)| Some(Schema::named(data.schema.as_ref()?, name)));
             Some(Arc::new(Schema {
                 fields: Some(schemas.collect::<Option<_>>()?),
+                default: None,
                 ..like.clone()
             }))
         });

@@ -6,6 +6,8 @@
 use super::Value;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::fmt;
+use std::ops::RangeInclusive;
 use std::sync::Arc;
 
 /// The physical type of a value, as in Kafka Connect's `Schema.Type`.
@@ -25,6 +27,26 @@ pub enum Type {
     Array,
     Map,
     Struct,
+}
+
+impl Type {
+    /// Returns the values of an integer type.
+    pub fn integer_range(self) -> Option<RangeInclusive<i64>> {
+        Some(match self {
+            Type::Int8 => i8::MIN.into()..=i8::MAX.into(),
+            Type::Int16 => i16::MIN.into()..=i16::MAX.into(),
+            Type::Int32 => i32::MIN.into()..=i32::MAX.into(),
+            Type::Int64 => i64::MIN..=i64::MAX,
+            _ => return None,
+        })
+    }
+}
+
+/// Writes the name that the type has in a schema.
+impl fmt::Display for Type {
+    fn fmt(&self, output: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.serialize(output)
+    }
 }
 
 /// The description of a value. A struct has `fields`, an array has `items`, and a map has `keys`

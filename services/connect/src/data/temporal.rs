@@ -18,10 +18,13 @@ const INFINITY: &str = "infinity";
 const NEGATIVE_INFINITY: &str = "-infinity";
 
 /// Debezium's stand-ins for PostgreSQL's infinite dates and timestamps, as text. PostgreSQL has no
-/// finite value that early or that late.
-const INFINITE_TEXTS: [(&str, &str); 4] = [
+/// finite value that early or that late. The second pair comes from the JDBC driver's infinite
+/// dates, of which the negative one loses its era.
+const INFINITE_TEXTS: [(&str, &str); 6] = [
     ("+5877611-06-21", INFINITY),
     ("-5877611-06-22", NEGATIVE_INFINITY),
+    ("+292278994-08-16", INFINITY),
+    ("+292269055-12-02", NEGATIVE_INFINITY),
     ("+292278994-08-16T23:00:00Z", INFINITY),
     ("-292275055-05-16T23:00:00Z", NEGATIVE_INFINITY),
 ];
@@ -31,9 +34,17 @@ const INFINITE_TEXTS: [(&str, &str); 4] = [
 const INFINITE_COUNT: i64 = 9_223_372_036_825_200_000;
 const NEGATIVE_INFINITE_COUNT: i64 = -9_223_372_036_832_400_000;
 
+/// The driver's infinite dates in days, after they have overflowed Debezium's 32 bits.
+const INFINITE_DAYS: i64 = -622_191_234;
+const NEGATIVE_INFINITE_DAYS: i64 = -625_821_272;
+
 pub fn date(days: i64) -> String {
     let mut text = String::new();
-    write_date(&mut text, days);
+    match days {
+        INFINITE_DAYS => text.push_str(INFINITY),
+        NEGATIVE_INFINITE_DAYS => text.push_str(NEGATIVE_INFINITY),
+        _ => write_date(&mut text, days),
+    }
     replace_infinite(&mut text);
     text
 }

@@ -120,24 +120,19 @@ impl ConnectorDefinition {
             raw,
         };
         definition.config.files = files;
-        definition.check(worker).map_err(|error| vec![error])?;
+        definition.check().map_err(|error| vec![error])?;
         overrides::check(&definition)?;
         Ok(definition)
     }
 
-    fn check(&mut self, worker: &WorkerConfig) -> Result<(), SettingError> {
+    fn check(&mut self) -> Result<(), SettingError> {
         if self.name.len() > MAX_NAME_BYTES || self.name.contains(char::is_control) {
             let message =
                 format!("must have at most {MAX_NAME_BYTES} bytes and no control characters");
             return Err(SettingError::new("name", message));
         }
         match self.plugin.kind {
-            PluginKind::Source(new) => {
-                for setting in ["key.converter", "value.converter"] {
-                    Converter::check_for_source(setting, &self.raw, &worker.raw)?;
-                }
-                new(&self.config).map(drop)
-            }
+            PluginKind::Source(new) => new(&self.config).map(drop),
             PluginKind::Sink(new) => {
                 self.check_topics()?;
                 self.check_sink()?;

@@ -276,20 +276,6 @@ fn leftover_of_the_json_converter_is_explained() {
 }
 
 #[test]
-fn only_a_sink_may_have_numeric_decimals() {
-    let numeric = "value.converter.decimal.format=numeric";
-    for (worker, own) in [("", numeric), (numeric, "")] {
-        assert_eq!(errors_on(worker, &format!("{FILE} {own}")), [""; 0]);
-        assert_eq!(
-            errors_on(worker, &format!("{AMQP} {own}")),
-            ["value.converter.decimal.format: must be BASE64 for a source"]
-        );
-    }
-    let base64 = format!("{AMQP} value.converter.decimal.format=BASE64");
-    assert_eq!(errors_on(numeric, &base64), [""; 0]);
-}
-
-#[test]
 fn class_of_another_package_is_not_taken_for_a_built_in_one() {
     assert_each_is_rejected(
         &format!(

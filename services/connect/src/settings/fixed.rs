@@ -58,8 +58,6 @@ pub const PRODUCER: &[Setting] = &[
     Setting::fixed("value.serializer", &["ByteArraySerializer"]),
 ];
 
-pub const JSON_CONVERTER: &[Setting] = &[Setting::fixed("replace.null.with.default", &["false"])];
-
 pub const STRING_CONVERTER: &[Setting] = &[
     Setting::fixed("schemas.enable", &["false"]).refusal(NOT_JSON_CONVERTER),
     Setting::fixed("converter.encoding", &["UTF-8", "UTF8"]),

@@ -8,6 +8,7 @@ use super::{RecordPart, Transform, TransformClass};
 use crate::data::logical::TIMESTAMP_NAME;
 use crate::data::{Data, Record, Schema, Type, Value};
 use crate::settings::{Kind, Setting, SettingError};
+use std::collections::HashSet;
 use std::mem::take;
 use std::sync::Arc;
 
@@ -22,24 +23,65 @@ impl RecordPart {
     }
 
     /// Returns a transform that edits the list of fields.
-    fn edit(
+    pub(super) fn edit(
         self,
         edit: impl Fn(&mut Fields, &Record) -> Result<(), String> + Send + Sync + 'static,
     ) -> Transform {
         Arc::new(move |record| {
             if !self.of(record).is_null() {
                 let data = take(self.of(record));
-                let schema = data
-                    .schema
-                    .clone()
-                    .filter(|schema| schema.kind == Type::Struct);
+                let schema = data.schema.clone();
                 let mut fields = data.into_fields().map_err(|data| not_an_object(&data))?;
                 edit(&mut fields, record)?;
-                *self.of(record) = Data::from_fields(schema.as_deref(), fields);
+                *self.of(record) = rebuild(schema, fields);
             }
             Ok(true)
         })
     }
+}
+
+/// Builds an object whose fields keep their schemas. A map that has gained a value of another type
+/// becomes a struct.
+fn rebuild(original: Option<Arc<Schema>>, fields: Fields) -> Data {
+    match original {
+        Some(map) if map.kind == Type::Map => {
+            if fields.iter().all(|(_, data)| data.schema == map.values) {
+                Data {
+                    schema: Some(map),
+                    ..Data::from_fields(None, fields)
+                }
+            } else {
+                Data::from_fields(Some(&Schema::new(Type::Struct)), fields)
+            }
+        }
+        other => Data::from_fields(other.as_deref(), fields),
+    }
+}
+
+fn check_name_is_free(fields: &Fields, name: &str) -> Result<(), String> {
+    if fields.iter().any(|(field, _)| field == name) {
+        return Err(format!(
+            "the field {name} already exists; choose another name, or drop that field first with \
+             ReplaceField's exclude"
+        ));
+    }
+    Ok(())
+}
+
+/// Takes a field out of an object. An absent field is null, unless a struct does not declare it.
+fn take_declared(object: &mut Data, name: &str) -> Result<Data, String> {
+    if let Some(field) = object.take_field(name) {
+        return Ok(field);
+    }
+    let parent = object.schema.as_deref();
+    let schema = parent.and_then(|parent| parent.field(name, 0)).cloned();
+    if schema.is_none() && parent.is_some_and(|parent| parent.fields.is_some()) {
+        return Err(format!("the schema has no field {name}"));
+    }
+    Ok(Data {
+        schema,
+        value: Value::Null,
+    })
 }
 
 fn not_an_object(data: &Data) -> String {
@@ -77,14 +119,9 @@ pub const EXTRACT_FIELD: TransformClass = TransformClass {
         Ok(Arc::new(move |record| {
             let data = part.of(record);
             for name in &path {
-                let is_declared = data
-                    .schema
-                    .as_ref()
-                    .is_none_or(|schema| schema.field(name, 0).is_some());
                 *data = match data.value {
                     Value::Null => Data::default(),
-                    Value::Object(_) if is_declared => data.take_field(name).unwrap_or_default(),
-                    Value::Object(_) => return Err(format!("the schema has no field {name}")),
+                    Value::Object(_) => take_declared(data, name)?,
                     _ => return Err(not_an_object(data)),
                 };
             }
@@ -183,7 +220,12 @@ pub const INSERT_FIELD: TransformClass = TransformClass {
                     "timestamp" => number(record.timestamp_ms),
                     _ => Value::Text(constant.clone()),
                 };
-                fields.retain(|(field, _)| field != name);
+                if value == Value::Null && !schema.optional {
+                    return Err(format!(
+                        "the record has no {source} for the required field {name}"
+                    ));
+                }
+                check_name_is_free(fields, name)?;
                 fields.push((
                     name.clone(),
                     Data {
@@ -196,53 +238,6 @@ pub const INSERT_FIELD: TransformClass = TransformClass {
         }))
     },
 };
-
-pub const MASK_FIELD: TransformClass = TransformClass {
-    name: "MaskField",
-    has_parts: true,
-    settings: &[
-        Setting::required("fields", Kind::List, "The fields to mask."),
-        Setting::optional(
-            "replacement",
-            Kind::Text,
-            "",
-            "Replaces strings and numbers, instead of the empty value.",
-        ),
-    ],
-    build: |config, part| {
-        let (names, replacement) = (config.list("fields"), config.text("replacement").to_owned());
-        Ok(part.edit(move |fields, _| {
-            for (name, data) in fields.iter_mut().filter(|(name, _)| names.contains(name)) {
-                data.value = mask(&data.value, &replacement).ok_or_else(|| {
-                    format!(
-                        "field {name} is {}, which \"{replacement}\" cannot replace",
-                        data.value.type_name()
-                    )
-                })?;
-            }
-            Ok(())
-        }))
-    },
-};
-
-fn mask(value: &Value, replacement: &str) -> Option<Value> {
-    let number = if replacement.is_empty() {
-        "0"
-    } else {
-        replacement
-    };
-    Some(match value {
-        Value::Null => Value::Null,
-        Value::Text(_) => Value::Text(replacement.to_owned()),
-        Value::Integer(_) => Value::Integer(number.parse().ok()?),
-        Value::Float(_) | Value::Number(_) => Value::Float(number.parse().ok()?),
-        _ if !replacement.is_empty() => return None,
-        Value::Boolean(_) => Value::Boolean(false),
-        Value::Bytes(_) => Value::Bytes(Default::default()),
-        Value::Array(_) => Value::Array(Vec::new()),
-        Value::Object(_) => Value::Object(Vec::new()),
-    })
-}
 
 pub const REPLACE_FIELD: TransformClass = TransformClass {
     name: "ReplaceField",
@@ -269,9 +264,16 @@ pub const REPLACE_FIELD: TransformClass = TransformClass {
             fields.retain(|(name, _)| {
                 !excluded.contains(name) && (included.is_empty() || included.contains(name))
             });
-            for (name, _) in fields {
+            for (name, _) in fields.iter_mut() {
                 if let Some((_, new)) = renames.iter().find(|(old, _)| old == name) {
                     name.clone_from(new);
+                }
+            }
+            for (_, new) in &renames {
+                if fields.iter().filter(|(name, _)| name == new).count() > 1 {
+                    return Err(format!(
+                        "renames gives two fields the name {new}; drop one with exclude"
+                    ));
                 }
             }
             Ok(())
@@ -289,6 +291,9 @@ pub const VALUE_TO_KEY: TransformClass = TransformClass {
     )],
     build: |config, _| {
         let names = config.list("fields");
+        if HashSet::<&String>::from_iter(&names).len() < names.len() {
+            return Err(SettingError::new("fields", "a field is listed twice"));
+        }
         Ok(Arc::new(move |record| {
             let mut value = record.value.clone();
             match value.value {
@@ -298,8 +303,9 @@ pub const VALUE_TO_KEY: TransformClass = TransformClass {
             }
             let fields = names
                 .iter()
-                .map(|name| (name.clone(), value.take_field(name).unwrap_or_default()));
-            record.key = Data::from_fields(Some(&Schema::new(Type::Struct)), fields.collect());
+                .map(|name| Ok((name.clone(), take_declared(&mut value, name)?)));
+            let fields = fields.collect::<Result<_, String>>()?;
+            record.key = Data::from_fields(Some(&Schema::new(Type::Struct)), fields);
             Ok(true)
         }))
     },

@@ -2,10 +2,11 @@
 //!
 //! A connector lists aliases in `transforms`, and configures each under `transforms.ALIAS.`. Each
 //! alias becomes a closure in a [`TransformChain`]. A sink applies the chain after its converters,
-//! and a source before them. `fields` and `routing` implement the transforms, and `predicates` the
-//! conditions under which they apply.
+//! and a source before them. `fields`, `mask` and `routing` implement the transforms, and
+//! `predicates` the conditions under which they apply.
 
 mod fields;
+mod mask;
 mod predicates;
 mod routing;
 #[cfg(test)]
@@ -44,7 +45,7 @@ const CLASSES: [TransformClass; 9] = [
     fields::EXTRACT_FIELD,
     fields::HOIST_FIELD,
     fields::INSERT_FIELD,
-    fields::MASK_FIELD,
+    mask::MASK_FIELD,
     fields::REPLACE_FIELD,
     fields::VALUE_TO_KEY,
     routing::FILTER,

@@ -1,8 +1,11 @@
-//! Tests of the converters that use a schema registry, against a fake registry.
+//! Tests of the converters. Those that use a schema registry run against a fake one.
 
 mod failures;
 mod fake_registry;
+mod logical_types;
 mod mappings;
+mod plain;
+mod plain_round_trips;
 
 use bytes::Bytes;
 use millrace_connect::converter::Converter;
