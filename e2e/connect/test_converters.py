@@ -46,7 +46,7 @@ def test_values_arrive_exactly_or_become_dead_letters(start_cluster, connect_wor
         send(cluster, topic, good + bad)
         sink = {"name": topic, "connector.class": "FileStreamSink", "topics": topic}
         sinks.append(sink | {"file": tmp_path / topic} | settings | TOLERANT)
-    worker = connect_worker(cluster, *sinks)
+    worker = connect_worker(cluster, sinks)
 
     for topic, (_, good, lines, bad) in cases.items():
         wait_for_commit(worker, topic, len(good + bad))

@@ -9,8 +9,8 @@ use std::fmt::Write as _;
 
 /// The calendar repeats after 400 years, including its weekdays. Shifting a date by such cycles
 /// brings it into the range of `jiff`, which ends in the year 9999.
-pub const CYCLE_YEARS: i64 = 400;
-pub const CYCLE_DAYS: i64 = 146_097;
+const CYCLE_YEARS: i64 = 400;
+const CYCLE_DAYS: i64 = 146_097;
 const SECOND: i128 = 1_000_000_000;
 const DAY: i128 = 86_400 * SECOND;
 
