@@ -37,7 +37,8 @@ pub(super) fn format(bytes: &[u8]) -> Option<String> {
     Some(format!("{digits}e{}", -i64::from(scale)))
 }
 
-pub(super) fn parse(text: &str) -> Option<Vec<u8>> {
+/// Returns the bytes for the text of a number, with the scale that the text has.
+pub fn parse(text: &str) -> Option<Vec<u8>> {
     let (mantissa, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
     let (whole, fraction) = match mantissa.split_once('.') {
         Some((whole, fraction)) => is_digits(fraction).then_some((whole, fraction))?,

@@ -40,7 +40,7 @@ impl Logical {
     }
 
     /// Parses a decimal or a UUID to the bytes that Avro stores. `size` is that of a fixed type.
-    pub(super) fn parse_bytes(self, text: &str, size: Option<usize>) -> Option<Vec<u8>> {
+    pub fn parse_bytes(self, text: &str, size: Option<usize>) -> Option<Vec<u8>> {
         let has_text = |length: usize| (1..=MAX_DECIMAL_BYTES).contains(&length);
         match (self, text.strip_prefix("0x")) {
             (Logical::BigDecimal, _) => big_decimal::parse(text),
