@@ -1,25 +1,33 @@
 //! Helpers that the Avro, Protobuf and JSON Schema codecs share.
 //!
-//! For reading, there are constructors for Connect's schemas, and [`ExpansionBudget`], which keeps
-//! a recursive or huge schema from exhausting memory. For writing, [`DataRef`] walks a value
-//! together with its schema, and [`StructNames`] gives each generated type a unique name.
+//! For reading, there are constructors for Connect's schemas. [`ExpansionBudget`] keeps a recursive
+//! or huge schema from exhausting memory, and [`RecordBudget`] does so for a record. For writing,
+//! [`StructNames`] gives each generated type a unique name.
 
-use crate::data::logical::{self, Logical};
-use crate::data::{Data, Schema, Type, Value};
+use crate::data::{Schema, Type, Value};
 use bytes::Bytes;
+use jiff::civil::Date;
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 pub const DECIMAL: &str = "org.apache.kafka.connect.data.Decimal";
 pub const DATE: &str = "org.apache.kafka.connect.data.Date";
 pub const UUID: &str = "io.debezium.data.Uuid";
-const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
+pub const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
+
+pub const EPOCH: Date = Date::constant(1970, 1, 1);
+/// In nanoseconds.
+pub const MILLISECOND: i128 = 1_000_000;
+pub const NANOS_PER_DAY: i128 = 86_400_000 * MILLISECOND;
 
 const MAX_NAME_BYTES: usize = 256;
 const MAX_NESTING: usize = 32;
 /// The bound on the estimated memory of one Connect schema. It allows about 10,000 fields.
 const MAX_SCHEMA_BYTES: usize = 4 << 20;
 const BYTES_PER_FIELD: usize = 400;
+const BASE_RECORD_BYTES: usize = 4 << 20;
+const MAX_EXPANSION: usize = 128;
+const BYTES_PER_VALUE: usize = 8;
 
 /// Bounds the depth and size of a Connect schema while it is built. `K` identifies a type in the
 /// original schema.
@@ -55,12 +63,73 @@ impl<K: PartialEq> ExpansionBudget<K> {
     pub fn leave(&mut self) {
         self.enclosing.pop();
     }
+
+    /// Counts a copy of a field's default toward the schema's size.
+    pub fn charge_default(&mut self, default: Value) -> Value {
+        self.bytes += size_bytes(&default);
+        default
+    }
+
+    /// Adds the `connect.parameters` that Confluent's converters put in a schema, such as the type
+    /// of Debezium's source column, and counts them toward the schema's size.
+    pub fn add_parameters(&mut self, schema: &mut Schema, parameters: Option<&serde_json::Value>) {
+        let parameters = parameters.and_then(|parameters| parameters.as_object());
+        let has_room = self.bytes < MAX_SCHEMA_BYTES;
+        for (name, value) in parameters.filter(|_| has_room).into_iter().flatten() {
+            let Some(value) = value.as_str() else {
+                continue;
+            };
+            self.bytes += BYTES_PER_FIELD + name.len() + value.len();
+            let all = schema.parameters.get_or_insert_default();
+            all.entry(name.clone()).or_insert_with(|| value.to_owned());
+        }
+    }
+}
+
+/// The remaining bytes that a decoded record may take. Absent fields take no bytes in a payload, so
+/// a small record can stand for many values.
+pub struct RecordBudget(usize);
+
+impl RecordBudget {
+    pub fn new(payload_bytes: usize) -> RecordBudget {
+        RecordBudget(BASE_RECORD_BYTES + payload_bytes * MAX_EXPANSION)
+    }
+
+    pub fn spend(&mut self, bytes: usize) -> Result<(), String> {
+        let exhausted = || format!("the record expands to over {MAX_EXPANSION} times its size");
+        self.0 = self.0.checked_sub(bytes).ok_or_else(exhausted)?;
+        Ok(())
+    }
+
+    /// Charges the name of a field or of an enum's symbol, and returns a copy of it.
+    pub fn copy(&mut self, name: &str) -> Result<String, String> {
+        self.spend(BYTES_PER_VALUE + name.len())?;
+        Ok(name.to_owned())
+    }
+}
+
+/// Estimates the size of a value for the budgets.
+pub fn size_bytes(value: &Value) -> usize {
+    let contents = match value {
+        Value::Text(text) | Value::Number(text) => text.len(),
+        Value::Bytes(bytes) => bytes.len(),
+        Value::Array(items) => items.iter().map(size_bytes).sum(),
+        Value::Object(fields) => (fields.iter())
+            .map(|(name, value)| name.len() + size_bytes(value))
+            .sum(),
+        _ => 0,
+    };
+    BYTES_PER_VALUE + contents
 }
 
 /// Returns the schema that stands for any value: a struct without declared fields. Sinks treat such
-/// a value as JSON.
+/// a value as JSON, so a codec must give the decimals and times in it as text.
 pub fn untyped() -> Schema {
     optional(Schema::new(Type::Struct))
+}
+
+pub fn is_untyped(schema: &Schema) -> bool {
+    schema.kind == Type::Struct && schema.fields.is_none()
 }
 
 pub fn optional(schema: Schema) -> Schema {
@@ -159,6 +228,29 @@ pub fn fields(schema: &Schema) -> impl Iterator<Item = (&str, &Schema)> {
     fields.map(|schema| (schema.field.as_deref().unwrap_or_default(), &**schema))
 }
 
+/// Returns the fields of a struct's schema that are not among `present`.
+pub fn absent_fields<'a>(
+    schema: &'a Schema,
+    present: &'a [(String, Value)],
+) -> impl Iterator<Item = (&'a str, &'a Schema)> {
+    // Fields are usually in the schema's order, so each search starts after the previous match.
+    let mut start = 0;
+    fields(schema).filter(move |(name, _)| {
+        let mut positions = (start..present.len()).chain(0..start);
+        let found = positions.find(|position| present[*position].0 == *name);
+        start = found.map_or(start, |position| position + 1);
+        found.is_none()
+    })
+}
+
+/// Returns the error for a field that the registered schema lacks.
+pub fn unknown_field(type_name: &str, name: &str) -> String {
+    format!(
+        "{type_name} has no field '{name:.60}'; add it to the schema, or remove it with the \
+         transform ReplaceField"
+    )
+}
+
 /// Returns the schema of an array's items or a map's values.
 pub fn contents(schema: &Schema) -> Result<&Schema, String> {
     let contents = schema.items.as_deref().or(schema.values.as_deref());
@@ -201,89 +293,4 @@ pub fn from_double(number: f64) -> Value {
 /// Widens a float through its shortest decimal form, so that 0.1 does not become 0.10000000149.
 pub fn from_float(number: f32) -> Value {
     from_double(number.to_string().parse().unwrap_or(number.into()))
-}
-
-/// A borrowed [`Data`], or a value nested in one, with its schema if it has one.
-#[derive(Clone, Copy)]
-pub struct DataRef<'a> {
-    pub schema: Option<&'a Schema>,
-    pub value: &'a Value,
-}
-
-impl<'a> DataRef<'a> {
-    pub fn of(data: &'a Data) -> DataRef<'a> {
-        DataRef {
-            schema: data.schema.as_deref(),
-            value: &data.value,
-        }
-    }
-
-    pub fn mismatch(self, expected: &str) -> String {
-        format!("expected {expected}, but found {}", self.value.type_name())
-    }
-
-    pub fn items(self) -> Option<impl Iterator<Item = DataRef<'a>>> {
-        let Value::Array(items) = self.value else {
-            return None;
-        };
-        let schema = self.schema.and_then(|schema| schema.items.as_deref());
-        Some(items.iter().map(move |value| DataRef { schema, value }))
-    }
-
-    pub fn entries(self) -> Option<impl Iterator<Item = (&'a str, DataRef<'a>)>> {
-        let Value::Object(fields) = self.value else {
-            return None;
-        };
-        Some(
-            fields
-                .iter()
-                .enumerate()
-                .map(move |(index, (name, value))| {
-                    let schema = self
-                        .schema
-                        .and_then(|schema| schema.field(name, index))
-                        .map(|schema| &**schema);
-                    (name.as_str(), DataRef { schema, value })
-                }),
-        )
-    }
-
-    /// Returns the value's bytes, decoding base64 text if the schema's type is `bytes`.
-    pub fn bytes(self) -> Option<Bytes> {
-        match (self.value, self.schema.map(|schema| schema.kind)) {
-            (Value::Bytes(bytes), _) => Some(bytes.clone()),
-            (Value::Text(text), Some(Type::Bytes)) => logical::from_base64(text).ok(),
-            _ => None,
-        }
-    }
-
-    /// Returns the unscaled number and the scale of a decimal, whose scale is in its schema or in
-    /// its value. The latter form needs no schema, because it has none inside a recursive type.
-    pub fn decimal(self) -> Option<(Bytes, i64)> {
-        if (self.schema).is_some_and(|schema| Logical::of(schema) != Some(Logical::Decimal)) {
-            return None;
-        }
-        match (self.value, self.value.get("scale")) {
-            (Value::Object(fields), Some(Value::Integer(scale))) if fields.len() == 2 => {
-                let (_, unscaled) = self.entries()?.find(|(name, _)| *name == "value")?;
-                Some((unscaled.bytes()?, *scale))
-            }
-            _ => Some((self.bytes()?, scale(self.schema?))),
-        }
-    }
-
-    /// Returns a time or a timestamp in the unit with `digits` decimal places. A plain integer is
-    /// taken to be in that unit already.
-    pub fn time(self, digits: u32) -> Option<i128> {
-        let Value::Integer(count) = *self.value else {
-            return None;
-        };
-        let unit = 10_i128.pow(9 - digits);
-        Some(match self.schema.and_then(Logical::of) {
-            Some(Logical::Time(own) | Logical::Timestamp(own)) => {
-                (i128::from(count) * own).div_euclid(unit)
-            }
-            _ => count.into(),
-        })
-    }
 }

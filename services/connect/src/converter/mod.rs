@@ -6,10 +6,12 @@
 //!
 //! - `registry` finds and caches the schema of each record, using `client` and `settings`.
 //! - `avro`, `protobuf` and `json_schema` convert the schemas and payloads of one format each.
-//! - `mapping` has the helpers that those formats share.
+//! - `mapping`, `data_ref` and `exact` have the helpers that those formats share.
 
 mod avro;
 mod client;
+mod data_ref;
+mod exact;
 mod json_schema;
 mod mapping;
 mod protobuf;

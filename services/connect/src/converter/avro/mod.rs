@@ -1,14 +1,16 @@
 //! The codec of `AvroConverter`.
 //!
-//! For sinks, `read` maps an Avro schema and its binary records to Connect's schema and values. For
-//! sources, `write` maps them the other way. `millrace_schema` implements Avro's binary encoding.
+//! For sinks, `read` maps an Avro schema to Connect's, and `decode` converts the records. For
+//! sources, `write` and `encode` do the reverse. `millrace_schema` implements the binary encoding.
 
+mod decode;
+mod encode;
 mod read;
 mod write;
 
 pub use write::to_schema_text;
 
-use super::mapping::DataRef;
+use super::data_ref::DataRef;
 use super::registry::Codec;
 use crate::data::{Data, Schema};
 use millrace_schema::avro::AvroSchema;
@@ -31,13 +33,13 @@ impl AvroCodec {
 impl Codec for AvroCodec {
     fn decode(&self, payload: &[u8]) -> Result<Data, String> {
         Ok(Data {
-            value: read::value(&self.avro, payload)?,
+            value: decode::value(&self.avro, &self.schema, payload)?,
             schema: Some(self.schema.clone()),
         })
     }
 
     fn encode(&self, data: &Data) -> Result<Vec<u8>, String> {
-        let json = write::to_json(self.avro.types(), self.avro.root(), DataRef::of(data))?;
+        let json = encode::to_json(&self.avro, DataRef::of(data))?;
         self.avro.encode_value(&json).map_err(|error| error.0)
     }
 }

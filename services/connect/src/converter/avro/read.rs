@@ -1,33 +1,62 @@
-//! Converts Avro schemas and binary records to Connect's schemas and values, for sinks.
+//! Derives a Connect schema from an Avro schema, for sinks.
 //!
 //! Connect has no unions. A union of null and one type becomes that type, marked as optional, and a
 //! union of several types becomes a struct with an optional field for each. Enums become strings.
-//! Values are built directly from the tokens of a [`Reader`], without going through JSON.
 
+use super::decode::scalar_value;
 use crate::converter::mapping::{self, ExpansionBudget};
 use crate::data::{Schema, Type, Value};
-use bytes::Bytes;
-use millrace_schema::avro::{
-    self, AvroSchema, Kind, Logical, Reader, Token, TypeId, Types, big_decimal,
-};
+use millrace_schema::avro::{self, AvroSchema, Kind, Logical, Token, TypeId, Types};
+use serde_json::Value as Json;
 
 pub fn schema(avro: &AvroSchema) -> Schema {
     convert(avro.types(), avro.root(), &mut ExpansionBudget::new())
 }
 
-fn without_null<'a>(types: &'a Types, branches: &'a [TypeId]) -> impl Iterator<Item = TypeId> {
+pub fn without_null<'a>(types: &'a Types, branches: &'a [TypeId]) -> impl Iterator<Item = TypeId> {
     let branches = branches.iter().copied();
     branches.filter(|id| !matches!(types[*id].kind, Kind::Null))
 }
 
+/// Returns the name of the field that stands for a branch. It has a namespace only if it needs one.
+pub fn branch_name<'a>(types: &'a Types, branches: &[TypeId], id: TypeId) -> &'a str {
+    let (full, simple) = (types[id].full_name(), types[id].simple_name());
+    let is_namesake = |other: &TypeId| *other != id && types[*other].simple_name() == simple;
+    if full != simple && branches.iter().any(is_namesake) {
+        full
+    } else {
+        simple
+    }
+}
+
+/// Confluent's converter uses custom properties for the types that Avro cannot express, such as
+/// Debezium's.
+fn property<'a>(avro_type: &'a avro::Type, name: &str) -> Option<&'a str> {
+    avro_type.properties.get(name)?.as_str()
+}
+
+fn record_name(record: &avro::Type) -> &str {
+    property(record, "connect.name").unwrap_or(record.full_name())
+}
+
+/// Whether a record is Debezium's decimal, in which each value has its own scale.
+pub fn is_decimal_record(record: &avro::Type) -> bool {
+    record_name(record) == mapping::VARIABLE_DECIMAL
+}
+
 fn convert(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -> Schema {
+    let mut schema = expand(types, id, expansion);
+    expansion.add_parameters(&mut schema, types[id].properties.get("connect.parameters"));
+    schema
+}
+
+fn expand(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -> Schema {
     let avro_type = &types[id];
     let members: Vec<(&str, TypeId)> = match &avro_type.kind {
         Kind::Array(inner) | Kind::Map(inner) => vec![("", *inner)],
-        Kind::Union(branches) => {
-            let branches = without_null(types, branches);
-            branches.map(|id| (types[id].simple_name(), id)).collect()
-        }
+        Kind::Union(branches) => without_null(types, branches)
+            .map(|id| (branch_name(types, branches, id), id))
+            .collect(),
         Kind::Record { fields, .. } => fields
             .iter()
             .map(|field| (&*field.name, field.type_id))
@@ -42,6 +71,11 @@ fn convert(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -
         .map(|(name, member)| (*name, convert(types, *member, expansion)));
     let mut schemas = Vec::from_iter(schemas);
     expansion.leave();
+    for ((_, schema), field) in schemas.iter_mut().zip(avro_type.fields()) {
+        let default = field.default.as_ref();
+        let default = default.and_then(|json| default_value(types, field.type_id, json));
+        schema.default = default.map(|default| expansion.charge_default(default));
+    }
     let schema = match (&avro_type.kind, schemas.len()) {
         (Kind::Array(_), _) => mapping::array(schemas.remove(0).1),
         (Kind::Map(_), _) => mapping::map(schemas.remove(0).1),
@@ -52,7 +86,7 @@ fn convert(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -
                 .map(|(name, schema)| (name, mapping::optional(schema))),
         ),
         _ => mapping::named(
-            avro_type.full_name(),
+            record_name(avro_type),
             mapping::structure(schemas.into_iter()),
         ),
     };
@@ -62,15 +96,47 @@ fn convert(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -
     }
 }
 
-fn scalar(avro_type: &avro::Type) -> Schema {
-    // Confluent's converter uses custom properties for the types that Avro cannot express, such as
-    // Debezium's.
-    let property = |name| {
-        avro_type
-            .properties
-            .get(name)
-            .and_then(|value| value.as_str())
+/// Converts a field's default, with which a sink fills a new column of the existing rows. Returns
+/// `None` for null, a record, a union of several types, and a default of the wrong type.
+fn default_value(types: &Types, id: TypeId, json: &Json) -> Option<Value> {
+    let nested = |id: &TypeId, json: &Json| match json {
+        Json::Null => Some(Value::Null),
+        _ => default_value(types, *id, json),
     };
+    let bytes: Vec<u8>;
+    let token = match (&types[id].kind, json) {
+        (Kind::Union(branches), _) => {
+            let mut others = without_null(types, branches);
+            let only = others.next().filter(|_| others.next().is_none())?;
+            return default_value(types, only, json);
+        }
+        (Kind::Array(id), Json::Array(items)) => {
+            let items = items.iter().map(|item| nested(id, item));
+            return items.collect::<Option<_>>().map(Value::Array);
+        }
+        (Kind::Map(id), Json::Object(entries)) => {
+            let entries =
+                (entries.iter()).map(|(key, json)| Some((key.clone(), nested(id, json)?)));
+            return entries.collect::<Option<_>>().map(Value::Object);
+        }
+        (Kind::Boolean, _) => Token::Boolean(json.as_bool()?),
+        (Kind::Int | Kind::Long, _) => Token::Integer(json.as_i64()?),
+        (Kind::Float, Json::Number(number)) => Token::Float(number.as_f64()? as f32),
+        (Kind::Double, Json::Number(number)) => Token::Double(number.as_f64()?),
+        (Kind::Float | Kind::Double, _) => Token::Double(json.as_str()?.parse().ok()?),
+        (Kind::String | Kind::Enum { .. }, _) => Token::Text(json.as_str()?),
+        (Kind::Bytes | Kind::Fixed(_), Json::String(text)) => {
+            let code_points = text.chars().map(|character| u8::try_from(character).ok());
+            bytes = code_points.collect::<Option<_>>()?;
+            Token::Bytes(&bytes)
+        }
+        _ => return None,
+    };
+    scalar_value(&types[id], token)
+}
+
+pub fn scalar(avro_type: &avro::Type) -> Schema {
+    let property = |name| property(avro_type, name);
     let kind = match (&avro_type.kind, property("connect.type")) {
         (Kind::Null, _) => return mapping::optional(Schema::new(Type::String)),
         (Kind::Boolean, _) => Type::Boolean,
@@ -98,75 +164,4 @@ fn scalar(avro_type: &avro::Type) -> Schema {
         (None, Some(name)) => mapping::logical(name, kind),
         (None, None) => Schema::new(kind),
     }
-}
-
-pub fn value(avro: &AvroSchema, payload: &[u8]) -> Result<Value, String> {
-    let mut reader = Reader::new(avro.types(), payload);
-    let value = read(avro.types(), &mut reader, avro.root(), 0);
-    let value = value.and_then(|value| reader.finish().map(|()| value));
-    // `Reader` does not track field names, so decode again for an error that names the field.
-    value.map_err(|error| avro.decode(payload).err().unwrap_or(error).0)
-}
-
-fn read(
-    types: &Types,
-    reader: &mut Reader<'_>,
-    id: TypeId,
-    depth: usize,
-) -> Result<Value, millrace_schema::Error> {
-    let (token, depth) = (reader.read(id, depth)?, depth + 1);
-    let uuid = types[id]
-        .logical
-        .filter(|logical| *logical == Logical::Uuid);
-    if let Some(text) = uuid.and_then(|logical| logical.to_text(&token)) {
-        return Ok(Value::Text(text));
-    }
-    Ok(match token {
-        Token::Null => Value::Null,
-        Token::Boolean(value) => Value::Boolean(value),
-        Token::Integer(number) => Value::Integer(number),
-        Token::Float(number) => mapping::from_float(number),
-        Token::Double(number) => mapping::from_double(number),
-        Token::Bytes(bytes) if types[id].logical == Some(Logical::BigDecimal) => {
-            let invalid = || millrace_schema::Error("a big-decimal has invalid bytes".to_owned());
-            let (unscaled, scale) = big_decimal::split(bytes).ok_or_else(invalid)?;
-            mapping::from_variable_decimal(Bytes::copy_from_slice(unscaled), scale.into())
-        }
-        Token::Bytes(bytes) => Value::Bytes(Bytes::copy_from_slice(bytes)),
-        Token::Text(text) => Value::Text(text.to_owned()),
-        Token::Branch(branch) => match (read(types, reader, branch, depth)?, &types[id].kind) {
-            (Value::Null, _) => Value::Null,
-            (value, Kind::Union(all)) if without_null(types, all).nth(1).is_some() => {
-                Value::Object(vec![(types[branch].simple_name().to_owned(), value)])
-            }
-            (value, _) => value,
-        },
-        Token::Record(fields) => {
-            let mut values = Vec::with_capacity(fields.len());
-            for field in fields {
-                values.push((
-                    field.name.clone(),
-                    read(types, reader, field.type_id, depth)?,
-                ));
-            }
-            Value::Object(values)
-        }
-        Token::Array(item) => {
-            let (mut items, mut left_in_block) = (Vec::new(), 0);
-            while reader.has_item(&mut left_in_block)? {
-                items.push(read(types, reader, item, depth)?);
-            }
-            Value::Array(items)
-        }
-        Token::Map(value) => {
-            let (mut entries, mut left_in_block) = (Vec::new(), 0);
-            while reader.has_item(&mut left_in_block)? {
-                entries.push((
-                    reader.text()?.to_owned(),
-                    read(types, reader, value, depth)?,
-                ));
-            }
-            Value::Object(entries)
-        }
-    })
 }

@@ -6,28 +6,68 @@
 
 use crate::converter::client::RegisteredSchema;
 use crate::converter::mapping::{self, ExpansionBudget};
-use crate::data::{Schema, Type};
+use crate::data::{Schema, Type, Value};
 use serde_json::Value as Json;
+use std::collections::HashMap;
 
-pub fn schema(registered: &RegisteredSchema) -> serde_json::Result<Schema> {
+/// The use of a derived schema.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Purpose {
+    /// A property is optional if it may be null or absent, and every decimal has the type `bytes`.
+    Reading,
+    /// A property is optional only if it may be null, and a decimal that is a JSON number has the
+    /// type `double`.
+    Writing,
+}
+
+pub fn schema(registered: &RegisteredSchema, purpose: Purpose) -> serde_json::Result<Schema> {
     let root: Json = serde_json::from_str(&registered.text)?;
     let mut references = Vec::new();
     for dependency in &registered.dependencies {
         references.push((&*dependency.name, serde_json::from_str(&dependency.text)?));
     }
     let mut converter = SchemaConverter {
+        purpose,
         references: &references,
+        defaults: HashMap::new(),
         expansion: ExpansionBudget::new(),
     };
+    converter.find_defaults(&root, &Value::from_json(registered.text.as_bytes())?);
+    for ((_, json), dependency) in references.iter().zip(&registered.dependencies) {
+        converter.find_defaults(json, &Value::from_json(dependency.text.as_bytes())?);
+    }
     Ok(converter.convert(&root, &root))
 }
 
 struct SchemaConverter<'a> {
+    purpose: Purpose,
     references: &'a [(&'a str, Json)],
+    /// The `default` of each node that has one. `Json` would have rounded its numbers.
+    defaults: HashMap<*const Json, Value>,
     expansion: ExpansionBudget<*const Json>,
 }
 
 impl<'a> SchemaConverter<'a> {
+    /// Walks a node together with `exact`, which was parsed from the same text.
+    fn find_defaults(&mut self, node: &Json, exact: &Value) {
+        match exact {
+            Value::Array(items) => {
+                for (index, item) in items.iter().enumerate() {
+                    self.find_defaults(&node[index], item);
+                }
+            }
+            Value::Object(members) => {
+                for (name, member) in members {
+                    if name == "default" && *member != Value::Null {
+                        self.defaults.insert(node, member.clone());
+                    }
+                    self.find_defaults(&node[name], member);
+                }
+            }
+            _ => {}
+        }
+    }
+
     fn convert(&mut self, document: &'a Json, node: &'a Json) -> Schema {
         let parts = ["oneOf", "anyOf", "allOf"]
             .iter()
@@ -52,8 +92,10 @@ impl<'a> SchemaConverter<'a> {
             .as_object()
             .into_iter()
             .flat_map(|properties| properties.keys());
-        let schema = match keyword {
-            Some(keyword @ ("string" | "integer" | "number" | "boolean")) => scalar(keyword, node),
+        let mut schema = match keyword {
+            Some(keyword @ ("string" | "integer" | "number" | "boolean")) => {
+                scalar(keyword, node, self.purpose)
+            }
             _ if !self.expansion.enter(node, names) => mapping::untyped(),
             _ => {
                 let schema = match (keyword, parts) {
@@ -73,11 +115,15 @@ impl<'a> SchemaConverter<'a> {
                 schema.unwrap_or_else(mapping::untyped)
             }
         };
-        if is_nullable {
-            mapping::optional(schema)
-        } else {
-            schema
+        self.expansion
+            .add_parameters(&mut schema, node.get("connect.parameters"));
+        if let Some(default) = self.defaults.get(&std::ptr::from_ref(node)) {
+            schema.default = Some(self.expansion.charge_default(default.clone()));
         }
+        // The schema of a choice between several types is optional even if null is not among them.
+        let is_closed_choice = self.purpose == Purpose::Writing && keywords.len() > 1;
+        schema.optional = is_nullable || schema.optional && !is_closed_choice;
+        schema
     }
 
     fn reference(&mut self, document: &'a Json, node: &Json) -> Option<Schema> {
@@ -103,7 +149,8 @@ impl<'a> SchemaConverter<'a> {
         let required: std::collections::HashSet<_> = required.filter_map(Json::as_str).collect();
         let fields = properties.iter().map(|(name, property)| {
             let mut schema = self.convert(document, property);
-            schema.optional |= !required.contains(name.as_str());
+            schema.optional |=
+                self.purpose == Purpose::Reading && !required.contains(name.as_str());
             (name, schema)
         });
         let schema = mapping::structure(fields);
@@ -116,9 +163,9 @@ impl<'a> SchemaConverter<'a> {
 
 /// Converts a primitive type. Confluent's converter keeps Connect's type in `connect.type`, and the
 /// name of its logical type in `title`.
-fn scalar(keyword: &str, node: &Json) -> Schema {
+fn scalar(keyword: &str, node: &Json, purpose: Purpose) -> Schema {
     let kind = match (keyword, node["connect.type"].as_str()) {
-        (_, Some("bytes")) => Type::Bytes,
+        (_, Some("bytes")) if keyword == "string" || purpose == Purpose::Reading => Type::Bytes,
         ("integer", Some("int8")) => Type::Int8,
         ("integer", Some("int16")) => Type::Int16,
         ("integer", Some("int32")) => Type::Int32,

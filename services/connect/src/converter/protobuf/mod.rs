@@ -2,15 +2,17 @@
 //!
 //! A registered schema is a `.proto` file, which can define several message types. Each payload
 //! says which type it has, so a sink reads any of them (`read`). A source always writes the first
-//! (`write`). `well_known` maps the messages that correspond to Connect's logical types.
+//! (`encode`), and `write` generates the file. `well_known` maps the messages that correspond to
+//! Connect's logical types.
 
+mod encode;
 mod read;
 mod well_known;
 mod write;
 
 pub use write::to_schema_text;
 
-use super::mapping::DataRef;
+use super::data_ref::DataRef;
 use super::registry::Codec;
 use crate::data::{Data, Schema};
 use millrace_schema::protobuf::ProtobufSchema;
@@ -48,17 +50,15 @@ impl ProtobufCodec {
 impl Codec for ProtobufCodec {
     fn decode(&self, payload: &[u8]) -> Result<Data, String> {
         let message = self.protobuf.message(payload).map_err(|error| error.0)?;
+        let schema = self.schema(message.descriptor());
         Ok(Data {
-            value: read::value(&message, payload.len())?,
-            schema: Some(self.schema(message.descriptor())),
+            value: read::value(&message, &schema, payload.len())?,
+            schema: Some(schema),
         })
     }
 
     fn encode(&self, data: &Data) -> Result<Vec<u8>, String> {
         let first = self.protobuf.file().messages().next();
-        let json = write::to_json(&first.ok_or("it has no message")?, DataRef::of(data))?;
-        self.protobuf
-            .encode(&json.to_string())
-            .map_err(|error| error.0)
+        encode::payload(&first.ok_or("it has no message")?, DataRef::of(data))
     }
 }

@@ -5,17 +5,12 @@
 //! fields, an enum becomes a string, and a wrapper such as `Int32Value` becomes its value.
 
 use super::well_known::{WellKnownType, is_wrapper};
-use crate::converter::mapping::{self, ExpansionBudget};
-use crate::data::{Schema, Type, Value};
+use crate::converter::mapping::{self, ExpansionBudget, RecordBudget};
+use crate::data::{Schema, Type, Value, logical};
 use prost_reflect::{
-    DynamicMessage, FieldDescriptor, Kind, MessageDescriptor, ReflectMessage, Value as Proto,
+    DynamicMessage, FieldDescriptor, Kind, MapKey, MessageDescriptor, ReflectMessage,
+    Value as Proto,
 };
-
-/// Fields that are not set take no bytes, so a small record can stand for many values. A record may
-/// expand to about this size, plus `MAX_EXPANSION` times the size of its payload.
-const BASE_BUDGET_BYTES: usize = 4 << 20;
-const MAX_EXPANSION: usize = 128;
-const BYTES_PER_FIELD: usize = 8;
 
 pub fn schema(message: &MessageDescriptor) -> Schema {
     message_schema(message, &mut ExpansionBudget::new())
@@ -31,7 +26,7 @@ fn message_schema(message: &MessageDescriptor, expansion: &mut ExpansionBudget<S
     }
     let fields = message
         .fields()
-        .map(|field| (field.name().to_owned(), field_schema(&field, expansion)));
+        .map(|field| (field.name().to_owned(), with_default(&field, expansion)));
     let mut fields = Vec::from_iter(fields);
     expansion.leave();
     match fields.len() {
@@ -40,11 +35,28 @@ fn message_schema(message: &MessageDescriptor, expansion: &mut ExpansionBudget<S
     }
 }
 
+/// Returns the schema of a field, with the value that the field has in a message that lacks it.
+fn with_default(field: &FieldDescriptor, expansion: &mut ExpansionBudget<String>) -> Schema {
+    let mut schema = field_schema(field, expansion);
+    if !field.supports_presence() {
+        let default = read(
+            &field.default_value(),
+            &field.kind(),
+            None,
+            &mut RecordBudget::new(0),
+        );
+        schema.default = default
+            .ok()
+            .map(|default| expansion.charge_default(default));
+    }
+    schema
+}
+
 fn field_schema(field: &FieldDescriptor, expansion: &mut ExpansionBudget<String>) -> Schema {
     let schema = match field.kind() {
         Kind::Message(entry) if field.is_map() => {
             let values = field_schema(&entry.map_entry_value_field(), expansion);
-            return mapping::map(values);
+            return mapping::map(with_logical_name(field, values));
         }
         Kind::Message(message) => message_schema(&message, expansion),
         Kind::Double => Schema::new(Type::Double),
@@ -59,6 +71,7 @@ fn field_schema(field: &FieldDescriptor, expansion: &mut ExpansionBudget<String>
         Kind::String | Kind::Enum(_) => Schema::new(Type::String),
         Kind::Bytes => Schema::new(Type::Bytes),
     };
+    let schema = with_logical_name(field, schema);
     match (field.is_list(), field.supports_presence()) {
         (true, _) => mapping::array(schema),
         (_, true) => mapping::optional(schema),
@@ -66,36 +79,60 @@ fn field_schema(field: &FieldDescriptor, expansion: &mut ExpansionBudget<String>
     }
 }
 
+/// Names a scalar's schema as the field's option `confluent.field_meta` says, if it has one.
+fn with_logical_name(field: &FieldDescriptor, schema: Schema) -> Schema {
+    let options = field.options();
+    let mut extensions = options.extensions();
+    let meta = extensions.find(|(extension, _)| extension.full_name() == "confluent.field_meta");
+    let params = meta.and_then(|(_, meta)| meta.as_message()?.get_field_by_name("params"));
+    let key = MapKey::String("connect.name".to_owned());
+    let name = (params.as_deref()).and_then(|params| params.as_map()?.get(&key)?.as_str());
+    match name {
+        Some(name)
+            if schema.name.is_none() && ![Type::Struct, Type::Bytes].contains(&schema.kind) =>
+        {
+            mapping::named(name, schema)
+        }
+        _ => schema,
+    }
+}
+
 /// Converts a message to a Connect value. The recursion needs no limit of its own, because the
 /// depth was bounded when the message was decoded.
-pub fn value(message: &DynamicMessage, payload_bytes: usize) -> Result<Value, String> {
-    read_message(
-        message,
-        &mut (BASE_BUDGET_BYTES + payload_bytes * MAX_EXPANSION),
-    )
+pub fn value(
+    message: &DynamicMessage,
+    schema: &Schema,
+    payload_bytes: usize,
+) -> Result<Value, String> {
+    read_message(message, Some(schema), &mut RecordBudget::new(payload_bytes))
 }
 
-/// Charges a field's or an enum symbol's name to the budget, and returns a copy of the name.
-fn spend(budget_bytes: &mut usize, name: &str) -> Result<String, String> {
-    *budget_bytes = budget_bytes
-        .checked_sub(BYTES_PER_FIELD + name.len())
-        .ok_or_else(|| format!("the record expands to over {MAX_EXPANSION} times its size"))?;
-    Ok(name.to_owned())
-}
-
-fn read_message(message: &DynamicMessage, budget_bytes: &mut usize) -> Result<Value, String> {
+/// Where the Connect schema ends, as in the repetitions of a recursive type, a sink could not
+/// decode decimals and times, so they become text here.
+fn read_message(
+    message: &DynamicMessage,
+    schema: Option<&Schema>,
+    budget: &mut RecordBudget,
+) -> Result<Value, String> {
     let descriptor = message.descriptor();
     if let Some(known) = WellKnownType::of_message(&descriptor) {
         let value = known.read(message);
-        return value.ok_or_else(|| format!("the {} is out of range", descriptor.name()));
+        let mut value =
+            value.ok_or_else(|| format!("the {} is out of range", descriptor.name()))?;
+        if schema.is_none() {
+            logical::decode(&known.schema(), &mut value)?;
+        }
+        return Ok(value);
     }
+    let schemas = schema.and_then(|schema| schema.fields.as_ref());
     let mut fields = Vec::new();
-    for field in descriptor.fields() {
-        let name = spend(budget_bytes, field.name())?;
+    for (index, field) in descriptor.fields().enumerate() {
+        let name = budget.copy(field.name())?;
         let value = if field.supports_presence() && !message.has_field(&field) {
             Value::Null
         } else {
-            read(&message.get_field(&field), &field.kind(), budget_bytes)
+            let schema = schemas.and_then(|schemas| Some(&**schemas.get(index)?));
+            read(&message.get_field(&field), &field.kind(), schema, budget)
                 .map_err(|error| format!("field {name}: {error}"))?
         };
         fields.push((name, value));
@@ -106,7 +143,14 @@ fn read_message(message: &DynamicMessage, budget_bytes: &mut usize) -> Result<Va
     })
 }
 
-fn read(value: &Proto, kind: &Kind, budget_bytes: &mut usize) -> Result<Value, String> {
+fn read(
+    value: &Proto,
+    kind: &Kind,
+    schema: Option<&Schema>,
+    budget: &mut RecordBudget,
+) -> Result<Value, String> {
+    let contents =
+        || schema.and_then(|schema| schema.items.as_deref().or(schema.values.as_deref()));
     Ok(match value {
         Proto::Bool(value) => Value::Boolean(*value),
         Proto::I32(number) => Value::Integer((*number).into()),
@@ -123,12 +167,14 @@ fn read(value: &Proto, kind: &Kind, budget_bytes: &mut usize) -> Result<Value, S
             .as_enum()
             .and_then(|symbols| symbols.get_value(*number))
         {
-            Some(symbol) => Value::Text(spend(budget_bytes, symbol.name())?),
+            Some(symbol) => Value::Text(budget.copy(symbol.name())?),
             None => Value::Text(number.to_string()),
         },
-        Proto::Message(message) => read_message(message, budget_bytes)?,
+        Proto::Message(message) => read_message(message, schema, budget)?,
         Proto::List(items) => {
-            let items = items.iter().map(|item| read(item, kind, budget_bytes));
+            let items = items
+                .iter()
+                .map(|item| read(item, kind, contents(), budget));
             Value::Array(items.collect::<Result<_, _>>()?)
         }
         Proto::Map(entries) => {
@@ -136,8 +182,8 @@ fn read(value: &Proto, kind: &Kind, budget_bytes: &mut usize) -> Result<Value, S
             let value_kind = entry.map_entry_value_field().kind();
             let mut fields = Vec::new();
             for (key, value) in entries {
-                let key = read(&key.clone().into(), kind, budget_bytes)?.to_text();
-                fields.push((key, read(value, &value_kind, budget_bytes)?));
+                let key = read(&key.clone().into(), kind, None, budget)?.to_text();
+                fields.push((key, read(value, &value_kind, contents(), budget)?));
             }
             // A sink that repeats a range must produce the same bytes.
             fields.sort_by(|left, right| left.0.cmp(&right.0));

@@ -4,20 +4,19 @@
 //! `google.protobuf.Timestamp` instead. They are recognized by their full names, so that a sink can
 //! write a timestamp column instead of a struct with `seconds` and `nanos`.
 
-use crate::converter::mapping::{self, DataRef};
+use crate::converter::data_ref::DataRef;
+use crate::converter::mapping::{self, EPOCH, MILLISECOND, NANOS_PER_DAY};
 use crate::data::logical::Logical;
 use crate::data::{Schema, Type, Value};
-use jiff::civil::Date;
-use jiff::{SignedDuration, Timestamp};
+use jiff::SignedDuration;
+use jiff::civil::{Date, DateTime};
 use prost_reflect::{DynamicMessage, MessageDescriptor};
-use serde_json::{Value as Json, json};
 
-const EPOCH: Date = Date::constant(1970, 1, 1);
 const SECONDS_PER_DAY: i64 = 86_400;
 const NANOS_PER_SECOND: i128 = 1_000_000_000;
 
 /// A Protobuf message type that corresponds to one of Connect's logical types.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub enum WellKnownType {
     Timestamp,
     Date,
@@ -42,7 +41,7 @@ impl WellKnownType {
             (Logical::Timestamp(_), Type::Int64) => Some(WellKnownType::Timestamp),
             (Logical::Date, Type::Int32) => Some(WellKnownType::Date),
             (Logical::Time(_), Type::Int32 | Type::Int64) => Some(WellKnownType::TimeOfDay),
-            (Logical::Decimal, Type::Bytes) => Some(WellKnownType::Decimal),
+            (Logical::Decimal, Type::Bytes | Type::Struct) => Some(WellKnownType::Decimal),
             _ => None,
         }
     }
@@ -60,7 +59,7 @@ impl WellKnownType {
     }
 
     /// Returns the type's Connect schema. Times are in microseconds, because 64 bits of nanoseconds
-    /// would end in the year 2262.
+    /// would end in the year 2262. A value with more digits is given as text, which keeps them.
     pub fn schema(self) -> Schema {
         match self {
             WellKnownType::Timestamp => mapping::temporal("Timestamp", 6, Type::Int64),
@@ -76,60 +75,89 @@ impl WellKnownType {
             let value = message.get_field_by_name(name)?;
             value.as_i64().or(value.as_i32().map(i64::from))
         };
-        let micros = |seconds: i64| {
-            seconds
-                .checked_mul(1_000_000)?
-                .checked_add(number("nanos")? / 1000)
+        let nanos = |seconds: i64| {
+            Some(i128::from(seconds) * NANOS_PER_SECOND + i128::from(number("nanos")?))
         };
-        Some(Value::Integer(match self {
-            WellKnownType::Timestamp => micros(number("seconds")?)?,
+        let micros = |nanos: i128, format: fn(DateTime) -> String| match nanos % 1000 {
+            0 => (nanos / 1000).try_into().ok().map(Value::Integer),
+            _ => after_epoch(nanos).map(format).map(Value::Text),
+        };
+        match self {
+            WellKnownType::Timestamp => {
+                micros(nanos(number("seconds")?)?, |time| format!("{time}Z"))
+            }
             WellKnownType::Date => {
                 let small = |name| i8::try_from(number(name)?).ok();
                 let year = i16::try_from(number("year")?).ok()?;
                 let date = Date::new(year, small("month")?, small("day")?).ok()?;
-                date.duration_since(EPOCH).as_secs() / SECONDS_PER_DAY
+                let seconds = date.duration_since(EPOCH).as_secs();
+                Some(Value::Integer(seconds / SECONDS_PER_DAY))
             }
             WellKnownType::TimeOfDay => {
                 let part = |name, max| number(name).filter(|value| (0..=max).contains(value));
-                micros(
-                    part("hours", 24)? * 3600 + part("minutes", 59)? * 60 + part("seconds", 60)?,
-                )?
+                let minutes = part("hours", 24)? * 60 + part("minutes", 59)?;
+                let nanos = nanos(minutes * 60 + part("seconds", 60)?).filter(is_time_of_day)?;
+                micros(nanos, |time| time.time().to_string())
             }
             WellKnownType::Decimal => {
                 let bytes = message.get_field_by_name("value")?.as_bytes()?.clone();
-                return Some(mapping::from_variable_decimal(bytes, number("scale")?));
+                Some(mapping::from_variable_decimal(bytes, number("scale")?))
             }
-        }))
+        }
     }
 
-    /// Returns the proto3 JSON of a value. A time without a logical type is in milliseconds.
-    pub fn to_json(self, input: DataRef<'_>) -> Option<Json> {
-        let has_unit = input.schema.and_then(Logical::of).is_some();
-        let nanos = || Some(input.time(9)? * if has_unit { 1 } else { 1_000_000 });
-        Some(match (self, input.value) {
-            (WellKnownType::Timestamp, Value::Integer(_)) => {
-                let since_epoch = SignedDuration::try_from_nanos_i128(nanos()?)?;
-                json!(Timestamp::from_duration(since_epoch).ok()?.to_string())
+    /// Returns the message's fields for a value. A plain integer for a time is in milliseconds.
+    pub fn to_fields(self, input: DataRef<'_>) -> Result<Value, String> {
+        let date = |nanos| {
+            let time = after_epoch(nanos).filter(|time| time.year() >= 1);
+            let name = self.name_and_file().0;
+            time.ok_or_else(|| format!("{name} has only the years 1 to 9999; use AvroConverter"))
+        };
+        let fields: &[(&str, i128)] = match self {
+            WellKnownType::Timestamp => {
+                let nanos = input.nanos(Logical::Timestamp(MILLISECOND))?;
+                date(nanos)?;
+                &[
+                    ("seconds", nanos.div_euclid(NANOS_PER_SECOND)),
+                    ("nanos", nanos.rem_euclid(NANOS_PER_SECOND)),
+                ]
             }
-            (WellKnownType::Date, Value::Integer(days)) => {
-                let since_epoch = SignedDuration::from_secs(days.checked_mul(SECONDS_PER_DAY)?);
-                let date = EPOCH.checked_add(since_epoch).ok()?;
-                json!({"year": date.year(), "month": date.month(), "day": date.day()})
+            WellKnownType::Date => {
+                let date = date(input.nanos(Logical::Date)?)?;
+                &[
+                    ("year", date.year().into()),
+                    ("month", date.month().into()),
+                    ("day", date.day().into()),
+                ]
             }
-            (WellKnownType::TimeOfDay, Value::Integer(_)) => {
-                let seconds = u32::try_from(nanos()?.div_euclid(NANOS_PER_SECOND)).ok()?;
-                json!({
-                    "hours": seconds / 3600,
-                    "minutes": seconds / 60 % 60,
-                    "seconds": seconds % 60,
-                    "nanos": u32::try_from(nanos()? % NANOS_PER_SECOND).ok()?,
-                })
+            WellKnownType::TimeOfDay => {
+                let nanos = Some(input.nanos(Logical::Time(MILLISECOND))?).filter(is_time_of_day);
+                let nanos = nanos.ok_or_else(|| input.mismatch("a time of at most 24 hours"))?;
+                let seconds = nanos / NANOS_PER_SECOND;
+                &[
+                    ("hours", seconds / 3600),
+                    ("minutes", seconds / 60 % 60),
+                    ("seconds", seconds % 60),
+                    ("nanos", nanos % NANOS_PER_SECOND),
+                ]
             }
-            (WellKnownType::Decimal, Value::Bytes(_) | Value::Text(_)) => {
-                let scale = mapping::scale(input.schema?);
-                json!({"value": Value::Bytes(input.bytes()?), "scale": scale})
+            WellKnownType::Decimal => {
+                let (unscaled, scale) = input.variable_decimal()?;
+                return Ok(mapping::from_variable_decimal(unscaled, scale.into()));
             }
-            (_, other) => json!(other),
-        })
+        };
+        // The checks of the ranges make each number fit.
+        let field =
+            |(name, number): &(&str, i128)| ((*name).into(), Value::Integer(*number as i64));
+        Ok(Value::Object(fields.iter().map(field).collect()))
     }
+}
+
+fn is_time_of_day(nanos: &i128) -> bool {
+    (0..=NANOS_PER_DAY).contains(nanos)
+}
+
+fn after_epoch(nanos: i128) -> Option<DateTime> {
+    let duration = SignedDuration::try_from_nanos_i128(nanos)?;
+    DateTime::from(EPOCH).checked_add(duration).ok()
 }

@@ -1,16 +1,13 @@
-//! Converts Connect's schemas and values to Protobuf, for sources.
+//! Derives the `.proto` file that a source registers from a Connect schema.
 //!
-//! [`to_schema_text`] generates a proto3 file with one message for each struct, and numbers the
-//! fields by position. [`to_json`] adapts a value to a registered message type, and
-//! `millrace_schema` encodes that JSON as binary. A value that is not a struct becomes the only
-//! field of a message.
+//! It is a proto3 file with one message for each struct, whose fields are numbered by position. A
+//! logical type without a standard message is named in the option `confluent.field_meta`.
 
-use super::well_known::{WellKnownType, is_wrapper};
-use crate::converter::mapping::{self, DataRef, StructNames};
-use crate::data::{Schema, Type, Value};
+use super::well_known::WellKnownType;
+use crate::converter::mapping::{self, StructNames};
+use crate::data::logical::Logical;
+use crate::data::{Schema, Type};
 use crate::settings::simple_name;
-use prost_reflect::{FieldDescriptor, Kind, MessageDescriptor};
-use serde_json::{Map, Value as Json, json};
 use std::collections::BTreeSet;
 
 /// Structs without a name are numbered from `ConnectDefault1`, as by Confluent's converter.
@@ -19,13 +16,13 @@ const DEFAULT_NAME_PREFIX: &str = "ConnectDefault";
 pub fn to_schema_text(schema: &Schema) -> Result<String, String> {
     let mut file = ProtoFile::default();
     match schema.kind {
-        Type::Struct => file.message(schema)?,
+        Type::Struct if WellKnownType::of_schema(schema).is_none() => file.message(schema)?,
         _ => file.message(&mapping::structure([("value", schema.clone())].into_iter()))?,
     };
     let imports = file
         .imports
         .iter()
-        .map(|known| format!("import \"{}\";\n", known.name_and_file().1));
+        .map(|path| format!("import \"{path}\";\n"));
     let imports = String::from_iter(imports);
     Ok(format!(
         "syntax = \"proto3\";\n{imports}{}",
@@ -35,7 +32,7 @@ pub fn to_schema_text(schema: &Schema) -> Result<String, String> {
 
 #[derive(Default)]
 struct ProtoFile {
-    imports: BTreeSet<WellKnownType>,
+    imports: BTreeSet<&'static str>,
     messages: Vec<String>,
     names: StructNames,
 }
@@ -58,20 +55,33 @@ impl ProtoFile {
                 _ if field.optional => format!("optional {}", self.type_name(field)?),
                 _ => self.type_name(field)?,
             };
-            body += &format!("  {declared} {} = {number};\n", identifier(name)?);
+            let option = self.option(mapping::contents(field).unwrap_or(field));
+            body += &format!("  {declared} {} = {number}{option};\n", identifier(name)?);
         }
         let text = format!("message {} {{\n{body}}}\n", identifier(&name)?);
         self.messages.insert(position, text);
         Ok(name)
     }
 
+    /// Returns the option that names a field's logical type, if its Protobuf type does not.
+    fn option(&mut self, schema: &Schema) -> String {
+        let is_hidden = Logical::of(schema).is_some() && WellKnownType::of_schema(schema).is_none();
+        let Some(name) = schema.name.as_ref().filter(|_| is_hidden) else {
+            return String::new();
+        };
+        self.imports.insert("confluent/meta.proto");
+        let parameter = format!("key: \"connect.name\" value: \"{name}\"");
+        format!(" [(confluent.field_meta) = {{ params: {{ {parameter} }} }}]")
+    }
+
     fn type_name(&mut self, schema: &Schema) -> Result<String, String> {
         if let Some(known) = WellKnownType::of_schema(schema) {
-            self.imports.insert(known);
+            self.imports.insert(known.name_and_file().1);
             return Ok(format!(".{}", known.name_and_file().0));
         }
         let name = match schema.kind {
             Type::Int8 | Type::Int16 | Type::Int32 => "int32",
+            Type::Int64 if Logical::of(schema) == Some(Logical::Decimal) => "uint64",
             Type::Int64 => "int64",
             Type::Float => "float",
             Type::Double => "double",
@@ -95,73 +105,6 @@ fn identifier(name: &str) -> Result<&str, String> {
         Ok(name)
     } else {
         Err(format!("\"{name}\" is not a valid name in Protobuf"))
-    }
-}
-
-/// Converts a Connect value to the proto3 JSON mapping of `message`. Values that need no conversion
-/// pass through unchecked, and `millrace_schema` validates them when it encodes the result.
-pub fn to_json(message: &MessageDescriptor, input: DataRef<'_>) -> Result<Json, String> {
-    let is_map = input.schema.is_some_and(|schema| schema.kind == Type::Map);
-    let is_struct = matches!(input.value, Value::Object(_)) && !is_map;
-    let mut fields = message.fields();
-    match (fields.next(), fields.next()) {
-        (Some(only), None) if !is_struct && !is_wrapper(message) => {
-            Ok(json!({only.name(): field_json(&only, input)?}))
-        }
-        _ => message_json(message, input),
-    }
-}
-
-fn message_json(message: &MessageDescriptor, input: DataRef<'_>) -> Result<Json, String> {
-    if let Some(known) = WellKnownType::of_message(message) {
-        return known
-            .to_json(input)
-            .ok_or_else(|| input.mismatch(message.full_name()));
-    }
-    let Some(entries) = input.entries() else {
-        return Ok(json!(input.value));
-    };
-    let mut fields = Map::new();
-    for (name, input) in entries {
-        let Some(field) = message.get_field_by_name(name) else {
-            fields.insert(name.to_owned(), json!(input.value));
-            continue;
-        };
-        let json = field_json(&field, input).map_err(|error| format!("field {name}: {error}"))?;
-        // The encoder prefers JSON names, and this name may be that of another field.
-        let taken = message.get_field_by_json_name(name);
-        fields.insert(taken.map_or(name, |_| field.json_name()).to_owned(), json);
-    }
-    Ok(fields.into())
-}
-
-fn field_json(field: &FieldDescriptor, input: DataRef<'_>) -> Result<Json, String> {
-    match (field.kind(), input.items(), input.entries()) {
-        (Kind::Message(entry), _, Some(entries)) if field.is_map() => {
-            let values = entry.map_entry_value_field();
-            entries
-                .map(|(key, value)| Ok((key, field_json(&values, value)?)))
-                .collect()
-        }
-        (kind, Some(items), _) if field.is_list() => {
-            items.map(|item| single(&kind, item)).collect()
-        }
-        (kind, _, _) => single(&kind, input),
-    }
-}
-
-fn single(kind: &Kind, input: DataRef<'_>) -> Result<Json, String> {
-    match (kind, input.value, input.bytes()) {
-        (Kind::Message(message), _, _) => message_json(message, input),
-        // JSON holds bytes as base64, so text for a bytes field must be encoded, and bytes for a
-        // string field must not be.
-        (Kind::Bytes, Value::Text(text), None) => Ok(json!(Value::Bytes(text.clone().into()))),
-        (Kind::String, _, Some(bytes)) => {
-            let text = str::from_utf8(&bytes).map_err(|_| input.mismatch("UTF-8 text"));
-            text.map(Json::from)
-        }
-        (_, Value::Float(number), _) => Ok(json!(mapping::from_double(*number))),
-        (_, other, _) => Ok(json!(other)),
     }
 }
 
