@@ -1,5 +1,7 @@
 """The Avro, Protobuf and JSON Schema converters, with the gateway's schema registry."""
 
+import json
+
 import pytest
 from harness.clients import create_topic, produce
 from harness.gateway import Gateway
@@ -141,6 +143,24 @@ def test_deserializers_read_what_a_source_registers_and_writes(
     keys = client.deserialize("lines", {"type": "AVRO"}, [messages[1].key()], "key")
     assert keys == [{"line": "two"}]
     assert gateway.registry.get("/subjects") == ["lines-key", "lines-value"]
+
+
+def test_json_schema_row_has_all_digits_and_defaults(cluster, gateway, connect_worker, postgres):
+    properties = {"price": {"type": "number"}, "status": {"type": "string", "default": "open"}}
+    schema = {"schemaType": "JSON", "schema": json.dumps({"properties": properties})}
+    schema_id = gateway.registry.call("POST", "/subjects/orders-value/versions", schema)["id"]
+    send(cluster, "orders", [framed(schema_id, b'{"price": 1234.123456789012345678}')])
+    postgres.execute("CREATE TABLE orders (price numeric, status text)")
+    sink = converter(gateway, "json") | {
+        "name": "sink",
+        "connector.class": "PostgresSink",
+        "topics": "orders",
+        "connection.url": postgres.jdbc_url,
+        "connection.user": USER,
+        "connection.password": PASSWORD,
+    }
+    wait_for_commit(connect_worker(cluster, [sink]), "sink", 1)
+    assert postgres.execute("SELECT price, status FROM orders") == "1234.123456789012345678|open"
 
 
 @pytest.mark.quick

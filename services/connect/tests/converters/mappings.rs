@@ -1,37 +1,11 @@
 //! Tests of the mappings between Connect's types and those of Avro, Protobuf and JSON Schema.
 
 use crate::fake_registry::FakeRegistry;
-use crate::{AVRO, JSON_SCHEMA, PROTOBUF, decode, parse, readable};
+use crate::{AVRO, JSON_SCHEMA, LATEST, PROTOBUF, decode, parse, read, readable};
 use millrace_connect::data::{Data, Schema, Type, Value};
-use millrace_schema::{Dependency, framing};
+use millrace_schema::framing;
 
-const LATEST: &str = "auto.register.schemas=false use.latest.version=true";
 const BIG_DECIMAL: &str = "{'type':'bytes','logicalType':'big-decimal'}";
-
-/// Reads one record. Each schema is a name and a text, and refers to the previous one.
-async fn read(class: &str, format: &str, schemas: &[(&str, &str)], json: &str) -> Data {
-    let registry = FakeRegistry::start().await;
-    let (mut id, mut previous, mut dependencies) = (0, None, Vec::new());
-    for (name, text) in schemas {
-        id = registry.add(name, format, text, previous.replace(*name).as_slice());
-        let (name, text) = (name.to_string(), text.replace('\'', "\""));
-        dependencies.push(Dependency { name, text });
-    }
-    let text = dependencies.pop().expect("a schema").text;
-    let schema =
-        millrace_schema::Schema::parse(parse(&format!("'{format}'")), &text, &dependencies);
-    let payload = schema
-        .expect("valid")
-        .encode(
-            &json.replace('\'', "\""),
-            &millrace_schema::cost::unlimited(),
-        )
-        .expect(json);
-    let mut converter = registry.converter(class, "");
-    decode(&mut converter, framing::join(id, &payload))
-        .await
-        .expect(json)
-}
 
 /// Abbreviates a schema, as in `{a:Int32?}`.
 fn outline(schema: &Schema) -> String {
@@ -98,7 +72,7 @@ async fn avro_big_decimal_is_read_as_a_decimal_and_written_back_unchanged() {
         (
             &list,
             b"\x06\x02\x0c\x02\x02\x06\x02\x0c\x04\0",
-            "{'n':'1.2','next':{'n':{'scale':2,'value':'DA=='},'next':null}}",
+            "{'n':'1.2','next':{'n':'0.12','next':null}}",
         ),
     ];
     for (schema, payload, expected) in cases {
@@ -256,7 +230,7 @@ async fn protobuf_types_are_mapped() {
             "google.protobuf.Timestamp",
             "{'f':'1969-12-31T23:59:59.1234567Z'}",
             "MicroTimestamp?",
-            "'1969-12-31T23:59:59.123456Z'",
+            "'1969-12-31T23:59:59.1234567Z'",
         ),
         (
             "google.type.Date",
