@@ -1,10 +1,13 @@
-//! Tests of the converters that use a schema registry, against a fake registry.
+//! Tests of the converters. Those that use a schema registry run against a fake one.
 
 mod exactness;
 mod failures;
 mod fake_registry;
+mod logical_types;
 mod mappings;
 mod native_records;
+mod plain;
+mod plain_round_trips;
 mod round_trips;
 
 use bytes::Bytes;
