@@ -33,6 +33,12 @@ const SETTINGS: &[Setting] = &[
         "2000",
         "The most lines to send at once.",
     ),
+    Setting::optional(
+        "line.type",
+        Kind::Choice(&["string", "bytes"]),
+        "string",
+        "Whether a line is a string in UTF-8, or any bytes up to the newline.",
+    ),
 ];
 
 const READ_BYTES: usize = 256 << 10;
@@ -45,6 +51,7 @@ pub struct FileSource {
     files: FileAccess,
     topic: Arc<str>,
     batch_size: usize,
+    line_type: Type,
     input: Option<Box<dyn AsyncRead + Unpin>>,
     /// The bytes after `position` that have been read, but not yet returned as lines.
     pending: Vec<u8>,
@@ -76,6 +83,10 @@ impl Source for FileSource {
             path: config.optional("file").map(str::to_owned),
             topic: config.text("topic").into(),
             batch_size: config.number("batch.size"),
+            line_type: match config.text("line.type") {
+                "bytes" => Type::Bytes,
+                _ => Type::String,
+            },
             input: None,
             pending: Vec::new(),
             position: 0,
@@ -109,7 +120,7 @@ impl Source for FileSource {
         if !self.pending.contains(&b'\n') {
             self.read_more().await?;
         }
-        let schema = Some(Arc::new(Schema::new(Type::String)));
+        let schema = Some(Arc::new(Schema::new(self.line_type)));
         let name = self.path.as_deref().unwrap_or("standard input");
         // A line without its newline is still being written.
         let lines = self
@@ -118,16 +129,12 @@ impl Source for FileSource {
             .filter(|line| line.ends_with(b"\n"));
         let (start, mut records) = (self.position, Vec::new());
         for line in lines.take(self.batch_size) {
-            let text = line
-                .strip_suffix(b"\r\n")
-                .unwrap_or(&line[..line.len() - 1]);
-            let value = Data {
-                schema: schema.clone(),
-                value: Value::Text(String::from_utf8_lossy(text).into_owned()),
-            };
-            let record = Ok(Record {
+            let record = line_value(line, self.line_type).map(|value| Record {
                 topic: self.topic.clone(),
-                value,
+                value: Data {
+                    schema: schema.clone(),
+                    value,
+                },
                 ..Record::default()
             });
             records.push(SourceRecord {
@@ -157,6 +164,17 @@ impl Source for FileSource {
             Err("each entry needs a filename, and a position that is not negative".to_owned())
         }
     }
+}
+
+/// Returns a line without its newline. A string also ends before a carriage return at its end.
+fn line_value(line: &[u8], line_type: Type) -> Result<Value, String> {
+    let line = &line[..line.len() - 1];
+    if line_type == Type::Bytes {
+        return Ok(Value::Bytes(line.to_vec().into()));
+    }
+    let text = str::from_utf8(line.strip_suffix(b"\r").unwrap_or(line))
+        .map_err(|error| format!("the line is not UTF-8 ({error}); set line.type=bytes"))?;
+    Ok(Value::Text(text.to_owned()))
 }
 
 impl FileSource {

@@ -8,6 +8,7 @@ mod amqp;
 mod file_sink;
 mod file_source;
 mod postgres;
+mod render;
 mod s3;
 mod search;
 

@@ -7,6 +7,7 @@
 //! object's metadata holds its topic's ID, so that a recreated topic overwrites nothing.
 
 use super::PluginDescription;
+use super::render::{self, ON_EMBEDDED_SEPARATOR};
 use crate::data::time_format::TimeFormat;
 use crate::data::{Record, Value};
 use crate::error::{Error, Result, describe};
@@ -79,6 +80,13 @@ const SETTINGS: &[Setting] = &[
         ".bin",
         "Ends the keys in `ByteArrayFormat`.",
     ),
+    ON_EMBEDDED_SEPARATOR,
+    Setting::optional(
+        "json.logical.types",
+        Kind::Choice(&["text", "encoded"]),
+        "text",
+        "Whether decimals and times are text, or base64 without a scale and counts since 1970.",
+    ),
     Setting::optional(
         "s3.compression.type",
         Kind::Choice(&["none", "gzip", "zstd"]),
@@ -126,7 +134,7 @@ const SETTINGS: &[Setting] = &[
         "timestamp.field",
         Kind::Text,
         "timestamp",
-        "A field with milliseconds since 1970, or with an ISO 8601 time.",
+        "A field with a date, a timestamp, milliseconds since 1970, or ISO 8601 text.",
     ),
     Setting::optional(
         "flush.size",
@@ -149,7 +157,7 @@ const SETTINGS: &[Setting] = &[
     Setting::optional(
         "behavior.on.null.values",
         Kind::Choice(&["ignore", "fail"]),
-        "ignore",
+        "fail",
         "Whether a tombstone is skipped, or is a bad record.",
     ),
 ];
@@ -179,6 +187,10 @@ pub struct S3Sink {
     partitioner: Partitioner,
     is_json: bool,
     separator: String,
+    /// Whether a value in `ByteArrayFormat` must not contain the separator.
+    rejects_separator: bool,
+    /// Whether logical types are written as `JsonConverter` writes them.
+    keeps_encoding: bool,
     store: Option<AmazonS3>,
     partitions: Partitions,
 }
@@ -211,8 +223,13 @@ impl Sink for S3Sink {
                 "expected a URL such as https://s3.example.com",
             ));
         }
-        let names = ["format.bytearray.separator", "format.bytearray.extension"];
+        let names = [
+            "format.bytearray.separator",
+            "format.bytearray.extension",
+            ON_EMBEDDED_SEPARATOR.name,
+        ];
         config.forbid_unless(!is_json, &names, "format.class=ByteArrayFormat")?;
+        config.forbid_unless(is_json, &["json.logical.types"], "format.class=JsonFormat")?;
         config.forbid_without("aws.access.key.id", "aws.secret.access.key")?;
         config.forbid_without("aws.secret.access.key", "aws.access.key.id")?;
         let separator = config.text(names[0]).replace("\\n", "\n");
@@ -225,6 +242,10 @@ impl Sink for S3Sink {
         }
         Ok(S3Sink {
             separator,
+            // An object with one value need not be split.
+            rejects_separator: config.text(ON_EMBEDDED_SEPARATOR.name) == "fail"
+                && config.number("flush.size") > 1,
+            keeps_encoding: config.text("json.logical.types") == "encoded",
             config: config.clone(),
             partitioner: Partitioner::new(config)?,
             is_json,
@@ -319,25 +340,8 @@ impl S3Sink {
         let mut directories = BTreeMap::<String, Vec<u8>>::new();
         for item in batch.records_of(range) {
             let SinkRecord { record, origin } = item?;
-            if record.value.is_null() {
-                if self.config.text("behavior.on.null.values") == "fail" {
-                    batch.reject(origin, "the record has no value")?;
-                }
-                continue;
-            }
-            let content = match self.directory(&record, origin.partition) {
-                Ok(directory) => directories.entry(directory).or_default(),
-                Err(reason) => {
-                    batch.reject(origin, &reason)?;
-                    continue;
-                }
-            };
-            if self.is_json {
-                record.value.value.write_json(content);
-                content.push(b'\n');
-            } else {
-                content.extend_from_slice(&record.value.value.to_bytes());
-                content.extend_from_slice(self.separator.as_bytes());
+            if let Err(reason) = self.append(&mut directories, record, origin.partition) {
+                batch.reject(origin, &reason)?;
             }
         }
         let partition = &range.partition;
@@ -358,6 +362,43 @@ impl S3Sink {
         Ok(objects.collect())
     }
 
+    /// Appends a record's value to the content of its directory.
+    fn append(
+        &self,
+        directories: &mut BTreeMap<String, Vec<u8>>,
+        mut record: Record,
+        partition: i32,
+    ) -> Result<(), String> {
+        if record.value.is_null() {
+            let reason =
+                "the record has no value; set behavior.on.null.values=ignore to skip tombstones";
+            return match self.config.text("behavior.on.null.values") {
+                "ignore" => Ok(()),
+                _ => Err(reason.to_owned()),
+            };
+        }
+        let encoded = self.keeps_encoding.then(|| record.value.value.clone());
+        record.value.value = render::decode(std::mem::take(&mut record.value))?;
+        let directory = self.directory(&record, partition)?;
+        let value = encoded.unwrap_or(record.value.value);
+        if self.is_json {
+            let content = directories.entry(directory).or_default();
+            value.write_json(content);
+            content.push(b'\n');
+            return Ok(());
+        }
+        let (bytes, separator) = (value.to_bytes(), self.separator.as_bytes());
+        if self.rejects_separator && render::is_split_by(&bytes, separator) {
+            let reason = "the value contains format.bytearray.separator; set another separator, \
+                          format.class=JsonFormat or behavior.on.embedded.separator=write";
+            return Err(reason.to_owned());
+        }
+        let content = directories.entry(directory).or_default();
+        content.extend_from_slice(&bytes);
+        content.extend_from_slice(separator);
+        Ok(())
+    }
+
     fn directory(&self, record: &Record, partition: i32) -> Result<String, String> {
         let field = |name: &str| {
             let found = name
@@ -373,24 +414,18 @@ impl S3Sink {
         let directory = match &self.partitioner {
             Partitioner::KafkaPartition => format!("partition={partition}"),
             Partitioner::Fields(names) => {
-                // A value must not add a level to the path.
-                let parts = names.iter().map(|name| {
-                    Ok(format!(
-                        "{name}={}",
-                        field(name)?.to_text().replace('/', "_")
-                    ))
-                });
+                let parts = names
+                    .iter()
+                    .map(|name| Ok(render::partition_directory(name, field(name)?)));
                 parts.collect::<Result<Vec<_>, String>>()?.join("/")
             }
             Partitioner::Time(format) => {
                 let time_ms = match self.config.text("timestamp.extractor") {
                     "Record" => record.timestamp_ms.ok_or("the record has no timestamp")?,
-                    _ => to_milliseconds(field(self.config.text("timestamp.field"))?)?,
+                    _ => to_milliseconds(field(self.config.text("timestamp.field"))?, format)?,
                 };
-                format.format(format.floor(
-                    time_ms,
-                    self.config.number("partition.duration.ms").max(1) as i64,
-                ))?
+                let period_ms = self.config.number("partition.duration.ms").max(1);
+                format.format_period(time_ms, period_ms as i64)?
             }
         };
         if record.topic.len() + directory.len() <= MAX_DIRECTORY_BYTES {
@@ -475,7 +510,8 @@ impl S3Sink {
         Path::from_iter(
             format!("{stem}{format}{compression}")
                 .split('/')
-                .map(PathPart::from),
+                // The values of fields are already escaped, and must not be escaped twice.
+                .map(|part| PathPart::parse(part).unwrap_or_else(|_| part.into())),
         )
     }
 }
@@ -530,13 +566,10 @@ impl Partitioner {
     }
 }
 
-fn to_milliseconds(value: &Value) -> Result<i64, String> {
+fn to_milliseconds(value: &Value, format: &TimeFormat) -> Result<i64, String> {
     match value {
         Value::Integer(milliseconds) => Ok(*milliseconds),
-        Value::Text(text) => text
-            .parse()
-            .map(jiff::Timestamp::as_millisecond)
-            .map_err(|error: jiff::Error| error.to_string()),
+        Value::Text(text) => format.parse_iso(text),
         other => Err(format!(
             "the time is {}; expected milliseconds or ISO 8601",
             other.type_name()

@@ -5,8 +5,8 @@
 //! external version, so the server ignores a repeated or delayed write. Upserts have no version. A
 //! document that the server cannot parse or map is a bad record.
 
-use super::{PluginDescription, tls_config};
-use crate::data::{Record, Value, logical};
+use super::{PluginDescription, render, tls_config};
+use crate::data::{Data, Record, Value};
 use crate::error::{Error, Result, describe};
 use crate::settings::{Config, Kind, Setting, SettingError, fixed};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
@@ -62,6 +62,12 @@ const SETTINGS: &[Setting] = &[
         Kind::Boolean,
         "false",
         "Whether the ID is `topic+partition+offset` even if the record has a key.",
+    ),
+    Setting::optional(
+        "key.bytes.format",
+        Kind::Choice(&["utf8", "base64"]),
+        "utf8",
+        "How a key of the type bytes becomes an ID.",
     ),
     Setting::optional(
         "write.method",
@@ -233,7 +239,7 @@ impl SearchSink {
     ) -> Result<bool, String> {
         let has_key = !record.key.is_null() && !self.config.boolean("key.ignore");
         let id = if has_key {
-            record.key.value.to_text()
+            self.to_id(record.key)?
         } else {
             format!("{}+{}+{}", origin.topic, origin.partition, origin.offset)
         };
@@ -246,10 +252,18 @@ impl SearchSink {
             record.value.is_null(),
             self.config.text("behavior.on.null.values"),
         ) {
-            (false, _) => Some(to_document(record.value)?),
+            (false, _) => Some(self.to_document(record.value)?),
             (true, "delete") if has_key => None,
-            (true, "fail") => return Err("the record has no value".to_owned()),
-            (true, _) => return Ok(false),
+            (true, "ignore") => return Ok(false),
+            (true, behavior) => {
+                let problem = match behavior {
+                    "delete" => "a tombstone can delete a document only if the key is the ID",
+                    _ => "the record has no value",
+                };
+                return Err(format!(
+                    "{problem}; set behavior.on.null.values=ignore to skip tombstones"
+                ));
+            }
         };
         let mut target = json!({ "_index": record.topic.to_lowercase(), "_id": id });
         // The update API has no external versions.
@@ -274,6 +288,44 @@ impl SearchSink {
             body.push(b'\n');
         }
         Ok(true)
+    }
+
+    fn to_id(&self, key: Data) -> Result<String, String> {
+        match render::decode(key).map_err(|error| format!("the key: {error}"))? {
+            Value::Bytes(bytes) if self.config.text("key.bytes.format") == "base64" => {
+                Ok(render::to_base64(&bytes))
+            }
+            other => render::into_text(other).map_err(|_| {
+                "the key is not UTF-8, which an ID must be; set key.bytes.format=base64".to_owned()
+            }),
+        }
+    }
+
+    /// Converts a value to a document. The value must be an object, or text or bytes that hold a
+    /// JSON object.
+    fn to_document(&self, data: Data) -> Result<Value, String> {
+        let value = render::decode(data)?;
+        let parsed = match &value {
+            Value::Text(_) | Value::Bytes(_) => Value::from_json(&value.to_bytes()).ok(),
+            _ => None,
+        };
+        let document = parsed.unwrap_or(value);
+        if !matches!(document, Value::Object(_)) {
+            return Err(format!(
+                "a document must be an object, but the value is {}; wrap it with HoistField",
+                document.type_name()
+            ));
+        }
+        // The server stores an inserted document as it is sent, but parses one that it merges.
+        if self.config.text("write.method") == "upsert"
+            && let Some(number) = render::find_number_beyond_double(&document)
+        {
+            return Err(format!(
+                "an upsert would round the number {number}; set write.method=insert, or send the \
+                 number as a string"
+            ));
+        }
+        Ok(document)
     }
 
     async fn execute(&self, mut request: RequestBuilder) -> Result<Response> {
@@ -356,24 +408,5 @@ fn failure(status: u16, details: &str) -> Error {
         }
         Ok(status) if status >= StatusCode::INTERNAL_SERVER_ERROR => Error::Retriable(message),
         _ => Error::Fatal(message),
-    }
-}
-
-/// Converts a value to a document. The value must be an object, or text or bytes that hold a JSON
-/// object.
-fn to_document(mut data: crate::data::Data) -> Result<Value, String> {
-    if let Some(schema) = &data.schema {
-        logical::decode(schema, &mut data.value)?;
-    }
-    let parsed = match &data.value {
-        Value::Text(_) | Value::Bytes(_) => serde_json::from_slice(&data.value.to_bytes()).ok(),
-        _ => None,
-    };
-    match parsed.unwrap_or(data.value) {
-        document @ Value::Object(_) => Ok(document),
-        other => Err(format!(
-            "a document must be an object, but the value is {}; wrap it with HoistField",
-            other.type_name()
-        )),
     }
 }

@@ -7,6 +7,7 @@
 
 mod sink;
 mod source;
+mod value;
 
 pub use sink::AmqpSink;
 pub use source::AmqpSource;

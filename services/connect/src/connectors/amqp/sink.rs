@@ -8,7 +8,7 @@ use super::{
     DESTINATION, DESTINATION_TYPE, Endpoint, PASSWORD, TRUSTSTORE, TRUSTSTORE_PASSWORD, URL, USER,
     link_error,
 };
-use crate::connectors::PluginDescription;
+use crate::connectors::{PluginDescription, render};
 use crate::data::{Record, Value};
 use crate::error::Result;
 use crate::settings::{Config, Kind, Setting, SettingError, fixed};
@@ -41,7 +41,13 @@ const SETTINGS: &[Setting] = &[
         "jms.forward.kafka.headers",
         Kind::Boolean,
         "true",
-        "Whether the headers become string properties.",
+        "Whether the headers become properties.",
+    ),
+    Setting::optional(
+        "behavior.on.repeated.headers",
+        Kind::Choice(&["fail", "last"]),
+        "fail",
+        "Whether a repeated header name makes a bad record, or only its last value is sent.",
     ),
 ];
 
@@ -62,6 +68,11 @@ impl Sink for AmqpSink {
 
     fn new(config: &Config) -> Result<AmqpSink, SettingError> {
         super::parse_url(config)?;
+        config.forbid_unless(
+            config.boolean("jms.forward.kafka.headers"),
+            &["behavior.on.repeated.headers"],
+            "jms.forward.kafka.headers=true",
+        )?;
         Ok(AmqpSink {
             config: config.clone(),
             link: None,
@@ -116,8 +127,13 @@ async fn send(config: &Config, sender: &mut Sender, batch: &Batch<'_>) -> Result
     let mut pending = Vec::new();
     for item in batch.records() {
         let SinkRecord { record, origin } = item?;
-        let sent = sender.send_batchable(to_message(config, record)).await;
-        pending.push((sent.map_err(link_error)?, origin));
+        match to_message(config, record) {
+            Ok(message) => {
+                let sent = sender.send_batchable(message).await;
+                pending.push((sent.map_err(link_error)?, origin));
+            }
+            Err(reason) => batch.reject(origin, &reason)?,
+        }
     }
     for (outcome, origin) in pending {
         match outcome.await.map_err(link_error)? {
@@ -144,38 +160,63 @@ fn is_bad_message(condition: &ErrorCondition) -> bool {
 }
 
 /// JMS clients receive bytes as a `BytesMessage`, and any other value as a `TextMessage`.
-fn to_message(config: &Config, record: Record) -> Message<Body<String>> {
-    let body = match record.value.value {
+fn to_message(config: &Config, record: Record) -> Result<Message<Body<String>>, String> {
+    let application_properties = to_properties(config, &record)?;
+    let body = match render::decode(record.value)? {
         Value::Null => Body::Empty,
         Value::Bytes(bytes) => {
             Body::Data(vec![messaging::Data(Binary::from(bytes.to_vec()))].into())
         }
         other => Body::Value(AmqpValue(other.to_text())),
     };
-    let has_key = !record.key.is_null() && config.boolean("jms.forward.kafka.key");
-    let properties = Properties {
-        correlation_id: has_key.then(|| MessageId::String(record.key.value.to_text())),
+    let mut properties = Properties {
         creation_time: record.timestamp_ms.map(Into::into),
         ..Properties::default()
     };
-    let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    let headers = record
-        .headers
-        .iter()
-        .filter(|_| config.boolean("jms.forward.kafka.headers"));
-    let headers = headers.map(|(name, value)| {
-        (
-            text(&name),
-            value.map_or(SimpleValue::Null, |bytes| SimpleValue::String(text(&bytes))),
-        )
-    });
-    Message::builder()
+    if !record.key.is_null() && config.boolean("jms.forward.kafka.key") {
+        let key = render::decode(record.key).map_err(|error| format!("the key: {error}"))?;
+        properties.correlation_id = Some(match render::into_text(key) {
+            Ok(text) => MessageId::String(text),
+            Err(bytes) => MessageId::Binary(bytes.into()),
+        });
+    }
+    Ok(Message::builder()
         .header(Header {
             durable: true,
             ..Header::default()
         })
         .properties(properties)
-        .application_properties(ApplicationProperties(headers.collect()))
+        .application_properties(application_properties)
         .body(body)
-        .build()
+        .build())
+}
+
+/// Converts each header to a string property, or to a binary one if its value is not UTF-8.
+fn to_properties(config: &Config, record: &Record) -> Result<ApplicationProperties, String> {
+    let mut properties = ApplicationProperties::default();
+    if !config.boolean("jms.forward.kafka.headers") {
+        return Ok(properties);
+    }
+    for (name, value) in record.headers.iter() {
+        let name = str::from_utf8(&name).map_err(|_| {
+            format!(
+                "the header name \"{}\" is not UTF-8; set jms.forward.kafka.headers=false to send \
+                 no headers",
+                name.escape_ascii()
+            )
+        })?;
+        let value = match value.map(|bytes| String::from_utf8(bytes.to_vec())) {
+            None => SimpleValue::Null,
+            Some(Ok(text)) => SimpleValue::String(text),
+            Some(Err(error)) => SimpleValue::Binary(error.into_bytes().into()),
+        };
+        let is_repeated = properties.0.insert(name.to_owned(), value).is_some();
+        if is_repeated && config.text("behavior.on.repeated.headers") == "fail" {
+            return Err(format!(
+                "the header {name} is repeated, but a property has one value; set \
+                 behavior.on.repeated.headers=last to send only the last"
+            ));
+        }
+    }
+    Ok(properties)
 }

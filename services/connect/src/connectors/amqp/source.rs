@@ -4,6 +4,7 @@
 //! redelivers the others after a failure. A message's body becomes the value, its group ID or else
 //! its correlation ID becomes the key, and its application properties become headers.
 
+use super::value::convert;
 use super::{
     DESTINATION, DESTINATION_TYPE, Endpoint, PASSWORD, TRUSTSTORE, TRUSTSTORE_PASSWORD, URL, USER,
     link_error,
@@ -148,8 +149,7 @@ impl Source for AmqpSource {
                     "with the message ID {}",
                     id.map_or_else(|| "(none)".to_owned(), id_text)
                 ),
-                record: message
-                    .and_then(|message| to_record(self.config.text("kafka.topic"), message)),
+                record: message.map(|message| to_record(self.config.text("kafka.topic"), message)),
             });
         }
         Ok(records)
@@ -178,10 +178,10 @@ impl Drop for AmqpSource {
     }
 }
 
-fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Result<Record, String> {
+fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Record {
     let value = match message.body {
         Body::Empty => Value::Null,
-        Body::Value(value) => convert(value.0)?,
+        Body::Value(value) => convert(value.0),
         Body::Data(sections) => Value::Bytes(
             sections
                 .into_iter()
@@ -190,7 +190,7 @@ fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Result<Record, S
         ),
         Body::Sequence(sections) => convert(AmqpValue::List(
             sections.into_iter().flat_map(|section| section.0).collect(),
-        ))?,
+        )),
     };
     let mut headers = Vec::new();
     for (name, value) in message
@@ -198,7 +198,7 @@ fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Result<Record, S
         .into_iter()
         .flat_map(|properties| properties.0)
     {
-        let value = Some(convert(value.into())?).filter(|value| *value != Value::Null);
+        let value = Some(convert(value.into())).filter(|value| *value != Value::Null);
         headers.push((
             Bytes::from(name),
             value.map(|value| value.to_bytes().into_owned().into()),
@@ -210,22 +210,33 @@ fn to_record(topic: &str, message: Message<Body<AmqpValue>>) -> Result<Record, S
             .message_id
             .map(|id| ("JMSMessageID".into(), Some(id_text(id).into()))),
     );
-    let key = properties
-        .group_id
-        .or(properties.correlation_id.map(id_text));
-    Ok(Record {
+    let correlation_id = properties.correlation_id.map(|id| match id {
+        MessageId::Binary(bytes) => Value::Bytes(bytes.into_vec().into()),
+        other => Value::Text(id_text(other)),
+    });
+    let key = match properties.group_id {
+        Some(group_id) => {
+            let header = correlation_id.map(|id| id.to_bytes().into_owned().into());
+            headers.extend(header.map(|id| ("JMSCorrelationID".into(), Some(id))));
+            Value::Text(group_id)
+        }
+        None => correlation_id.unwrap_or_default(),
+    };
+    Record {
         topic: topic.into(),
-        key: key
-            .map(|key| Data::typed(Type::String, Value::Text(key)))
-            .unwrap_or_default(),
-        value: match value {
-            Value::Text(_) => Data::typed(Type::String, value),
-            Value::Bytes(_) => Data::typed(Type::Bytes, value),
-            _ => Data::schemaless(value),
-        },
+        key: to_data(key),
+        value: to_data(value),
         headers: headers.into_iter().collect(),
         ..Record::default()
-    })
+    }
+}
+
+fn to_data(value: Value) -> Data {
+    match value {
+        Value::Text(_) => Data::typed(Type::String, value),
+        Value::Bytes(_) => Data::typed(Type::Bytes, value),
+        _ => Data::schemaless(value),
+    }
 }
 
 fn id_text(id: MessageId) -> String {
@@ -235,48 +246,4 @@ fn id_text(id: MessageId) -> String {
         MessageId::Uuid(id) => format!("{id:x}"),
         MessageId::Binary(bytes) => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
     }
-}
-
-fn convert(value: AmqpValue) -> Result<Value, String> {
-    let list = |items: Vec<AmqpValue>| {
-        items
-            .into_iter()
-            .map(convert)
-            .collect::<Result<_, _>>()
-            .map(Value::Array)
-    };
-    Ok(match value {
-        AmqpValue::Null => Value::Null,
-        AmqpValue::Bool(value) => Value::Boolean(value),
-        AmqpValue::Ubyte(number) => Value::Integer(number.into()),
-        AmqpValue::Ushort(number) => Value::Integer(number.into()),
-        AmqpValue::Uint(number) => Value::Integer(number.into()),
-        AmqpValue::Ulong(number) => {
-            i64::try_from(number).map_or_else(|_| Value::Text(number.to_string()), Value::Integer)
-        }
-        AmqpValue::Byte(number) => Value::Integer(number.into()),
-        AmqpValue::Short(number) => Value::Integer(number.into()),
-        AmqpValue::Int(number) => Value::Integer(number.into()),
-        AmqpValue::Long(number) => Value::Integer(number),
-        AmqpValue::Float(number) => Value::Float(number.0.into()),
-        AmqpValue::Double(number) => Value::Float(number.0),
-        AmqpValue::Timestamp(time) => Value::Integer(time.milliseconds()),
-        AmqpValue::Char(character) => Value::Text(character.into()),
-        AmqpValue::Uuid(id) => Value::Text(format!("{id:x}")),
-        AmqpValue::String(text) => Value::Text(text),
-        AmqpValue::Symbol(symbol) => Value::Text(symbol.0),
-        AmqpValue::Binary(bytes) => Value::Bytes(bytes.into_vec().into()),
-        AmqpValue::List(items) => list(items)?,
-        AmqpValue::Array(items) => list(items.0)?,
-        AmqpValue::Map(entries) => {
-            let entries = entries
-                .into_iter()
-                .map(|(key, value)| Ok((convert(key)?.to_text(), convert(value)?)));
-            Value::Object(entries.collect::<Result<_, String>>()?)
-        }
-        AmqpValue::Described(described) => convert(described.value)?,
-        AmqpValue::Decimal32(_) | AmqpValue::Decimal64(_) | AmqpValue::Decimal128(_) => {
-            return Err("AMQP's decimal types are not supported".to_owned());
-        }
-    })
 }
