@@ -99,7 +99,7 @@ def test_field_partitioner_makes_one_directory_for_each_value(upload):
     settings = {"partitioner.class": "FieldPartitioner", "partition.field.name": "region"}
     assert upload("sales", values, settings) == {
         "region=eu/sales+0+0000000000.json": b'{"region":"eu","id":0}\n{"region":"eu","id":2}\n',
-        "region=.._us/sales+0+0000000000.json": b'{"region":"../us","id":1}\n',
+        "region=..%2Fus/sales+0+0000000000.json": b'{"region":"../us","id":1}\n',
     }
 
 
