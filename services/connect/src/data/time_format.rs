@@ -1,39 +1,50 @@
 //! Formats timestamps with Java's date patterns, such as `'year'=yyyy/MM/dd`.
 //!
 //! The S3 sink and `TimestampRouter` have such patterns in their settings. A pattern is translated
-//! to `strftime` syntax once. Only the numeric fields from the year to the second are supported.
+//! once. Only the numeric fields from the year to the second are supported.
 
+use super::temporal::{CYCLE_DAYS, CYCLE_YEARS};
 use crate::settings::SettingError;
-use jiff::civil::{DateTime, Time};
-use jiff::fmt::temporal::Pieces;
-use jiff::tz::{AmbiguousOffset, TimeZone};
-use jiff::{SignedDuration, Timestamp};
+use jiff::Timestamp;
+use jiff::tz::TimeZone;
+use std::fmt::Write as _;
 
-/// Times are counted from a `DateTime`, because a `Timestamp` ends before 9999-12-31.
-const EPOCH: DateTime = DateTime::constant(1970, 1, 1, 0, 0, 0, 0);
-const FIELDS: [(&str, &str); 8] = [
-    ("yyyy", "%Y"),
+/// A piece of a pattern.
+#[derive(Clone, Copy)]
+enum Part {
+    Literal(char),
+    Year,
+    YearOfCentury,
+    Month,
+    Day,
+    Hour,
+    Minute,
+    Second,
+}
+
+const FIELDS: [(&str, Part); 8] = [
+    ("yyyy", Part::Year),
     // The established S3 connector uses Joda-Time, in which this is the calendar year too.
-    ("YYYY", "%Y"),
-    ("yy", "%y"),
-    ("MM", "%m"),
-    ("dd", "%d"),
-    ("HH", "%H"),
-    ("mm", "%M"),
-    ("ss", "%S"),
+    ("YYYY", Part::Year),
+    ("yy", Part::YearOfCentury),
+    ("MM", Part::Month),
+    ("dd", Part::Day),
+    ("HH", Part::Hour),
+    ("mm", Part::Minute),
+    ("ss", Part::Second),
 ];
 
 /// A translated date pattern, and the time zone in which it applies.
 #[derive(Clone)]
 pub struct TimeFormat {
-    strftime: String,
+    parts: Vec<Part>,
     zone: TimeZone,
 }
 
 impl TimeFormat {
     pub fn new(setting: &str, pattern: &str, zone: TimeZone) -> Result<TimeFormat, SettingError> {
-        let mut strftime = String::new();
-        for (index, part) in pattern.replace('%', "%%").split('\'').enumerate() {
+        let mut parts = Vec::new();
+        for (index, part) in pattern.split('\'').enumerate() {
             let is_quoted = index % 2 == 1;
             let mut rest = part;
             while let Some(first) = rest.chars().next() {
@@ -43,7 +54,7 @@ impl TimeFormat {
                 let (read, written) = match field {
                     Some(field) => *field,
                     None if is_quoted || !first.is_ascii_alphabetic() => {
-                        (&rest[..first.len_utf8()], &rest[..first.len_utf8()])
+                        (&rest[..first.len_utf8()], Part::Literal(first))
                     }
                     None => {
                         let message = format!(
@@ -53,74 +64,76 @@ impl TimeFormat {
                         return Err(SettingError::new(setting, message));
                     }
                 };
-                strftime.push_str(written);
+                parts.push(written);
                 rest = &rest[read.len()..];
             }
         }
-        Ok(TimeFormat { strftime, zone })
+        Ok(TimeFormat { parts, zone })
     }
 
     pub fn format(&self, timestamp_ms: i64) -> Result<String, String> {
-        self.format_period(timestamp_ms, 1)
-    }
-
-    /// Formats a time after rounding it down to a multiple of `period_ms` on the zone's clock.
-    pub fn format_period(&self, timestamp_ms: i64, period_ms: i64) -> Result<String, String> {
-        let nearest = Timestamp::from_millisecond(timestamp_ms).unwrap_or(match timestamp_ms {
-            0.. => Timestamp::MAX,
-            _ => Timestamp::MIN,
-        });
-        let offset_ms = i64::from(self.zone.to_offset(nearest).seconds()) * 1000;
-        let local_ms = timestamp_ms.saturating_add(offset_ms);
-        let start_ms = local_ms.saturating_sub(local_ms.rem_euclid(period_ms));
-        let start = EPOCH
-            .checked_add(SignedDuration::from_millis(start_ms))
-            .map_err(|_| format!("timestamp {timestamp_ms} is outside the years -9999 to 9999"))?;
-        jiff::fmt::strtime::format(&self.strftime, start).map_err(|error| error.to_string())
-    }
-
-    /// Parses a date or a time in ISO 8601 to milliseconds since 1970. Without an offset, it is on
-    /// the zone's clock.
-    pub fn parse_iso(&self, text: &str) -> Result<i64, String> {
-        let pieces = Pieces::parse(text).map_err(|_| {
-            format!("\"{text}\" is not an ISO 8601 date or time in the years 0 to 9999")
-        })?;
-        let local = DateTime::from_parts(pieces.date(), pieces.time().unwrap_or(Time::midnight()));
-        let offset = pieces.to_numeric_offset().unwrap_or_else(|| {
-            match self.zone.to_ambiguous_timestamp(local).offset() {
-                AmbiguousOffset::Unambiguous { offset } => offset,
-                AmbiguousOffset::Gap { before, .. } | AmbiguousOffset::Fold { before, .. } => {
-                    before
-                }
+        let (time, years_away) = within_range(timestamp_ms);
+        let time = self.zone.to_datetime(time);
+        let year = i64::from(time.year()) + years_away;
+        let mut text = String::new();
+        for part in &self.parts {
+            match part {
+                Part::Literal(char) => text.write_char(*char),
+                Part::Year if year < 0 => write!(text, "{year:05}"),
+                Part::Year => write!(text, "{year:04}"),
+                Part::YearOfCentury => write!(text, "{:02}", year.abs() % 100),
+                Part::Month => write!(text, "{:02}", time.month()),
+                Part::Day => write!(text, "{:02}", time.day()),
+                Part::Hour => write!(text, "{:02}", time.hour()),
+                Part::Minute => write!(text, "{:02}", time.minute()),
+                Part::Second => write!(text, "{:02}", time.second()),
             }
-        });
-        let local_ms = local.duration_since(EPOCH).as_nanos().div_euclid(1_000_000) as i64;
-        Ok(local_ms - i64::from(offset.seconds()) * 1000)
+            .map_err(|error| error.to_string())?;
+        }
+        Ok(text)
     }
+
+    /// Rounds down to a multiple of `period_ms` on the zone's clock.
+    pub fn floor(&self, timestamp_ms: i64, period_ms: i64) -> i64 {
+        let offset = self.zone.to_offset(within_range(timestamp_ms).0);
+        let local_ms = i128::from(timestamp_ms) + i128::from(offset.seconds()) * 1000;
+        timestamp_ms.saturating_sub(local_ms.rem_euclid(period_ms.into()) as i64)
+    }
+}
+
+/// Moves a distant time by whole cycles of the calendar into the range of `jiff`. Returns it with
+/// the years to add. It stays so distant that the same rule of its time zone applies.
+fn within_range(timestamp_ms: i64) -> (Timestamp, i64) {
+    const CYCLE_MS: i64 = CYCLE_DAYS * 86_400_000;
+    const KEPT_CYCLES: i64 = 10;
+    let cycles = timestamp_ms / CYCLE_MS;
+    let excess = cycles - cycles.clamp(-KEPT_CYCLES, KEPT_CYCLES);
+    let time = Timestamp::from_millisecond(timestamp_ms - excess * CYCLE_MS);
+    (
+        time.expect("within 4,400 years of 1970"),
+        excess * CYCLE_YEARS,
+    )
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn day_in_new_york(text: &str) -> Result<String, String> {
-        let zone = TimeZone::posix("EST5EDT,M3.2.0,M11.1.0").expect("valid");
-        let format = TimeFormat::new("format", "yyyy-MM-dd HH", zone).expect("valid");
-        format.format_period(format.parse_iso(text)?, 86_400_000)
-    }
-
     #[test]
-    fn day_starts_at_midnight_on_the_clock_of_the_zone() {
-        for (time, day) in [
-            // Daylight saving time starts and ends on these days.
-            ("2024-03-10T16:00:00Z", "2024-03-10 00"),
-            ("2024-11-03T16:00:00Z", "2024-11-03 00"),
-            ("1970-01-01T04:59:59.9999Z", "1969-12-31 00"),
-            ("9999-12-31T23:59:59.999Z", "9999-12-31 00"),
-            ("0001-01-01", "0001-01-01 00"),
+    fn every_timestamp_has_a_date() {
+        let zone = TimeZone::fixed(jiff::tz::offset(1));
+        let format = TimeFormat::new("format", "yyyy-MM-dd HH:mm:ss 'y%' yy", zone).expect("valid");
+        for (timestamp_ms, expected) in [
+            (-1, "1970-01-01 00:59:59 y% 70"),
+            (253_402_297_199_999, "9999-12-31 23:59:59 y% 99"),
+            (253_402_297_200_000, "10000-01-01 00:00:00 y% 00"),
+            (-735_160 * 86_400_000, "-0043-03-15 01:00:00 y% 43"),
+            (i64::MAX, "292278994-08-17 08:12:55 y% 94"),
+            (i64::MIN, "-292275055-05-16 17:47:04 y% 55"),
         ] {
-            assert_eq!(day_in_new_york(time).as_deref(), Ok(day));
+            assert_eq!(format.format(timestamp_ms).as_deref(), Ok(expected));
         }
-        assert!(day_in_new_york("infinity").is_err());
+        let midnight_ms = 253_402_297_200_000;
+        assert_eq!(format.floor(midnight_ms + 5000, 86_400_000), midnight_ms);
     }
 }
