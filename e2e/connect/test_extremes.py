@@ -28,6 +28,7 @@ from .typed_records import (
     enveloped,
     fill_topics,
     loads,
+    nest,
     struct,
     to_base64,
 )
@@ -261,7 +262,10 @@ def test_search_rejects_what_a_dynamic_mapping_cannot_hold(topics, index):
 def test_search_upsert_rounds_no_number(topics, index):
     settings = {"write.method": "upsert"}
     documents, reasons = index("plain", len(CASES), settings, {"dynamic": False})
-    assert documents == by_id(topics[1], without=reasons)
+    # The server prints the smallest double as Java does.
+    smallest = f"plain+0+{CASES.index(('double', 5e-324))}"
+    respelled = {smallest: loads(dumps(nest("double", Decimal("4.9e-324"))))}
+    assert documents == by_id(topics[1], without=reasons) | respelled
     too_long = [CASES.index(("decimal", number)) for number in extremes.DECIMALS[:3]]
     assert_reasons(reasons, dict.fromkeys(too_long, "write.method=insert"))
 

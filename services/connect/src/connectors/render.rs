@@ -29,7 +29,7 @@ pub fn decode(mut data: Data) -> Result<Value, String> {
     Ok(data.value)
 }
 
-/// Returns bytes as they are if they are not UTF-8, and any other value as text.
+/// Returns a value as text. The error holds the value's bytes if they are not UTF-8.
 pub fn into_text(value: Value) -> Result<String, Vec<u8>> {
     match value {
         Value::Text(text) => Ok(text),
@@ -81,24 +81,13 @@ pub fn to_base64(bytes: &[u8]) -> String {
 /// Integers do not count, because JSON parsers do not read them as doubles.
 pub fn find_number_beyond_double(value: &Value) -> Option<&str> {
     match value {
-        Value::Number(text) if text.contains(['.', 'e', 'E']) => {
-            let printed = format!("{:e}", text.parse().unwrap_or(f64::NAN));
-            (significant_digits(text) != significant_digits(&printed)).then_some(text)
-        }
+        Value::Number(text) if text.contains(['.', 'e', 'E']) => Some(text),
         Value::Array(items) => items.iter().find_map(find_number_beyond_double),
         Value::Object(fields) => fields
             .iter()
             .find_map(|(_, value)| find_number_beyond_double(value)),
         _ => None,
     }
-}
-
-fn significant_digits(number: &str) -> String {
-    let mantissa = number.split(['e', 'E']).next().unwrap_or_default();
-    mantissa
-        .replace(['-', '.'], "")
-        .trim_matches('0')
-        .to_owned()
 }
 
 #[cfg(test)]
@@ -132,7 +121,7 @@ mod tests {
     #[test]
     fn only_numbers_that_lose_digits_are_beyond_a_double() {
         let is_beyond = |text: &str| {
-            let nested = Value::Array(vec![Value::Number(text.to_owned())]);
+            let nested = Value::from_json(format!("[{text}]").as_bytes()).expect("valid");
             find_number_beyond_double(&nested).is_some()
         };
         for text in ["19.90", "-0.00", "1E+23", "18446744073709551617"] {

@@ -425,7 +425,7 @@ impl S3Sink {
                     _ => to_milliseconds(field(self.config.text("timestamp.field"))?, format)?,
                 };
                 let period_ms = self.config.number("partition.duration.ms").max(1);
-                format.format_period(time_ms, period_ms as i64)?
+                format.format(format.floor(time_ms, period_ms as i64))?
             }
         };
         if record.topic.len() + directory.len() <= MAX_DIRECTORY_BYTES {

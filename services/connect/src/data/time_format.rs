@@ -6,7 +6,9 @@
 use super::temporal::{CYCLE_DAYS, CYCLE_YEARS};
 use crate::settings::SettingError;
 use jiff::Timestamp;
-use jiff::tz::TimeZone;
+use jiff::civil::{self, Time};
+use jiff::fmt::temporal::Pieces;
+use jiff::tz::{AmbiguousOffset, TimeZone};
 use std::fmt::Write as _;
 
 /// A piece of a pattern.
@@ -95,9 +97,36 @@ impl TimeFormat {
 
     /// Rounds down to a multiple of `period_ms` on the zone's clock.
     pub fn floor(&self, timestamp_ms: i64, period_ms: i64) -> i64 {
-        let offset = self.zone.to_offset(within_range(timestamp_ms).0);
-        let local_ms = i128::from(timestamp_ms) + i128::from(offset.seconds()) * 1000;
-        timestamp_ms.saturating_sub(local_ms.rem_euclid(period_ms.into()) as i64)
+        let offset_ms =
+            |time_ms| i64::from(self.zone.to_offset(within_range(time_ms).0).seconds()) * 1000;
+        let own_offset_ms = offset_ms(timestamp_ms);
+        let local_ms = i128::from(timestamp_ms) + i128::from(own_offset_ms);
+        let start_ms = timestamp_ms.saturating_sub(local_ms.rem_euclid(period_ms.into()) as i64);
+        // Daylight saving time may have started or ended during the period.
+        start_ms.saturating_add(own_offset_ms - offset_ms(start_ms))
+    }
+
+    /// Parses a date or a time in ISO 8601 to milliseconds since 1970. Without an offset, it is on
+    /// the zone's clock.
+    pub fn parse_iso(&self, text: &str) -> Result<i64, String> {
+        let pieces = Pieces::parse(text).map_err(|_| {
+            format!("\"{text}\" is not an ISO 8601 date or time in the years 0 to 9999")
+        })?;
+        let local = pieces
+            .date()
+            .to_datetime(pieces.time().unwrap_or(Time::MIN));
+        let offset = pieces.to_numeric_offset().unwrap_or_else(|| {
+            match self.zone.to_ambiguous_timestamp(local).offset() {
+                AmbiguousOffset::Unambiguous { offset } => offset,
+                AmbiguousOffset::Gap { before, .. } | AmbiguousOffset::Fold { before, .. } => {
+                    before
+                }
+            }
+        });
+        // A `Timestamp` would end before 9999-12-31.
+        let since_epoch = local.duration_since(civil::date(1970, 1, 1).into());
+        let local_ms = since_epoch.as_nanos().div_euclid(1_000_000) as i64;
+        Ok(local_ms - i64::from(offset.seconds()) * 1000)
     }
 }
 
@@ -118,6 +147,24 @@ fn within_range(timestamp_ms: i64) -> (Timestamp, i64) {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn day_starts_at_midnight_on_the_clock_of_the_zone() {
+        let zone = TimeZone::posix("EST5EDT,M3.2.0,M11.1.0").expect("valid");
+        let format = TimeFormat::new("format", "yyyy-MM-dd HH", zone).expect("valid");
+        for (time, day) in [
+            // Daylight saving time starts and ends on these two days.
+            ("2024-03-10T16:00:00Z", "2024-03-10 00"),
+            ("2024-11-03T16:00:00Z", "2024-11-03 00"),
+            ("1970-01-01T04:59:59.9999Z", "1969-12-31 00"),
+            ("9999-12-31T23:59:59.999Z", "9999-12-31 00"),
+            ("0001-01-01", "0001-01-01 00"),
+        ] {
+            let start_ms = format.floor(format.parse_iso(time).expect("valid"), 86_400_000);
+            assert_eq!(format.format(start_ms).as_deref(), Ok(day));
+        }
+        assert!(format.parse_iso("infinity").is_err());
+    }
 
     #[test]
     fn every_timestamp_has_a_date() {
