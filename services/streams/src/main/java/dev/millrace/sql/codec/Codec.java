@@ -24,5 +24,5 @@ public interface Codec {
    */
   Object decode(ByteBuffer payload, Codec reader) throws IOException;
 
-  void encode(Object value, OutputStream payload) throws IOException;
+  void encode(Object value, Losses losses, OutputStream payload) throws IOException;
 }

@@ -1,42 +1,43 @@
 package dev.millrace.sql.codec;
 
+import com.fasterxml.jackson.core.JsonGenerator;
 import com.fasterxml.jackson.core.JsonProcessingException;
 import com.fasterxml.jackson.databind.DeserializationFeature;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import com.fasterxml.jackson.databind.SerializationFeature;
 import com.fasterxml.jackson.datatype.jsr310.JavaTimeModule;
 import dev.millrace.sql.UserError;
+import java.io.IOException;
+import java.io.UncheckedIOException;
 import java.math.BigDecimal;
-import java.math.BigInteger;
-import java.time.Instant;
-import java.time.LocalDate;
-import java.time.LocalDateTime;
-import java.time.LocalTime;
-import java.time.OffsetDateTime;
-import java.time.ZoneOffset;
+import java.nio.ByteBuffer;
+import java.nio.charset.CharacterCodingException;
+import java.nio.charset.Charset;
+import java.nio.charset.StandardCharsets;
 import java.util.Base64;
 import java.util.List;
-import java.util.Locale;
 import java.util.Map;
 import java.util.function.Predicate;
 import java.util.function.Supplier;
 
 /**
- * Coerces the plain objects that stand between a {@link Codec} and {@link Rows}: null, Boolean,
- * Number, String, byte[], the classes of java.time, List and Map. A record is a Map by field name.
+ * Converts the plain objects that stand between a format and Flink's rows: null, Boolean, Number,
+ * String, byte[], the classes of java.time, List and Map. A record is a Map by field name.
  *
- * <p>A String may also hold the JSON text of a value that has no SQL type.
+ * <p>A String may also hold the JSON text of a value that has no SQL type. {@link Numbers} and
+ * {@link Times} have the conversions that could lose digits.
  */
 public final class Values {
   public static final ObjectMapper JSON =
       new ObjectMapper()
           .registerModule(new JavaTimeModule())
           .disable(SerializationFeature.WRITE_DATES_AS_TIMESTAMPS)
+          .enable(JsonGenerator.Feature.WRITE_BIGDECIMAL_AS_PLAIN)
           .enable(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
           .enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS);
 
-  /** Rescaling a number such as 1e999999999 would exhaust the memory. */
-  private static final int MAX_EXPONENT = 1000;
+  /** Java decodes invalid bytes as this character. */
+  private static final char REPLACEMENT = '\uFFFD';
 
   private Values() {}
 
@@ -45,8 +46,25 @@ public final class Values {
     try {
       return conversion.get();
     } catch (RuntimeException error) {
-      throw new UserError("field `%s`: %s", name, UserError.describe(error));
+      throw inField(name, error);
     }
+  }
+
+  static UserError inField(String name, RuntimeException error) {
+    return new UserError("field `%s`: %s", name, UserError.describe(error));
+  }
+
+  /** Adds an entry, and fails if that would replace another. */
+  public static <K> void putOnce(Map<K, Object> map, K key, Object value) {
+    int size = map.size();
+    map.put(key, value);
+    if (map.size() == size) {
+      throw duplicate(key);
+    }
+  }
+
+  public static UserError duplicate(Object key) {
+    return new UserError("the name `%.80s` occurs twice", key);
   }
 
   /** Rejects a record if writing it would drop a value. */
@@ -61,8 +79,8 @@ public final class Values {
 
   public static Object parse(String json) {
     try {
-      return JSON.readValue(json, Object.class);
-    } catch (JsonProcessingException error) {
+      return JsonText.parse(json);
+    } catch (IOException error) {
       throw mismatch(json, "JSON text");
     }
   }
@@ -70,9 +88,34 @@ public final class Values {
   public static String text(Object value) {
     if (value instanceof String text) {
       return text;
+    } else if (value instanceof BigDecimal decimal) {
+      return decimal.toPlainString();
+    } else if (value instanceof Number) {
+      return value.toString();
+    } else if (!(value instanceof Map || value instanceof List)) {
+      return JSON.valueToTree(value).asText();
     }
-    var json = JSON.valueToTree(value);
-    return json.isValueNode() ? json.asText() : json.toString();
+    try {
+      return JSON.writeValueAsString(value);
+    } catch (JsonProcessingException error) {
+      throw new UncheckedIOException(error);
+    }
+  }
+
+  public static String utf8(ByteBuffer data) {
+    return decode(data, StandardCharsets.UTF_8);
+  }
+
+  /** Decodes a buffer that has an array, and fails on invalid bytes. */
+  public static String decode(ByteBuffer data, Charset charset) {
+    int start = data.arrayOffset() + data.position();
+    String text = new String(data.array(), start, data.remaining(), charset);
+    try {
+      // The strict decoder is slower, so it only tells an error from a real U+FFFD.
+      return text.indexOf(REPLACEMENT) < 0 ? text : charset.newDecoder().decode(data).toString();
+    } catch (CharacterCodingException error) {
+      throw new UserError("it is not valid %s", charset);
+    }
   }
 
   public static Map<?, ?> map(Object value) {
@@ -84,6 +127,12 @@ public final class Values {
   }
 
   public static boolean bool(Object value) {
+    if (value instanceof String text) {
+      String word = text.strip();
+      if (word.equalsIgnoreCase("true") || word.equalsIgnoreCase("false")) {
+        return Boolean.parseBoolean(word);
+      }
+    }
     return expect(value, Boolean.class, "a boolean");
   }
 
@@ -93,76 +142,11 @@ public final class Values {
         : expect(value, byte[].class, "bytes");
   }
 
-  public static Number number(Object value) {
-    return expect(value, Number.class, "a number");
-  }
-
-  public static BigDecimal decimal(Object value) {
-    var decimal = value instanceof BigDecimal it ? it : new BigDecimal(number(value).toString());
-    if (Math.abs((long) decimal.scale()) > MAX_EXPONENT) {
-      throw mismatch(value, "a smaller exponent");
-    }
-    return decimal;
-  }
-
-  /** Fails unless the value is a whole number that a signed integer of this width can hold. */
-  public static long integer(Object value, int bits) {
-    BigInteger integer =
-        value instanceof Long || value instanceof Integer
-            ? BigInteger.valueOf(number(value).longValue())
-            : wholeNumber(value);
-    if (integer.bitLength() >= bits) {
-      throw mismatch(value, "a " + bits + "-bit integer");
-    }
-    return integer.longValue();
-  }
-
-  /** Like {@link #integer}, and returns the bits of an unsigned integer. */
-  public static long unsigned(Object value, int bits) {
-    BigInteger integer = wholeNumber(value);
-    if (integer.signum() < 0 || integer.bitLength() > bits) {
-      throw mismatch(value, "an unsigned " + bits + "-bit integer");
-    }
-    return integer.longValue();
-  }
-
-  public static LocalDate date(Object value) {
-    return value instanceof String text
-        ? LocalDate.parse(text)
-        : expect(value, LocalDate.class, "a date");
-  }
-
-  public static LocalTime time(Object value) {
-    return value instanceof String text
-        ? LocalTime.parse(text)
-        : expect(value, LocalTime.class, "a time");
-  }
-
-  /** A timestamp without a time zone counts as UTC. */
-  public static Instant instant(Object value) {
-    if (value instanceof String text) {
-      return text.matches(".*([Zz]|[+-]\\d\\d:\\d\\d)")
-          ? OffsetDateTime.parse(text.toUpperCase(Locale.ROOT)).toInstant()
-          : instant(LocalDateTime.parse(text));
-    }
-    return value instanceof LocalDateTime local
-        ? local.toInstant(ZoneOffset.UTC)
-        : expect(value, Instant.class, "a timestamp");
-  }
-
   public static UserError mismatch(Object value, String expected) {
     return new UserError("expected %s, but found %.80s", expected, text(value));
   }
 
-  private static BigInteger wholeNumber(Object value) {
-    try {
-      return decimal(value).toBigIntegerExact();
-    } catch (ArithmeticException hasFraction) {
-      throw mismatch(value, "a whole number");
-    }
-  }
-
-  private static <T> T expect(Object value, Class<T> type, String expected) {
+  static <T> T expect(Object value, Class<T> type, String expected) {
     if (!type.isInstance(value)) {
       throw mismatch(value, expected);
     }

@@ -90,14 +90,16 @@ public final class TopicTables
       }
       table = table.copy(all);
     }
-    return FactoryUtil.createDynamicTableSource(
-        null,
-        context.getObjectIdentifier(),
-        table,
-        context.getEnrichmentOptions(),
-        context.getConfiguration(),
-        context.getClassLoader(),
-        context.isTemporary());
+    var formats = new TableFormats(table);
+    return formats.install(
+        FactoryUtil.createDynamicTableSource(
+            null,
+            context.getObjectIdentifier(),
+            formats.table(),
+            context.getEnrichmentOptions(),
+            context.getConfiguration(),
+            context.getClassLoader(),
+            context.isTemporary()));
   }
 
   @Override
@@ -120,14 +122,16 @@ public final class TopicTables
       }
       table = table.copy(all);
     }
-    return FactoryUtil.createDynamicTableSink(
-        null,
-        context.getObjectIdentifier(),
-        table,
-        context.getEnrichmentOptions(),
-        context.getConfiguration(),
-        context.getClassLoader(),
-        context.isTemporary());
+    var formats = new TableFormats(table);
+    return formats.install(
+        FactoryUtil.createDynamicTableSink(
+            null,
+            context.getObjectIdentifier(),
+            formats.table(),
+            context.getEnrichmentOptions(),
+            context.getConfiguration(),
+            context.getClassLoader(),
+            context.isTemporary()));
   }
 
   private Map<String, String> commonOptions(Context context) {
@@ -164,6 +168,10 @@ public final class TopicTables
                   : valueFormat.equals(RegistryFormat.AVRO_NAME)
                       ? valueFormat
                       : defaultFormat(topic + "-key"));
+    }
+    if (valueFormat.endsWith("json")) {
+      // Keys keep Flink's shortest form, such as 1E+2. Other bytes would be another key to Kafka.
+      all.putIfAbsent("value." + valueFormat + ".encode.decimal-as-plain-number", "true");
     }
     for (String part : List.of("key", "value")) {
       String partFormat = all.get(part + ".format");

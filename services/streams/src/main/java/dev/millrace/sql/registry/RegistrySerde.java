@@ -2,13 +2,17 @@ package dev.millrace.sql.registry;
 
 import dev.millrace.sql.UserError;
 import dev.millrace.sql.codec.Codec;
+import dev.millrace.sql.codec.Losses;
+import dev.millrace.sql.codec.RowReader;
 import dev.millrace.sql.codec.Rows;
 import dev.millrace.sql.codec.Values;
+import dev.millrace.sql.codec.json.JsonCodec;
 import java.io.ByteArrayOutputStream;
 import java.io.EOFException;
 import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.Collections;
+import java.util.List;
 import java.util.Map;
 import java.util.Objects;
 import org.apache.flink.api.common.serialization.DeserializationSchema;
@@ -21,7 +25,8 @@ import org.apache.flink.table.runtime.typeutils.InternalTypeInfo;
 import org.apache.flink.table.types.logical.RowType;
 
 /** Reads and writes keys or values in Confluent's framing: a zero byte, a schema ID, a payload. */
-final class RegistrySerde implements DeserializationSchema<RowData>, SerializationSchema<RowData> {
+public final class RegistrySerde
+    implements DeserializationSchema<RowData>, SerializationSchema<RowData> {
   private static final long serialVersionUID = 1;
   private static final int HEADER_BYTES = 5;
 
@@ -38,6 +43,11 @@ final class RegistrySerde implements DeserializationSchema<RowData>, Serializati
 
   /** Whether the only column holds the whole key or value, and not one of its fields. */
   private final boolean isWhole;
+
+  private Losses losses = Losses.NONE;
+
+  /** The columns that the INSERT does not name. They are NULL, and their fields get the default. */
+  private List<String> omittedColumns = List.of();
 
   private transient Codec codec;
   private transient byte[] header;
@@ -57,6 +67,13 @@ final class RegistrySerde implements DeserializationSchema<RowData>, Serializati
     this.version = version;
     this.derivedSchema = derivedSchema;
     this.isWhole = isWhole;
+  }
+
+  /** Adds the settings that come from the table and the statement, and not from the format. */
+  public RegistrySerde configure(Losses losses, List<String> omittedColumns) {
+    this.losses = losses;
+    this.omittedColumns = omittedColumns;
+    return this;
   }
 
   /** Returns the schema ID, and leaves the buffer at the payload. */
@@ -90,7 +107,7 @@ final class RegistrySerde implements DeserializationSchema<RowData>, Serializati
           isWhole
               ? Collections.singletonMap(rowType.getFieldNames().get(0), value)
               : Values.map(value);
-      return Rows.toRow(record, rowType);
+      return new RowReader(rowType, losses, false).row(record);
     } catch (EOFException error) {
       throw new IOException("it ends before the end of schema " + id);
     } catch (StackOverflowError error) {
@@ -116,9 +133,13 @@ final class RegistrySerde implements DeserializationSchema<RowData>, Serializati
       if (isKey && derivedSchema == null && record.values().stream().allMatch(Objects::isNull)) {
         return null;
       }
+      // A JSON Schema may require a property that is null, and its defaults are only annotations.
+      if (!isWhole && !(codec instanceof JsonCodec)) {
+        omittedColumns.forEach(name -> record.remove(name, null));
+      }
       var out = new ByteArrayOutputStream();
       out.write(header);
-      codec.encode(isWhole ? record.values().iterator().next() : record, out);
+      codec.encode(isWhole ? record.values().iterator().next() : record, losses, out);
       return out.toByteArray();
     } catch (IOException | RuntimeException error) {
       // A restart would only fail at the same row.

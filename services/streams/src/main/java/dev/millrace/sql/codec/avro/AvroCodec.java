@@ -2,6 +2,8 @@ package dev.millrace.sql.codec.avro;
 
 import dev.millrace.sql.codec.Codec;
 import dev.millrace.sql.codec.Columns;
+import dev.millrace.sql.codec.Losses;
+import dev.millrace.sql.codec.Values;
 import java.io.IOException;
 import java.io.OutputStream;
 import java.nio.ByteBuffer;
@@ -13,8 +15,10 @@ import org.apache.avro.SystemLimitException;
 import org.apache.avro.generic.GenericData;
 import org.apache.avro.generic.GenericDatumReader;
 import org.apache.avro.generic.GenericDatumWriter;
+import org.apache.avro.io.Decoder;
 import org.apache.avro.io.DecoderFactory;
 import org.apache.avro.io.EncoderFactory;
+import org.apache.avro.util.Utf8;
 import org.apache.flink.table.types.DataType;
 
 /** Avro's binary encoding. */
@@ -33,7 +37,26 @@ public record AvroCodec(Schema schema, GenericDatumReader<Object> datumReader) i
     Schema schema = parser.parse(text);
     // The fast reader instantiates the classes that a schema names in `java-class`.
     GenericData data = new GenericData().setFastReaderEnabled(false);
-    return new AvroCodec(schema, new GenericDatumReader<>(schema, schema, data));
+    return new AvroCodec(schema, new StrictReader(schema, data));
+  }
+
+  /** Avro's reader replaces invalid UTF-8, and keeps only the last entry of a repeated map key. */
+  private static final class StrictReader extends GenericDatumReader<Object> {
+    StrictReader(Schema schema, GenericData data) {
+      super(schema, schema, data);
+    }
+
+    @Override
+    protected Object readString(Object old, Schema expected, Decoder in) throws IOException {
+      Utf8 text = in.readString(null);
+      return Values.utf8(ByteBuffer.wrap(text.getBytes(), 0, text.getByteLength()));
+    }
+
+    @Override
+    @SuppressWarnings("unchecked")
+    protected void addToMap(Object map, Object key, Object value) {
+      Values.putOnce((Map<Object, Object>) map, key, value);
+    }
   }
 
   @Override
@@ -48,12 +71,15 @@ public record AvroCodec(Schema schema, GenericDatumReader<Object> datumReader) i
             .binaryDecoder(payload.array(), payload.position(), payload.remaining(), null);
     // Confluent's serializers write a schema of plain bytes without Avro's length prefix.
     Object datum = schema.getType() == Type.BYTES ? payload : datumReader.read(null, decoder);
+    if (schema.getType() != Type.BYTES && !decoder.isEnd()) {
+      throw new IOException("it has more bytes than its schema describes");
+    }
     return AvroReader.read(datum, schema, reader instanceof AvroCodec avro ? avro.schema : schema);
   }
 
   @Override
-  public void encode(Object value, OutputStream payload) throws IOException {
-    Object datum = AvroWriter.write(value, schema);
+  public void encode(Object value, Losses losses, OutputStream payload) throws IOException {
+    Object datum = new AvroWriter(losses).write(value, schema);
     if (schema.getType() == Type.BYTES) {
       payload.write(AvroReader.bytes(datum));
     } else {

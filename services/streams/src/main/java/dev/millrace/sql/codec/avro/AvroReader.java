@@ -8,7 +8,6 @@ import java.util.Collections;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import org.apache.avro.Conversions;
 import org.apache.avro.Schema;
 import org.apache.avro.Schema.Type;
 import org.apache.avro.generic.GenericData;
@@ -44,9 +43,7 @@ final class AvroReader {
     } else if (AvroTypes.logical(reader) != null) {
       // The writer knows the unit or the scale, unless it predates the logical type.
       Schema source = AvroTypes.logical(writer) != null ? writer : reader;
-      Object raw = source.getType() == Type.LONG ? Values.number(datum).longValue() : datum;
-      return Conversions.convertToLogicalType(
-          raw, source, source.getLogicalType(), AvroTypes.logical(source).conversion());
+      return AvroTypes.logical(source).read().apply(datum);
     }
     Schema target = reader.getType() == writer.getType() ? reader : writer;
     return switch (writer.getType()) {
@@ -68,7 +65,7 @@ final class AvroReader {
               : datum.toString();
       case BYTES, FIXED ->
           reader.getType() == Type.STRING
-              ? new String(bytes(datum), StandardCharsets.UTF_8)
+              ? Values.utf8(ByteBuffer.wrap(bytes(datum)))
               : bytes(datum);
       default -> datum;
     };

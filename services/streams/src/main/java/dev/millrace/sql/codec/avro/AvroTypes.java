@@ -1,76 +1,83 @@
 package dev.millrace.sql.codec.avro;
 
 import dev.millrace.sql.codec.Columns;
+import dev.millrace.sql.codec.Numbers;
+import dev.millrace.sql.codec.Times;
 import dev.millrace.sql.codec.Values;
 import java.math.BigDecimal;
-import java.math.RoundingMode;
+import java.math.BigInteger;
+import java.time.Instant;
+import java.time.LocalDate;
 import java.time.LocalDateTime;
+import java.time.LocalTime;
 import java.time.ZoneOffset;
+import java.time.temporal.ChronoField;
+import java.time.temporal.ChronoUnit;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 import java.util.UUID;
+import java.util.function.BiFunction;
 import java.util.function.Function;
-import org.apache.avro.Conversion;
 import org.apache.avro.Conversions;
 import org.apache.avro.LogicalTypes;
 import org.apache.avro.Schema;
-import org.apache.avro.data.TimeConversions;
 import org.apache.flink.table.api.DataTypes;
 import org.apache.flink.table.types.DataType;
 import org.apache.flink.table.types.logical.DecimalType;
 
 /** The SQL types of Avro's types, and the conversions of its logical types. */
 final class AvroTypes {
-  /** {@code coercion} turns a plain object into the class that {@code conversion} takes. */
-  record Logical(Conversion<?> conversion, DataType type, Function<Object, Object> coercion) {}
+  /**
+   * A logical type. {@code read} turns Avro's datum into a plain object. {@code write} does the
+   * reverse, and its second argument says whether it may round.
+   */
+  record Logical(
+      DataType type, Function<Object, Object> read, BiFunction<Object, Boolean, Object> write) {}
 
-  private static final Map<String, Logical> LOGICAL = new LinkedHashMap<>();
-
-  static {
-    Function<Object, Object> local =
-        it -> LocalDateTime.ofInstant(Values.instant(it), ZoneOffset.UTC);
-    add(new Conversions.UUIDConversion(), DataTypes.STRING(), it -> UUID.fromString("" + it));
-    add(new TimeConversions.DateConversion(), DataTypes.DATE(), Values::date);
-    add(new TimeConversions.TimeMillisConversion(), DataTypes.TIME(3), Values::time);
-    add(new TimeConversions.TimeMicrosConversion(), DataTypes.TIME(3), Values::time);
-    add(
-        new TimeConversions.TimestampMillisConversion(),
-        DataTypes.TIMESTAMP_LTZ(3),
-        Values::instant);
-    add(
-        new TimeConversions.TimestampMicrosConversion(),
-        DataTypes.TIMESTAMP_LTZ(6),
-        Values::instant);
-    add(
-        new TimeConversions.TimestampNanosConversion(),
-        DataTypes.TIMESTAMP_LTZ(9),
-        Values::instant);
-    add(new TimeConversions.LocalTimestampMillisConversion(), DataTypes.TIMESTAMP(3), local);
-    add(new TimeConversions.LocalTimestampMicrosConversion(), DataTypes.TIMESTAMP(6), local);
-    add(new TimeConversions.LocalTimestampNanosConversion(), DataTypes.TIMESTAMP(9), local);
-  }
+  private static final Map<String, Logical> LOGICAL =
+      Map.of(
+          "date",
+          new Logical(
+              DataTypes.DATE(),
+              datum -> LocalDate.ofEpochDay(count(datum)),
+              (value, rounds) -> Math.toIntExact(Times.date(value).toEpochDay())),
+          "time-millis",
+          new Logical(
+              DataTypes.TIME(3),
+              datum -> LocalTime.ofNanoOfDay(Math.multiplyExact(count(datum), 1_000_000)),
+              (value, rounds) -> Times.time(value, 3, rounds).get(ChronoField.MILLI_OF_DAY)),
+          // Flink has no finer TIME. A column that is declared as STRING keeps the microseconds.
+          "time-micros",
+          new Logical(
+              DataTypes.TIME(3),
+              datum -> LocalTime.ofNanoOfDay(Math.multiplyExact(count(datum), 1_000)),
+              (value, rounds) -> Times.time(value, 6, rounds).getLong(ChronoField.MICRO_OF_DAY)),
+          "timestamp-millis",
+          timestamp(ChronoUnit.MILLIS, 3),
+          "timestamp-micros",
+          timestamp(ChronoUnit.MICROS, 6),
+          "timestamp-nanos",
+          timestamp(ChronoUnit.NANOS, 9),
+          "local-timestamp-millis",
+          localTimestamp(ChronoUnit.MILLIS, 3),
+          "local-timestamp-micros",
+          localTimestamp(ChronoUnit.MICROS, 6),
+          "local-timestamp-nanos",
+          localTimestamp(ChronoUnit.NANOS, 9));
 
   private AvroTypes() {}
 
   /** Returns null if the schema has no logical type, or one without a conversion. */
   static Logical logical(Schema schema) {
     if (schema.getLogicalType() instanceof LogicalTypes.Decimal decimal) {
-      DataType type =
-          decimal.getPrecision() <= DecimalType.MAX_PRECISION
-              ? DataTypes.DECIMAL(decimal.getPrecision(), decimal.getScale())
-              : DataTypes.STRING();
-      return new Logical(
-          new Conversions.DecimalConversion(),
-          type,
-          it ->
-              Values.decimal(it instanceof String text ? new BigDecimal(text) : it)
-                  .setScale(decimal.getScale(), RoundingMode.HALF_UP));
+      return decimal(schema, decimal);
     } else if (schema.getLogicalType() == null || schema.getType() == Schema.Type.STRING) {
       // Serializers do not check that a string with the logical type `uuid` holds one.
       return null;
     }
-    return LOGICAL.get(schema.getLogicalType().getName());
+    String name = schema.getLogicalType().getName();
+    return name.equals("uuid") ? uuid(schema) : LOGICAL.get(name);
   }
 
   /** Returns the types of a union other than null, or else the schema itself. */
@@ -117,8 +124,66 @@ final class AvroTypes {
     return fields.size() == 1 ? fields.values().iterator().next() : Columns.row(fields);
   }
 
-  private static void add(
-      Conversion<?> conversion, DataType type, Function<Object, Object> coercion) {
-    LOGICAL.put(conversion.getLogicalTypeName(), new Logical(conversion, type, coercion));
+  private static Logical decimal(Schema schema, LogicalTypes.Decimal decimal) {
+    int precision = decimal.getPrecision();
+    int scale = decimal.getScale();
+    return new Logical(
+        precision <= DecimalType.MAX_PRECISION
+            ? DataTypes.DECIMAL(precision, scale)
+            : DataTypes.STRING(),
+        datum -> new BigDecimal(new BigInteger(AvroReader.bytes(datum)), scale),
+        (value, rounds) ->
+            Conversions.convertToRawType(
+                Numbers.decimal(value, precision, scale, rounds),
+                schema,
+                decimal,
+                new Conversions.DecimalConversion()));
+  }
+
+  private static Logical uuid(Schema fixed) {
+    var conversion = new Conversions.UUIDConversion();
+    return new Logical(
+        DataTypes.STRING(),
+        datum -> Conversions.convertToLogicalType(datum, fixed, fixed.getLogicalType(), conversion),
+        (value, rounds) -> {
+          // Java also parses groups with too few or too many digits.
+          UUID uuid = UUID.fromString(Values.text(value));
+          if (!uuid.toString().equalsIgnoreCase(Values.text(value))) {
+            throw Values.mismatch(value, "a UUID");
+          }
+          return conversion.toFixed(uuid, fixed, fixed.getLogicalType());
+        });
+  }
+
+  private static Logical timestamp(ChronoUnit unit, int digits) {
+    return new Logical(
+        DataTypes.TIMESTAMP_LTZ(digits),
+        datum -> Instant.EPOCH.plus(count(datum), unit),
+        (value, rounds) -> sinceEpoch(Times.instant(value, digits, rounds), digits));
+  }
+
+  private static Logical localTimestamp(ChronoUnit unit, int digits) {
+    return new Logical(
+        DataTypes.TIMESTAMP(digits),
+        datum -> LocalDateTime.ofInstant(Instant.EPOCH.plus(count(datum), unit), ZoneOffset.UTC),
+        (value, rounds) -> sinceEpoch(Times.localTimestamp(value, digits, rounds), digits));
+  }
+
+  private static long count(Object datum) {
+    return Numbers.integer(datum, Long.SIZE, false);
+  }
+
+  /** Returns the count of units since 1970. Nanoseconds cover only the years 1677 to 2262. */
+  private static long sinceEpoch(Instant time, int digits) {
+    var seconds = BigDecimal.valueOf(time.getEpochSecond());
+    try {
+      return seconds
+          .add(BigDecimal.valueOf(time.getNano(), 9))
+          .movePointRight(digits)
+          .longValueExact();
+    } catch (ArithmeticException overflow) {
+      throw Values.mismatch(
+          time, "a time in the range of Avro's timestamps with " + digits + " digits");
+    }
   }
 }

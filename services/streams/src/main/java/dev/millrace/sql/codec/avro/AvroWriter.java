@@ -1,21 +1,23 @@
 package dev.millrace.sql.codec.avro;
 
 import dev.millrace.sql.UserError;
+import dev.millrace.sql.codec.Losses;
+import dev.millrace.sql.codec.Numbers;
 import dev.millrace.sql.codec.Values;
+import java.io.IOException;
 import java.nio.ByteBuffer;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
-import org.apache.avro.Conversions;
 import org.apache.avro.Schema;
 import org.apache.avro.generic.GenericData;
 import org.apache.avro.generic.GenericRecord;
+import org.apache.avro.io.DecoderFactory;
 
 /** Turns {@link Values} into Avro data, and rejects what the schema cannot hold. */
-final class AvroWriter {
-  private AvroWriter() {}
-
-  static Object write(Object value, Schema schema) {
+record AvroWriter(Losses losses) {
+  Object write(Object value, Schema schema) {
+    boolean rounds = losses.allowsRounding();
     AvroTypes.Logical logical = AvroTypes.logical(schema);
     if (value == null) {
       if (!schema.isNullable()) {
@@ -23,18 +25,23 @@ final class AvroWriter {
       }
       return null;
     } else if (logical != null) {
-      return Conversions.convertToRawType(
-          logical.coercion().apply(value), schema, schema.getLogicalType(), logical.conversion());
+      return logical.write().apply(value, rounds);
     }
     return switch (schema.getType()) {
       case NULL -> throw Values.mismatch(value, "NULL");
       case BOOLEAN -> Values.bool(value);
-      case INT -> (int) Values.integer(value, Integer.SIZE);
-      case LONG -> Values.integer(value, Long.SIZE);
-      case FLOAT -> Values.number(value).floatValue();
-      case DOUBLE -> Values.number(value).doubleValue();
+      case INT -> (int) Numbers.integer(value, Integer.SIZE, rounds);
+      case LONG -> Numbers.integer(value, Long.SIZE, rounds);
+      case FLOAT -> Numbers.toFloat(value, rounds);
+      case DOUBLE -> Numbers.toDouble(value, rounds);
       case STRING -> Values.text(value);
-      case BYTES -> ByteBuffer.wrap(Values.bytes(value));
+      case BYTES -> {
+        byte[] bytes = Values.bytes(value);
+        if ("big-decimal".equals(schema.getProp("logicalType")) && !isBigDecimal(bytes)) {
+          throw Values.mismatch(value, "Avro's encoding of a big-decimal");
+        }
+        yield ByteBuffer.wrap(bytes);
+      }
       case FIXED -> {
         if (Values.bytes(value).length != schema.getFixedSize()) {
           throw Values.mismatch(value, schema.getFixedSize() + " bytes");
@@ -60,22 +67,46 @@ final class AvroWriter {
     };
   }
 
-  private static GenericRecord writeRecord(Map<?, ?> values, Schema schema) {
+  private GenericRecord writeRecord(Map<?, ?> values, Schema schema) {
     Values.checkFields(values, name -> schema.getField(name) != null);
     GenericRecord record = new GenericData.Record(schema);
     for (Schema.Field field : schema.getFields()) {
-      Object value = values.get(field.name());
-      boolean isExplicit = values.containsKey(field.name()) && field.schema().isNullable();
-      record.put(
-          field.pos(),
-          value == null && !isExplicit && field.hasDefaultValue()
-              ? GenericData.get().getDefaultValue(field)
-              : Values.inField(field.name(), () -> write(value, field.schema())));
+      record.put(field.pos(), Values.inField(field.name(), () -> writeField(values, field)));
     }
     return record;
   }
 
-  private static Object writeUnion(Object value, Schema union) {
+  /** A field without a column has its default. */
+  private Object writeField(Map<?, ?> values, Schema.Field field) {
+    Object value = values.get(field.name());
+    boolean hasColumn = values.containsKey(field.name());
+    if (value != null || !field.hasDefaultValue() || (hasColumn && field.schema().isNullable())) {
+      return write(value, field.schema());
+    } else if (hasColumn) {
+      losses.checkDefault();
+    }
+    return GenericData.get().getDefaultValue(field);
+  }
+
+  /**
+   * A big-decimal consists of the bytes of its unscaled value, with their length, and its scale.
+   */
+  private static boolean isBigDecimal(byte[] bytes) {
+    var decoder = DecoderFactory.get().binaryDecoder(bytes, null);
+    try {
+      int length = decoder.readInt();
+      if (length <= 0) {
+        return false;
+      }
+      decoder.skipFixed(length);
+      decoder.readInt();
+      return decoder.isEnd();
+    } catch (IOException truncated) {
+      return false;
+    }
+  }
+
+  private Object writeUnion(Object value, Schema union) {
     List<Schema> branches = AvroTypes.branches(union);
     if (branches.size() == 1) {
       return write(value, branches.get(0));

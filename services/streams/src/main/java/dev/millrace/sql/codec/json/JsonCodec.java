@@ -4,6 +4,9 @@ import com.networknt.schema.JsonSchema;
 import dev.millrace.sql.UserError;
 import dev.millrace.sql.codec.Codec;
 import dev.millrace.sql.codec.Columns;
+import dev.millrace.sql.codec.JsonText;
+import dev.millrace.sql.codec.Losses;
+import dev.millrace.sql.codec.Times;
 import dev.millrace.sql.codec.Values;
 import dev.millrace.sql.codec.json.JsonDocuments.Node;
 import dev.millrace.sql.codec.json.JsonDocuments.Shape;
@@ -38,12 +41,11 @@ public final class JsonCodec implements Codec {
 
   @Override
   public Object decode(ByteBuffer payload, Codec reader) throws IOException {
-    return Values.JSON.readValue(
-        payload.array(), payload.position(), payload.remaining(), Object.class);
+    return JsonText.parse(payload);
   }
 
   @Override
-  public void encode(Object value, OutputStream payload) throws IOException {
+  public void encode(Object value, Losses losses, OutputStream payload) throws IOException {
     byte[] json = Values.JSON.writeValueAsBytes(write(value, documents.root));
     for (var violation : validator().validate(Values.JSON.readTree(json))) {
       throw new UserError("%s", violation.getMessage());
@@ -87,7 +89,7 @@ public final class JsonCodec implements Codec {
     }
     Shape shape = shape(node);
     return switch (shape.type()) {
-      case "string" -> shape.format.equals("date-time") ? Values.instant(value) : value;
+      case "string" -> shape.format.equals("date-time") ? Times.instant(value, 9, false) : value;
       case "array" ->
           value instanceof String
               ? Values.list(value)

@@ -8,6 +8,7 @@ import com.google.protobuf.DynamicMessage;
 import dev.millrace.sql.UserError;
 import dev.millrace.sql.codec.Codec;
 import dev.millrace.sql.codec.Columns;
+import dev.millrace.sql.codec.Losses;
 import dev.millrace.sql.codec.Values;
 import java.io.IOException;
 import java.io.OutputStream;
@@ -70,11 +71,11 @@ public record ProtobufCodec(Descriptor message) implements Codec {
     if (!nameInPackage(written).equals(nameInPackage(expected))) {
       throw Values.mismatch(written.getFullName(), "the message " + expected.getFullName());
     }
-    return ProtobufValues.read(DynamicMessage.parseFrom(written, in), expected);
+    return ProtobufReader.read(DynamicMessage.parseFrom(written, in), expected);
   }
 
   @Override
-  public void encode(Object value, OutputStream payload) throws IOException {
+  public void encode(Object value, Losses losses, OutputStream payload) throws IOException {
     List<Integer> path = new ArrayList<>();
     for (Descriptor it = message; it != null; it = it.getContainingType()) {
       path.add(0, it.getIndex());
@@ -88,7 +89,7 @@ public record ProtobufCodec(Descriptor message) implements Codec {
       CodedOutputStream.newInstance(varint).writeSInt32NoTag(number);
       payload.write(varint);
     }
-    payload.write(ProtobufValues.write(value, message).toByteArray());
+    payload.write(new ProtobufWriter(losses).write(value, message).toByteArray());
   }
 
   private Descriptor readPath(CodedInputStream in) throws IOException {

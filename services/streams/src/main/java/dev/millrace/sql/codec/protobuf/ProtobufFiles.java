@@ -52,10 +52,12 @@ final class ProtobufFiles {
       throws IOException {
     var proto = FileDescriptorProto.parseFrom(Base64.getDecoder().decode(text));
     var imports = proto.getDependencyList().stream().filter(files::containsKey).map(files::get);
+    var file = proto.toBuilder().setName(name);
+    // Otherwise, invalid UTF-8 in a proto2 string is replaced.
+    file.getOptionsBuilder().setJavaStringCheckUtf8(true);
     try {
       // A message from any other import, such as google/type/date.proto, becomes a placeholder.
-      return FileDescriptor.buildFrom(
-          proto.toBuilder().setName(name).build(), imports.toArray(FileDescriptor[]::new), true);
+      return FileDescriptor.buildFrom(file.build(), imports.toArray(FileDescriptor[]::new), true);
     } catch (DescriptorValidationException error) {
       throw new IOException(error);
     }

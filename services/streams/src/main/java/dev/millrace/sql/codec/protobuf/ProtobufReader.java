@@ -6,27 +6,37 @@ import com.google.protobuf.Descriptors.EnumValueDescriptor;
 import com.google.protobuf.Descriptors.FieldDescriptor;
 import com.google.protobuf.Descriptors.FieldDescriptor.JavaType;
 import com.google.protobuf.DynamicMessage;
-import com.google.protobuf.InvalidProtocolBufferException;
 import com.google.protobuf.Message;
 import dev.millrace.sql.UserError;
+import dev.millrace.sql.codec.Numbers;
 import dev.millrace.sql.codec.Values;
 import java.math.BigDecimal;
+import java.nio.ByteBuffer;
 import java.time.Instant;
+import java.time.temporal.ChronoField;
 import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** Converts between Protobuf messages and {@link Values}. Versions match fields by number. */
-final class ProtobufValues {
-  private ProtobufValues() {}
+/** Turns Protobuf messages into {@link Values}. Versions match fields by number. */
+final class ProtobufReader {
+  private ProtobufReader() {}
 
   static Object read(Message message, Descriptor reader) {
     Descriptor writer = message.getDescriptorForType();
     List<FieldDescriptor> fields = writer.getFields();
+    // The parser sets aside a value of the wrong wire type, and an unknown symbol of a closed enum.
+    for (FieldDescriptor field : fields) {
+      if (message.getUnknownFields().hasField(field.getNumber())) {
+        throw new UserError(
+            "field `%s` has a value that its schema does not allow", field.getName());
+      }
+    }
     return switch (ProtobufTypes.shape(writer)) {
       case TIMESTAMP ->
           Instant.ofEpochSecond(
-              (long) message.getField(fields.get(0)), (int) message.getField(fields.get(1)));
+              (long) message.getField(fields.get(0)),
+              ChronoField.NANO_OF_SECOND.checkValidValue((int) message.getField(fields.get(1))));
       case WRAPPER -> readField(message, fields.get(0), fields.get(0));
       case OPAQUE -> message.toByteArray();
       case ROW -> readRecord(message, writer, reader);
@@ -101,102 +111,19 @@ final class ProtobufValues {
                   : data;
           case BYTES ->
               wanted == JavaType.STRING
-                  ? ((ByteString) data).toStringUtf8()
+                  ? Values.utf8(ByteBuffer.wrap(((ByteString) data).toByteArray()))
                   : ((ByteString) data).toByteArray();
           case MESSAGE, GROUP ->
               read((Message) data, (wanted == JavaType.MESSAGE ? reader : writer).getMessageType());
           default -> data;
         };
     if (value instanceof Number number && wanted == JavaType.ENUM) {
-      EnumValueDescriptor symbol = reader.getEnumType().findValueByNumber(number.intValue());
+      int code = (int) Numbers.integer(number, Integer.SIZE, false);
+      EnumValueDescriptor symbol = reader.getEnumType().findValueByNumber(code);
       return symbol == null ? number.toString() : symbol.getName();
     }
     return value instanceof Number number && wanted == JavaType.BOOLEAN
-        ? number.longValue() != 0
+        ? Numbers.unsigned(number, 1, false) == 1
         : value;
-  }
-
-  static Message write(Object value, Descriptor type) {
-    DynamicMessage.Builder message = DynamicMessage.newBuilder(type);
-    List<FieldDescriptor> fields = type.getFields();
-    switch (ProtobufTypes.shape(type)) {
-      case TIMESTAMP -> {
-        message.setField(fields.get(0), Values.instant(value).getEpochSecond());
-        message.setField(fields.get(1), Values.instant(value).getNano());
-      }
-      case WRAPPER -> writeField(message, fields.get(0), value);
-      case OPAQUE -> {
-        try {
-          message.mergeFrom(Values.bytes(value));
-        } catch (InvalidProtocolBufferException error) {
-          throw Values.mismatch(value, "a serialized " + type.getFullName());
-        }
-      }
-      case ROW -> {
-        Map<?, ?> record = Values.map(value);
-        Values.checkFields(record, name -> type.findFieldByName(name) != null);
-        for (FieldDescriptor field : fields) {
-          Values.inField(
-              field.getName(), () -> writeField(message, field, record.get(field.getName())));
-        }
-      }
-    }
-    return message.build();
-  }
-
-  private static Message.Builder writeField(
-      Message.Builder message, FieldDescriptor field, Object value) {
-    if (value == null) {
-      return message;
-    } else if (field.isMapField()) {
-      for (var it : Values.map(value).entrySet()) {
-        var entry = DynamicMessage.newBuilder(field.getMessageType());
-        var parts = field.getMessageType().getFields();
-        // JSON text has only strings as keys.
-        boolean isQuoted =
-            it.getKey() instanceof String && parts.get(0).getJavaType() != JavaType.STRING;
-        Object key = isQuoted ? Values.parse((String) it.getKey()) : it.getKey();
-        entry.setField(parts.get(0), writeElement(key, parts.get(0)));
-        entry.setField(parts.get(1), writeElement(it.getValue(), parts.get(1)));
-        message.addRepeatedField(field, entry.build());
-      }
-      return message;
-    } else if (field.isRepeated()) {
-      Values.list(value).forEach(it -> message.addRepeatedField(field, writeElement(it, field)));
-      return message;
-    } else if (field.getContainingOneof() != null && message.hasOneof(field.getContainingOneof())) {
-      throw new UserError(
-          "only one field of `%s` may be set", field.getContainingOneof().getName());
-    }
-    return message.setField(field, writeElement(value, field));
-  }
-
-  private static Object writeElement(Object value, FieldDescriptor field) {
-    if (value == null) {
-      throw new UserError("an array or a map holds NULL, which Protobuf cannot express");
-    }
-    return switch (field.getType()) {
-      case BOOL -> Values.bool(value);
-      case INT32, SINT32, SFIXED32 -> (int) Values.integer(value, Integer.SIZE);
-      case INT64, SINT64, SFIXED64 -> Values.integer(value, Long.SIZE);
-      case UINT32, FIXED32 -> (int) Values.unsigned(value, Integer.SIZE);
-      case UINT64, FIXED64 -> Values.unsigned(value, Long.SIZE);
-      case FLOAT -> Values.number(value).floatValue();
-      case DOUBLE -> Values.number(value).doubleValue();
-      case STRING -> Values.text(value);
-      case BYTES -> ByteString.copyFrom(Values.bytes(value));
-      case MESSAGE, GROUP -> write(value, field.getMessageType());
-      case ENUM -> {
-        String name = Values.text(value);
-        EnumValueDescriptor symbol =
-            name.matches("-?\\d{1,9}") && !field.getEnumType().isClosed()
-                ? field.getEnumType().findValueByNumberCreatingIfUnknown(Integer.parseInt(name))
-                : field.getEnumType().findValueByName(name);
-        if (symbol == null) {
-          throw Values.mismatch(value, "one of " + field.getEnumType().getValues());
-        }
-        yield symbol;
-      }
-    };
   }
 }

@@ -1,0 +1,108 @@
+package dev.millrace.sql.format;
+
+import dev.millrace.sql.UserError;
+import dev.millrace.sql.codec.Rows;
+import dev.millrace.sql.codec.Values;
+import java.math.BigDecimal;
+import java.nio.charset.StandardCharsets;
+import java.time.Instant;
+import java.time.LocalDate;
+import java.time.LocalDateTime;
+import java.time.LocalTime;
+import java.time.ZoneOffset;
+import java.time.format.DateTimeFormatter;
+import java.util.Base64;
+import java.util.Collection;
+import java.util.Map;
+import java.util.StringJoiner;
+import org.apache.flink.api.common.serialization.SerializationSchema;
+import org.apache.flink.table.data.RowData;
+import org.apache.flink.table.types.logical.RowType;
+
+/**
+ * Writes a row as one line of CSV, and fails if {@link CsvReader} would read another row from it.
+ * Flink's writer gives NULL and the empty string the same text.
+ */
+record CsvWriter(RowType type, CsvDialect dialect, boolean usesExponents)
+    implements SerializationSchema<RowData> {
+  /** Flink quotes any longer text. Quoting the same texts keeps the bytes of existing keys. */
+  private static final int MAX_UNQUOTED_LENGTH = 24;
+
+  @Override
+  public byte[] serialize(RowData row) {
+    StringJoiner line = new StringJoiner(String.valueOf(dialect.delimiter()));
+    Rows.fromRow(row, type)
+        .forEach((name, value) -> line.add(Values.inField(name, () -> field(value))));
+    return line.toString().getBytes(StandardCharsets.UTF_8);
+  }
+
+  private String field(Object value) {
+    if (value == null) {
+      return dialect.nullLiteral();
+    }
+    String text = text(value);
+    if (dialect.escape() != CsvDialect.NONE) {
+      text = doubled(text, dialect.escape());
+    }
+    boolean needsQuotes =
+        text.equals(dialect.nullLiteral())
+            || text.indexOf(dialect.delimiter()) >= 0
+            || text.indexOf('\n') >= 0
+            || text.indexOf('\r') >= 0;
+    if (dialect.quote() == CsvDialect.NONE) {
+      if (needsQuotes) {
+        throw new UserError("'%.80s' needs quotes; remove 'csv.disable-quote-character'", text);
+      }
+      return text;
+    }
+    boolean isText = !(value instanceof Number || value instanceof Boolean);
+    char quote = (char) dialect.quote();
+    return needsQuotes || (isText && !isPlain(text)) ? quote + doubled(text, quote) + quote : text;
+  }
+
+  private boolean isPlain(String text) {
+    int lastSpecial = Math.max(dialect.delimiter(), dialect.quote());
+    return text.length() <= MAX_UNQUOTED_LENGTH
+        && text.chars().allMatch(next -> next > lastSpecial && next != dialect.escape());
+  }
+
+  private String text(Object value) {
+    if (value instanceof BigDecimal decimal) {
+      return usesExponents ? decimal.stripTrailingZeros().toString() : decimal.toPlainString();
+    } else if (value instanceof byte[] bytes) {
+      return Base64.getEncoder().encodeToString(bytes);
+    } else if (value instanceof LocalTime time) {
+      return DateTimeFormatter.ISO_LOCAL_TIME.format(time);
+    } else if (value instanceof LocalDateTime time) {
+      return LocalDate.from(time) + " " + text(time.toLocalTime());
+    } else if (value instanceof Instant time) {
+      return text(LocalDateTime.ofInstant(time, ZoneOffset.UTC)) + "Z";
+    } else if (value instanceof Map<?, ?> row) {
+      return join(row.values());
+    }
+    return value instanceof Collection<?> array ? join(array) : value.toString();
+  }
+
+  private String join(Collection<?> elements) {
+    StringJoiner joined = new StringJoiner(dialect.elementDelimiter());
+    for (Object element : elements) {
+      String text = element == null ? dialect.nullLiteral() : text(element);
+      if (text.contains(dialect.elementDelimiter())) {
+        throw new UserError(
+            "the element '%.80s' contains the delimiter; set 'csv.array-element-delimiter'", text);
+      } else if (element != null && text.equals(dialect.nullLiteral())) {
+        throw new UserError("the element '%s' would be read as NULL; set 'csv.null-literal'", text);
+      }
+      joined.add(text);
+    }
+    if (joined.length() == 0 && !elements.isEmpty()) {
+      throw new UserError("its only element has no text, so CSV would lose that element");
+    }
+    return joined.toString();
+  }
+
+  private static String doubled(String text, int character) {
+    String single = Character.toString(character);
+    return text.replace(single, single + single);
+  }
+}
