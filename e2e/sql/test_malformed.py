@@ -39,7 +39,7 @@ def test_malformed_record_fails_the_job_and_is_named(cluster, sql):
 def test_malformed_records_are_skipped_and_counted(cluster, sql):
     for topic in ("orders", "users"):
         create_topic(cluster, topic)
-    orders = [order(1), '{"id": 2,', order(3, '"ten"'), '{"id": 4, "amount": 10}', order(5)]
+    orders = [order(1), '{"id": 2,', order(3, "19.99"), '{"id": 4, "amount": 10}', order(5)]
     produce(cluster, "orders", [(None, value) for value in orders])
     users = [
         ('{"id": 1}', '{"age": 10}'),

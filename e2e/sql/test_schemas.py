@@ -283,15 +283,19 @@ def test_avro_schema_is_registered_from_the_columns(cluster, sql, gateway, clien
     assert gateway.registry.get("/subjects/totals-value/versions") == [1]
 
 
+NULL_ID = "INSERT INTO orders (id) VALUES (CAST(NULL AS BIGINT))"
+
+
 @pytest.mark.parametrize(
     "schema, order, script, message",
     [
         (AVRO, AVRO_ORDER, "INSERT INTO orders (id) VALUES (1)", "field `address`: it is NULL"),
         (PROTOBUF, PROTOBUF_ORDER, "INSERT INTO orders (state) VALUES ('LOST')", "[NEW, PAID]"),
+        (PROTOBUF, PROTOBUF_ORDER, NULL_ID, "'write-null-as-default' = 'true'"),
         (JSON, JSON_ORDER, "INSERT INTO orders (id) VALUES (0)", "minimum value of 1"),
         (AVRO, AVRO_ORDER, "CREATE TABLE orders AS SELECT 1 AS other", "has no fields [other]"),
     ],
-    ids=["required field", "enum symbol", "constraint", "unknown column"],
+    ids=["required field", "enum symbol", "NULL as zero", "constraint", "unknown column"],
 )
 def test_row_that_breaks_the_schema_is_not_written(
     sql, client, start, schema, order, script, message
