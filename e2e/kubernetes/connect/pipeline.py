@@ -12,6 +12,7 @@ class Pipeline:
         self.namespace, self.database, self.passwords = namespace, database, []
         database.execute("CREATE ROLE app SUPERUSER LOGIN")
         database.execute("CREATE TABLE orders (id serial PRIMARY KEY, amount integer)")
+        database.execute("ALTER TABLE orders REPLICA IDENTITY FULL")
         self.set_password("first-password-5e1d")
         self.write_orders()
         source = {

@@ -63,7 +63,7 @@ def test_runtime_has_metrics_and_protects_its_rest_api(pipeline, instance, port,
 def test_cosmetic_change_and_idleness_cause_no_writes(operator, pipeline):
     before = pipeline.pod(SINK)
     pipeline.change(SINK, config={"delete.enabled": "true"})
-    pipeline.change(SOURCE, config={"topic.creation.default.partitions": "3"})
+    pipeline.change(SOURCE, config={"topic.creation.default.partitions": "1"})
     pipeline.wait_until_ready()
     wait_for_value("the lag", pipeline.lag, 0)
     # The operator polls each connector every 15 seconds.

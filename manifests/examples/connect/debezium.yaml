@@ -2,6 +2,10 @@
 # cluster of ../secure.yaml, a database with wal_level=logical, and a Secret with its password:
 #
 #   kubectl create secret generic postgres --from-literal=password=...
+#
+# The table must log whole rows. Otherwise, changing a row's key loses its large values:
+#
+#   ALTER TABLE orders REPLICA IDENTITY FULL;
 apiVersion: millrace.dev/v1
 kind: KafkaUser
 metadata:
@@ -55,8 +59,25 @@ spec:
     publication.autocreate.mode: filtered
     table.include.list: public.orders
     topic.prefix: shop
-    topic.creation.default.partitions: 3
+    # A truncate has no key, so only a single partition keeps it in order with the other changes.
+    topic.creation.default.partitions: 1
     topic.creation.default.replication.factor: -1
+    # The remaining settings make the events exact. See docs/connectors.md#types.
+    # By default, truncates are skipped.
+    skipped.operations: none
+    # By default, NaN and infinite numerics become NULL, and trailing zeros are dropped.
+    decimal.handling.mode: string
+    # By default, months and days are converted to microseconds.
+    interval.handling.mode: string
+    # By default, columns of composite and other unknown types are left out.
+    include.unknown.datatypes: true
+    # The names of the columns' types let the sink tell a numeric from text, and json from jsonb.
+    column.propagate.source.type: .*
+    # By default, a value that Debezium cannot convert becomes NULL.
+    event.converting.failure.handling.mode: fail
+    # By default, a NULL becomes the default of its column.
+    value.converter: org.apache.kafka.connect.json.JsonConverter
+    value.converter.replace.null.with.default: false
   configFrom:
     database.password:
       secretKeyRef: {name: postgres, key: password}

@@ -35,6 +35,8 @@ spec:
     insert.mode: upsert
     pk.mode: record_key
     delete.enabled: true
+    # The topic must have one partition.
+    truncate.enabled: true
   configFrom:
     connection.password:
       secretKeyRef: {name: postgres, key: password}
