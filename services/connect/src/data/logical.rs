@@ -111,7 +111,7 @@ pub fn from_base64(text: &str) -> Result<Bytes, String> {
 }
 
 /// Calls `visit` for each item, field, key or value that has a schema.
-fn for_each_member(
+pub fn for_each_member(
     schema: &Schema,
     value: &mut Value,
     visit: fn(&Schema, &mut Value) -> Result<(), String>,
