@@ -4,7 +4,16 @@ import pytest
 from harness.clients import create_topic, produce
 from harness.gateway import Gateway
 from harness.postgres import PASSWORD, USER
-from harness.schemas import EXPLICIT_ENTRY, IMPLICIT_ENTRY, TypedClient, order_event, order_events
+from harness.schemas import (
+    EXPLICIT_ENTRY,
+    IMPLICIT_ENTRY,
+    TypedClient,
+    avro,
+    order_event,
+    order_events,
+    protobuf,
+    record,
+)
 from harness.security import SecuredCluster, password
 
 from .orders import ORDER, ORDER_OF_FORMAT
@@ -99,6 +108,36 @@ def test_serialized_orders_become_typed_rows(
     rows = postgres.rows(f"SELECT extract(epoch FROM placed), {others} FROM orders ORDER BY id")
     order = ORDER | {"extract": 1700000000.123456, "price": -12.5}
     assert rows == [order | {"id": 1, "note": None}, order | {"id": 2, "note": "by noon"}]
+
+
+@pytest.mark.parametrize("data_format", ["avro", "protobuf"])
+def test_existing_rows_get_the_default_of_a_new_field(
+    cluster, gateway, client, connect_worker, postgres, data_format
+):
+    if data_format == "avro":
+        added = {
+            "note": ("string", {"default": ""}),
+            "tags": ({"type": "array", "items": "long"}, {"default": []}),
+        }
+        schemas = [avro(record("Order", id="long", **fields)) for fields in ({}, added)]
+    else:
+        added = "string note = 2; repeated int64 tags = 3;"
+        texts = [f"message Order {{ int64 id = 1; {fields} }}" for fields in ("", added)]
+        schemas = [protobuf("Order", text) for text in texts]
+    sink = converter(gateway, data_format) | {
+        "name": "sink",
+        "connector.class": "PostgresSink",
+        "topics": "orders",
+        "connection.url": postgres.jdbc_url,
+        "connection.user": USER,
+        "connection.password": PASSWORD,
+    }
+    second = {"id": 2, "note": "by noon", "tags": [7]}
+    for schema, order in zip(schemas, [{"id": 1}, second], strict=True):
+        client.send("orders", schema, [order])
+    wait_for_commit(connect_worker(cluster, [sink]), "sink", 2)
+    rows = postgres.rows("SELECT * FROM orders ORDER BY id")
+    assert rows == [{"id": 1, "note": "", "tags": []}, second]
 
 
 def test_protobuf_message_indexes_follow_the_stored_text(

@@ -34,7 +34,15 @@ fn convert(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -
             .collect(),
         _ => return scalar(avro_type),
     };
-    if !expansion.enter(id, members.iter().map(|(name, _)| *name)) {
+    let fields = match &avro_type.kind {
+        Kind::Record { fields, .. } => &fields[..],
+        _ => &[],
+    };
+    // Each copy of a record has its own defaults, so they count like names.
+    let defaults = fields.iter().flat_map(|field| &field.default);
+    let defaults = defaults.filter(|json| !json.is_null());
+    let names = members.iter().map(|(name, _)| name.to_string());
+    if !expansion.enter(id, names.chain(defaults.map(ToString::to_string))) {
         return mapping::untyped();
     }
     let schemas = members
@@ -42,6 +50,10 @@ fn convert(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -
         .map(|(name, member)| (*name, convert(types, *member, expansion)));
     let mut schemas = Vec::from_iter(schemas);
     expansion.leave();
+    for ((_, schema), field) in schemas.iter_mut().zip(fields) {
+        let json = field.default.as_ref().filter(|json| !json.is_null());
+        schema.default = json.and_then(|json| default(schema, json));
+    }
     let schema = match (&avro_type.kind, schemas.len()) {
         (Kind::Array(_), _) => mapping::array(schemas.remove(0).1),
         (Kind::Map(_), _) => mapping::map(schemas.remove(0).1),
@@ -60,6 +72,31 @@ fn convert(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -
         Kind::Union(branches) if branches.len() > members.len() => mapping::optional(schema),
         _ => schema,
     }
+}
+
+/// Converts a field's default. Returns `None` if it contains a struct, which may be a union.
+fn default(schema: &Schema, json: &serde_json::Value) -> Option<Value> {
+    use serde_json::Value as Json;
+    Some(match (schema.kind, json) {
+        (Type::Struct, _) => return None,
+        // Each character is one byte.
+        (Type::Bytes, Json::String(text)) => {
+            Value::Bytes(text.chars().map(|byte| byte as u8).collect())
+        }
+        (_, Json::Array(items)) => {
+            let items = items
+                .iter()
+                .map(|item| default(schema.items.as_ref()?, item));
+            Value::Array(items.collect::<Option<_>>()?)
+        }
+        (_, Json::Object(entries)) => {
+            let entries = entries
+                .iter()
+                .map(|(key, value)| Some((key.clone(), default(schema.values.as_ref()?, value)?)));
+            Value::Object(entries.collect::<Option<_>>()?)
+        }
+        _ => Value::from_json(json.to_string().as_bytes()).ok()?,
+    })
 }
 
 fn scalar(avro_type: &avro::Type) -> Schema {

@@ -16,6 +16,8 @@ use prost_reflect::{
 const BASE_BUDGET_BYTES: usize = 4 << 20;
 const MAX_EXPANSION: usize = 128;
 const BYTES_PER_FIELD: usize = 8;
+/// Bounds the name of an enum's symbol that a schema keeps as a default.
+const MAX_DEFAULT_BYTES: usize = 256;
 
 pub fn schema(message: &MessageDescriptor) -> Schema {
     message_schema(message, &mut ExpansionBudget::new())
@@ -31,13 +33,23 @@ fn message_schema(message: &MessageDescriptor, expansion: &mut ExpansionBudget<S
     }
     let fields = message
         .fields()
-        .map(|field| (field.name().to_owned(), field_schema(&field, expansion)));
+        .map(|field| (field.name().to_owned(), with_default(&field, expansion)));
     let mut fields = Vec::from_iter(fields);
     expansion.leave();
     match fields.len() {
         1 if is_wrapper(message) => fields.remove(0).1,
         _ => mapping::named(message.full_name(), mapping::structure(fields.into_iter())),
     }
+}
+
+/// Returns the schema of a field, with the value that the field has in a message that lacks it.
+fn with_default(field: &FieldDescriptor, expansion: &mut ExpansionBudget<String>) -> Schema {
+    let mut schema = field_schema(field, expansion);
+    if !field.supports_presence() {
+        let mut budget_bytes = MAX_DEFAULT_BYTES;
+        schema.default = read(&field.default_value(), &field.kind(), &mut budget_bytes).ok();
+    }
+    schema
 }
 
 fn field_schema(field: &FieldDescriptor, expansion: &mut ExpansionBudget<String>) -> Schema {
