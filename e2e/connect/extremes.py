@@ -31,7 +31,7 @@ DECIMALS = [
     Decimal("100.000000000000000000"),
 ]
 
-STRINGS = ["", " a ", "null", "NULL", "it's \"a\", b\\", "a\nb\r\n\t", "\0", "é\u2028😀", "12", "{}"]
+STRINGS = ["", " a ", "null", "NULL", 'it\'s "a", b\\', "a\nb\r\n\t", "\0", "é\u2028😀", "12", "{}"]
 BYTES = [b"", b"\0", b"null", bytes(range(256))]
 
 # 0001-01-01, 1582-10-10 (which Java's old calendar skips), 1969-12-31, 1970-01-01 and 9999-12-31.

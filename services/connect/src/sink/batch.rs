@@ -8,13 +8,15 @@
 use super::Range;
 use crate::converter::Converter;
 use crate::data::Record;
-use crate::error::Result;
+use crate::error::{Error, Result};
 use crate::task::{self, TaskContext};
 use bytes::Bytes;
+use millrace_client::TopicSelection;
 use millrace_client::admin::NewTopic;
 use millrace_client::consumer::ConsumerRecord;
 use millrace_client::producer::{Producer, ProducerRecord};
 use std::cell::{Cell, RefCell};
+use std::sync::Arc;
 
 /// A record for a sink to write, together with the Kafka record that it came from.
 pub struct SinkRecord<'a> {
@@ -71,8 +73,13 @@ impl<'a> Pipeline<'a> {
     }
 
     fn convert(&self, origin: &ConsumerRecord) -> Result<Option<Record>, String> {
+        let transforms = &self.context.definition.transforms;
+        transforms.apply(self.decode(origin)?)
+    }
+
+    fn decode(&self, origin: &ConsumerRecord) -> Result<Record, String> {
         let (keys, values) = &mut *self.converters.borrow_mut();
-        self.context.definition.transforms.apply(Record {
+        Ok(Record {
             topic: origin.topic.clone(),
             position: Some((origin.partition, origin.offset)),
             timestamp_ms: Some(origin.timestamp_ms).filter(|timestamp_ms| *timestamp_ms >= 0),
@@ -126,6 +133,40 @@ impl<'a> Batch<'a> {
                 }
                 Err(reason) => self.reject(origin, &reason).err().map(Err),
             })
+    }
+
+    /// Returns the name that the transforms would give to each of the connector's topics if
+    /// `origin` came from it, with the topic's number of partitions. All tasks' partitions count.
+    pub async fn routes(&self, origin: &ConsumerRecord) -> Result<Vec<(Arc<str>, usize)>> {
+        let context = self.pipeline.context;
+        let definition = &context.definition;
+        let listed = definition.config.list("topics");
+        let listed = Vec::from_iter(listed.iter().map(String::as_str));
+        let pattern = definition.topic_pattern.as_ref();
+        let selection = pattern.map_or(TopicSelection::Named(&listed), |_| TopicSelection::All);
+        let client = context.client("consumer", &definition.consumer)?;
+        let metadata = client.refresh(selection, false).await?;
+        if !metadata.topics.contains_key(&*origin.topic) {
+            let reason = format!("topic {} does not exist", origin.topic);
+            return Err(Error::Retriable(reason));
+        }
+        let record = self.pipeline.decode(origin).map_err(Error::Fatal)?;
+        let topics = metadata.topics.values();
+        let topics = topics.filter(|topic| pattern.is_none_or(|regex| regex.is_match(&topic.name)));
+        let routes = topics.filter_map(|topic| {
+            let name = Arc::<str>::from(topic.name.as_str());
+            let probe = Record {
+                topic: name.clone(),
+                ..record.clone()
+            };
+            // A transform for another topic may need fields that this record lacks.
+            let routed = match definition.transforms.apply(probe) {
+                Ok(routed) => routed?.topic,
+                Err(_) => name,
+            };
+            Some((routed, topic.partitions.len()))
+        });
+        Ok(routes.collect())
     }
 
     /// Skips a record that can never be written. Fails unless the connector tolerates that.

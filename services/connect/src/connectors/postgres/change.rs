@@ -4,20 +4,13 @@
 //! primary key. The result is a [`Row`]. `tables.rs` fits that row to its table and encodes it as a
 //! [`Change`], using `types.rs` to map Connect's types to PostgreSQL's.
 
+use super::WriteError;
+use super::placeholder::{self, Placeholder};
 use crate::data::{Data, Record, Value};
 use crate::settings::{Config, SettingError};
 use millrace_client::consumer::ConsumerRecord;
 use std::rc::Rc;
 
-/// The placeholder that Debezium sends for a large value that an update did not change.
-const UNAVAILABLE: &str = "__debezium_unavailable_value";
-/// The placeholder's forms in `text`, in `bytea` as base64, in `hstore` as JSON, and in `uuid[]`.
-const UNAVAILABLE_TEXTS: [&str; 4] = [
-    UNAVAILABLE,
-    "X19kZWJleml1bV91bmF2YWlsYWJsZV92YWx1ZQ==",
-    r#"{"__debezium_unavailable_value":"__debezium_unavailable_value"}"#,
-    "b68a35a7-17ad-35b3-af2a-ae46edb4545a",
-];
 /// PostgreSQL would silently cut longer names.
 const MAX_NAME_BYTES: usize = 63;
 const KAFKA_KEY_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
@@ -27,8 +20,8 @@ const KAFKA_KEY_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", 
 pub enum Operation {
     Insert,
     Upsert,
-    /// An upsert that lacks unchanged columns, which may be `NOT NULL`.
-    PartialUpsert,
+    /// An upsert that lacks the values of unchanged columns, and so needs an existing row.
+    Update,
     Delete,
     Truncate,
 }
@@ -43,6 +36,8 @@ pub struct StatementShape {
     /// The columns of the primary key come first.
     pub columns: Vec<String>,
     pub key_columns: usize,
+    /// The columns whose stored values an [`Operation::Update`] keeps.
+    pub unchanged: Vec<String>,
 }
 
 /// The operation and the values that a record maps to, before they are checked against the table.
@@ -53,6 +48,10 @@ pub struct Row<'a> {
     /// The values by column name. The first `key_columns` of them form the primary key.
     pub fields: Vec<(String, Data)>,
     pub key_columns: usize,
+    /// The fields for which Debezium sent a placeholder. They are not in `fields`.
+    pub unchanged: Vec<String>,
+    /// The old row of Debezium's update event, or null.
+    pub before: Value,
 }
 
 /// A [`Row`] that has been fitted to its table and encoded for a statement's parameter.
@@ -87,12 +86,19 @@ pub struct RowMapping {
     key_source: KeySource,
     key_fields: Vec<String>,
     included_fields: Vec<String>,
-    deletes: bool,
-    truncates: bool,
+    /// `delete.enabled`, or `None` if the task must stop at a delete.
+    deletes: Option<bool>,
+    /// `truncate.enabled`, or `None` if the task must stop at a truncate that would remove rows.
+    pub truncates: Option<bool>,
+    pub placeholder: Placeholder,
 }
 
 impl RowMapping {
     pub fn new(config: &Config) -> Result<RowMapping, SettingError> {
+        // Without a key that records can repeat, the table is a log, which keeps its rows.
+        let is_log = config.text("insert.mode") == "insert" || config.text("pk.mode") == "kafka";
+        let removes =
+            |name| (is_log || config.optional(name).is_some()).then(|| config.boolean(name));
         let mapping = RowMapping {
             table_format: config.text("table.name.format").to_owned(),
             write: if config.text("insert.mode") == "upsert" {
@@ -108,9 +114,15 @@ impl RowMapping {
             },
             key_fields: config.list("pk.fields"),
             included_fields: config.list("fields.whitelist"),
-            deletes: config.boolean("delete.enabled"),
-            truncates: config.boolean("truncate.enabled"),
+            deletes: removes("delete.enabled"),
+            truncates: removes("truncate.enabled"),
+            placeholder: Placeholder::new(config)?,
         };
+        config.forbid_unless(
+            mapping.truncates == Some(true),
+            &["allow.unordered.truncate"],
+            "truncate.enabled=true",
+        )?;
         config.forbid_unless(
             mapping.key_source != KeySource::None,
             &["pk.fields"],
@@ -129,7 +141,7 @@ impl RowMapping {
                 "pk.mode",
                 "insert.mode=upsert needs a primary key; use record_key or record_value",
             ),
-            source if mapping.deletes && source != KeySource::RecordKey => (
+            source if mapping.deletes == Some(true) && source != KeySource::RecordKey => (
                 "pk.mode",
                 "must be record_key, because a tombstone has only a key",
             ),
@@ -148,63 +160,84 @@ impl RowMapping {
         ))
     }
 
-    /// Maps a record to a row, or to `None` if it changes nothing. An error means a bad record.
+    /// Maps a record to a row, or to `None` if it changes nothing.
     pub fn to_row<'a>(
         &self,
-        record: Record,
+        mut record: Record,
         origin: &'a ConsumerRecord,
-    ) -> Result<Option<Row<'a>>, String> {
-        let Record {
-            topic,
-            key,
-            mut value,
-            ..
-        } = record;
-        let mut operation = match debezium_operation(&value.value) {
-            Some("c" | "r" | "u") => {
-                value = value.take_field("after").unwrap_or_default();
-                self.write
-            }
-            Some("d") if self.deletes => Operation::Delete,
-            Some("t") if self.truncates => Operation::Truncate,
-            None if !value.is_null() => self.write,
-            None if self.deletes => Operation::Delete,
-            _ => return Ok(None),
+    ) -> Result<Option<Row<'a>>, WriteError> {
+        let event = debezium_operation(&record.value.value);
+        let Some(operation) = self.operation(event, &record.value)? else {
+            return Ok(None);
         };
+        let mut row = Row {
+            origin,
+            table: self.table(&record.topic)?,
+            operation,
+            fields: Vec::new(),
+            key_columns: 0,
+            unchanged: Vec::new(),
+            before: Value::Null,
+        };
+        let mut take = |name| record.value.take_field(name).unwrap_or_default();
+        if event == Some("u") {
+            row.before = take("before").value;
+        }
         let mut values = match operation {
-            Operation::Delete | Operation::Truncate => Vec::new(),
-            _ => value.into_fields().map_err(|data| {
-                format!(
-                    "the value is {}, but must be an object",
-                    data.value.type_name()
-                )
-            })?,
+            Operation::Truncate => return Ok(Some(row)),
+            Operation::Delete => Vec::new(),
+            _ if event.is_some() => all_fields(take("after"))?,
+            _ => all_fields(record.value)?,
         };
-        let mut fields = if operation == Operation::Truncate {
-            Vec::new()
-        } else {
-            self.key_fields(key, &mut values, origin)?
-        };
-        let key_columns = fields.len();
+        // `ExtractNewRecordState` can add the operation to the event that it flattens.
+        let is_new = matches!(event, Some("c" | "r"))
+            || values.iter().any(|(name, data)| {
+                name == "__op" && matches!(&data.value, Value::Text(op) if op == "c" || op == "r")
+            });
+        row.fields = self.key_fields(record.key, &mut values, origin)?;
+        row.key_columns = row.fields.len();
         for (name, data) in values {
             let is_included =
                 self.included_fields.is_empty() || self.included_fields.contains(&name);
-            if is_unavailable(&data.value) {
-                if operation == Operation::Upsert {
-                    operation = Operation::PartialUpsert;
-                }
-            } else if is_included && fields.iter().all(|(other, _)| *other != name) {
-                fields.push((name, data));
+            if is_included && row.fields.iter().all(|(other, _)| *other != name) {
+                row.fields.push((name, data));
             }
         }
-        fields.iter().try_for_each(|(name, _)| check_column(name))?;
-        Ok(Some(Row {
-            origin,
-            table: self.table(&topic)?,
-            operation,
-            fields,
-            key_columns,
-        }))
+        self.placeholder.resolve(&mut row)?;
+        if !row.unchanged.is_empty() {
+            if is_new || operation == Operation::Insert {
+                return Err(placeholder::missing_values(&row.unchanged));
+            }
+            row.operation = Operation::Update;
+        }
+        for (name, data) in &mut row.fields {
+            check_column(name)?;
+            fill_required(name, data)?;
+        }
+        Ok(Some(row))
+    }
+
+    /// Returns the operation for a record, or `None` if the record is ignored. `event` is the
+    /// operation of a change event.
+    fn operation(
+        &self,
+        event: Option<&str>,
+        value: &Data,
+    ) -> Result<Option<Operation>, WriteError> {
+        match event {
+            Some("c" | "r" | "u") => Ok(Some(self.write)),
+            None if !value.is_null() => Ok(Some(self.write)),
+            Some("d") | None => match self.deletes {
+                Some(deletes) => Ok(deletes.then_some(Operation::Delete)),
+                None => Err(WriteError::Stop(
+                    "the record deletes a row. Set delete.enabled=true (with pk.mode=record_key) \
+                     to apply deletes, or delete.enabled=false to keep deleted rows"
+                        .to_owned(),
+                )),
+            },
+            Some("t") if self.truncates != Some(false) => Ok(Some(Operation::Truncate)),
+            Some(_) => Ok(None),
+        }
     }
 
     fn key_fields(
@@ -263,7 +296,8 @@ impl RowMapping {
         }
     }
 
-    fn table(&self, topic: &str) -> Result<String, String> {
+    /// Returns the quoted name of a topic's table.
+    pub fn table(&self, topic: &str) -> Result<String, String> {
         let name = self
             .table_format
             .replace("${topic}", &topic.replace('.', "_"));
@@ -275,33 +309,51 @@ impl RowMapping {
 }
 
 /// Returns the `op` field if the value looks like one of Debezium's change events.
-fn debezium_operation(value: &Value) -> Option<&str> {
+fn debezium_operation(value: &Value) -> Option<&'static str> {
     match (value.get("op")?, value.get("source")?) {
         (Value::Text(operation), Value::Object(_))
             if ["before", "after", "message", "ts_ms"]
                 .iter()
                 .any(|field| value.get(field).is_some()) =>
         {
-            Some(operation.as_str())
-                .filter(|operation| matches!(*operation, "c" | "r" | "u" | "d" | "t" | "m"))
+            ["c", "r", "u", "d", "t", "m"]
+                .into_iter()
+                .find(|known| known == operation)
         }
         _ => None,
     }
 }
 
-fn is_unavailable(value: &Value) -> bool {
-    match value {
-        Value::Text(text) => UNAVAILABLE_TEXTS.contains(&text.as_str()),
-        Value::Bytes(bytes) => bytes == UNAVAILABLE.as_bytes(),
-        Value::Array(items) if items.len() == 1 => is_unavailable(&items[0]),
-        // An array of integers holds the placeholder's bytes.
-        Value::Array(items) => items
-            .iter()
-            .cloned()
-            .eq(UNAVAILABLE.bytes().map(|byte| Value::Integer(byte.into()))),
-        Value::Object(_) => value.get(UNAVAILABLE).is_some(),
-        _ => false,
+/// Splits a row into its fields, including those of its schema that the value omits. An upsert
+/// would otherwise keep their old values.
+fn all_fields(row: Data) -> Result<Vec<(String, Data)>, String> {
+    let schema = row.schema.clone();
+    let mut fields = row.into_fields().map_err(|data| {
+        let found = data.value.type_name();
+        format!("the value is {found}, but must be an object")
+    })?;
+    let declared = schema.iter().flat_map(|schema| &schema.fields).flatten();
+    for (index, schema) in declared.enumerate() {
+        let name = schema.field.as_deref().unwrap_or_default();
+        let mut candidates = fields.get(index).into_iter().chain(&fields);
+        if !candidates.any(|(other, _)| other == name) {
+            let value = schema.default.clone().unwrap_or_default();
+            let schema = Some(schema.clone());
+            fields.push((name.to_owned(), Data { schema, value }));
+        }
     }
+    Ok(fields)
+}
+
+/// Replaces null in a required field with the field's default.
+fn fill_required(name: &str, data: &mut Data) -> Result<(), String> {
+    if let (Some(schema), Value::Null) = (&data.schema, &data.value)
+        && !schema.optional
+    {
+        let missing = || format!("field {name} is required, but has no value and no default");
+        data.value = schema.default.clone().ok_or_else(missing)?;
+    }
+    Ok(())
 }
 
 fn check_column(name: &str) -> Result<(), String> {

@@ -17,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio_postgres::config::{SslMode, TargetSessionAttrs};
 use tokio_postgres::error::SqlState;
-use tokio_postgres::{Client, Statement};
+use tokio_postgres::{Client, Row, Statement};
 use tokio_postgres_rustls::MakeRustlsConnect;
 
 /// The cache of prepared statements is emptied at this size.
@@ -25,6 +25,9 @@ const MAX_PREPARED_STATEMENTS: usize = 100;
 /// Runs on each new connection. The timeout releases the row locks of a task that dies without
 /// closing its connection.
 const SESSION_SETUP: &str = "SET idle_in_transaction_session_timeout = '60s'; SET timezone = 'UTC'";
+/// The longest wait for an exclusive lock on a table, during which all other queries of that table
+/// wait too. It exceeds the default `deadlock_timeout`, after which autovacuum yields its lock.
+const LOCK_TIMEOUT: &str = "1500ms";
 
 /// The address, credentials, TLS mode and default schema of a database.
 pub struct ConnectionSettings {
@@ -170,28 +173,54 @@ impl Database {
         }
     }
 
-    /// Executes a prepared statement with at most one parameter, and returns the number of rows.
-    pub async fn execute(
+    /// Runs a statement that locks a table exclusively. If the table is in use for too long, the
+    /// error is retriable. The timeout lasts until the end of the transaction, if there is one.
+    pub async fn execute_exclusively(&self, table: &str, sql: &str) -> Result<()> {
+        let statements = format!("SET LOCAL lock_timeout = '{LOCK_TIMEOUT}'; {sql}");
+        match self.client.batch_execute(&statements).await {
+            Err(error) if error.code() == Some(&SqlState::LOCK_NOT_AVAILABLE) => {
+                Err(Error::retriable(format!(
+                    "another session has held a lock on table {table} for more than \
+                     {LOCK_TIMEOUT}, and must end its transaction before the sink can run {sql}"
+                )))
+            }
+            result => Ok(result?),
+        }
+    }
+
+    /// Returns whether an existing table has any rows.
+    pub async fn has_rows(&self, table: &str) -> Result<bool> {
+        let query = format!("SELECT FROM {table} LIMIT 1");
+        Ok(self.client.execute(&query, &[]).await? > 0)
+    }
+
+    /// Executes a prepared statement with one parameter, and returns the number of rows.
+    pub async fn execute(&self, sql: &str, parameter: &str) -> Result<u64, tokio_postgres::Error> {
+        let statement = self.prepare(sql).await?;
+        self.client.execute(&statement, &[&parameter]).await
+    }
+
+    /// Executes a prepared query with one parameter.
+    pub async fn query(
         &self,
         sql: &str,
-        parameter: Option<&str>,
-    ) -> Result<u64, tokio_postgres::Error> {
-        let cached = self.statements.borrow().get(sql).cloned();
-        let statement = match cached {
-            Some(statement) => statement,
-            None => {
-                let statement = self.client.prepare(sql).await?;
-                let mut statements = self.statements.borrow_mut();
-                if statements.len() >= MAX_PREPARED_STATEMENTS {
-                    statements.clear();
-                }
-                statements
-                    .entry(sql.to_owned())
-                    .or_insert(statement)
-                    .clone()
-            }
-        };
-        self.client.execute_raw(&statement, parameter).await
+        parameter: &str,
+    ) -> Result<Vec<Row>, tokio_postgres::Error> {
+        let statement = self.prepare(sql).await?;
+        self.client.query(&statement, &[&parameter]).await
+    }
+
+    async fn prepare(&self, sql: &str) -> Result<Statement, tokio_postgres::Error> {
+        if let Some(statement) = self.statements.borrow().get(sql) {
+            return Ok(statement.clone());
+        }
+        let statement = self.client.prepare(sql).await?;
+        let mut statements = self.statements.borrow_mut();
+        if statements.len() >= MAX_PREPARED_STATEMENTS {
+            statements.clear();
+        }
+        statements.insert(sql.to_owned(), statement.clone());
+        Ok(statement)
     }
 }
 

@@ -2,7 +2,7 @@
 //!
 //! A statement that changes rows takes all of them in one parameter, as a JSON array, which
 //! `json_populate_recordset` converts to the table's own column types. The same prepared statement
-//! therefore serves any number of rows, and the sink need not know the types of existing columns.
+//! therefore serves any number of rows, whatever the types of the existing columns.
 
 use super::change::{Change, Operation, StatementShape};
 use std::collections::HashSet;
@@ -26,11 +26,21 @@ pub const ADVANCE_OFFSETS: &str = "\
 pub const DELETE_ALL_OFFSETS: &str = "DELETE FROM millrace_offsets WHERE connector = $1";
 pub const DELETE_OFFSET: &str =
     "DELETE FROM millrace_offsets WHERE connector = $1 AND topic_id = $2 AND partition = $3";
-/// Returns each column's name, whether it is generated, and whether it is a user column that has
-/// not been dropped. Returns no rows if the table does not exist.
+/// Returns each column's name, whether it is generated, whether it is a user column that has not
+/// been dropped, its type and its type modifier. A column with a domain or an array type has
+/// further rows for the underlying types. Returns no rows if the table does not exist.
 pub const READ_COLUMNS: &str = "\
-    SELECT attname::text, attgenerated <> '', attnum > 0 AND NOT attisdropped \
-    FROM pg_attribute WHERE attrelid = to_regclass($1)";
+    WITH RECURSIVE found (name, is_generated, is_live, type_id, modifier) AS ( \
+    SELECT attname, attgenerated <> '', attnum > 0 AND NOT attisdropped, atttypid, atttypmod \
+    FROM pg_attribute WHERE attrelid = to_regclass($1) \
+    UNION ALL SELECT name, is_generated, is_live, base.id, greatest(modifier, base.typtypmod) \
+    FROM found, LATERAL (SELECT greatest(typbasetype, typelem) id, typtypmod FROM pg_type \
+    WHERE oid = type_id AND (typtype = 'd' OR typcategory = 'A') LIMIT 1) base) \
+    SELECT name::text, is_generated, is_live, type_id, modifier FROM found";
+/// Returns the version 3 UUID of some bytes: their MD5 hash, with the version and the variant set.
+pub const NAME_UUID: &str = "\
+    SELECT encode(set_byte(set_byte(hash, 6, get_byte(hash, 6) & 15 | 48), \
+    8, get_byte(hash, 8) & 63 | 128), 'hex')::uuid::text FROM decode(md5($1::bytea), 'hex') hash";
 
 pub fn quote(name: &str) -> String {
     format!("\"{}\"", name.replace('"', "\"\""))
@@ -52,7 +62,7 @@ pub fn statement(shape: &StatementShape) -> String {
     let insert = format!("INSERT INTO {table} ({columns}) OVERRIDING SYSTEM VALUE {rows}");
     match operation {
         Operation::Insert => insert,
-        Operation::Upsert | Operation::PartialUpsert if others.is_empty() => {
+        Operation::Upsert if others.is_empty() => {
             format!("{insert} ON CONFLICT ({key}) DO NOTHING")
         }
         Operation::Upsert => {
@@ -66,42 +76,55 @@ pub fn statement(shape: &StatementShape) -> String {
                 assignments.join(", ")
             )
         }
-        // `ON CONFLICT` would check the constraints of the incomplete row first.
-        Operation::PartialUpsert => {
-            let assignments = Vec::from_iter(
-                others
-                    .iter()
-                    .map(|column| format!("{column} = given.{column}")),
-            )
-            .join(", ");
-            let key_of = |alias: &str| {
-                Vec::from_iter(
-                    quoted[..shape.key_columns]
-                        .iter()
-                        .map(|column| format!("{alias}.{column}")),
-                )
-                .join(", ")
-            };
-            let (stored, given) = (key_of("stored"), key_of("given"));
-            format!(
-                "WITH millrace_given AS ({rows}), millrace_updated AS (UPDATE {table} stored SET {assignments} \
-                 FROM millrace_given given WHERE ({stored}) = ({given}) RETURNING {stored}) \
-                 INSERT INTO {table} ({columns}) OVERRIDING SYSTEM VALUE SELECT * FROM millrace_given \
-                 WHERE ({key}) NOT IN (TABLE millrace_updated)"
-            )
-        }
+        Operation::Update => update(shape, &rows),
         Operation::Delete => format!("DELETE FROM {table} WHERE ({key}) IN ({rows})"),
         Operation::Truncate => format!("TRUNCATE {table}"),
     }
 }
 
+/// Returns the statement that updates the rows of the query `rows`. Its result has a row for each
+/// change whose unchanged values the table lacks. A placeholder never stands for null.
+fn update(shape: &StatementShape, rows: &str) -> String {
+    let list = |columns: &[String], item: fn(String) -> String| {
+        Vec::from_iter(columns.iter().map(|column| item(quote(column)))).join(", ")
+    };
+    let table = &shape.table;
+    let (key, others) = shape.columns.split_at(shape.key_columns);
+    let stored = |column| format!("stored.{column}");
+    let has_same_key = format!(
+        "({}) = ({})",
+        list(key, stored),
+        list(key, |column| format!("given.{column}"))
+    );
+    let mut statement = format!("WITH millrace_given AS ({rows})");
+    if !others.is_empty() {
+        statement += &format!(
+            ", millrace_updated AS (UPDATE {table} stored SET {} FROM millrace_given given \
+             WHERE {has_same_key})",
+            list(others, |column| format!("{column} = given.{column}"))
+        );
+    }
+    format!(
+        "{statement} SELECT FROM millrace_given given WHERE NOT EXISTS (SELECT FROM {table} stored \
+         WHERE {has_same_key} AND num_nulls({}) = 0)",
+        list(&shape.unchanged, stored)
+    )
+}
+
+/// Returns the query that converts the member `value` of a JSON object to a literal of a type.
+pub fn literal(column_type: &str) -> String {
+    format!(
+        "SELECT quote_nullable(value) FROM json_to_record($1::text::json) AS (value {column_type})"
+    )
+}
+
 /// Returns the rows for changes of the same shape. One upsert cannot change a row twice, so only
 /// the last change to each key is kept.
-pub fn parameter(changes: &[Change<'_>]) -> Option<String> {
-    let operation = changes.first()?.shape.operation;
+pub fn parameter(changes: &[Change<'_>]) -> String {
+    let operation = changes[0].shape.operation;
     let mut keys = HashSet::new();
     let is_last = |change: &&Change<'_>| {
-        !matches!(operation, Operation::Upsert | Operation::PartialUpsert)
+        !matches!(operation, Operation::Upsert | Operation::Update)
             || keys.insert(change.json[..change.key_bytes].to_vec())
     };
     let mut rows = Vec::from_iter(
@@ -112,6 +135,5 @@ pub fn parameter(changes: &[Change<'_>]) -> Option<String> {
             .map(|change| &change.json[..]),
     );
     rows.reverse();
-    (operation != Operation::Truncate)
-        .then(|| format!("[{}]", String::from_utf8_lossy(&rows.join(&b','))))
+    format!("[{}]", String::from_utf8_lossy(&rows.join(&b',')))
 }

@@ -1,20 +1,22 @@
 //! Fits rows to their tables, and creates the tables and columns that they need.
 //!
-//! The columns of each table are cached, so most rows need no query. If a row needs a column that
-//! the cache lacks, the table is read again, and is then created or extended as far as
-//! `auto.create` and `auto.evolve` allow. Existing columns are never changed or dropped.
+//! The columns of a table are read once for each batch, so that a task sees what other tasks and
+//! users have changed. If a row needs a column that the table lacks, the table is created or
+//! extended as far as `auto.create` and `auto.evolve` allow. Existing columns are never changed or
+//! dropped.
 
-use super::change::{Change, Operation, Row, StatementShape};
+use super::change::{Change, Row, StatementShape};
 use super::connection::Database;
+use super::defaults::{self, Backfill};
+use super::rounding::Precision;
 use super::sql::{self, quote};
-use super::types;
+use super::{WriteError, placeholder, types};
+use crate::data::Data;
 use crate::error::{Error, Result};
 use crate::settings::Config;
 use std::collections::HashMap;
 use std::rc::Rc;
 
-/// The cache is emptied at this size.
-const MAX_CACHED_TABLES: usize = 1000;
 /// The most columns that PostgreSQL allows in a table.
 const MAX_COLUMNS: usize = 1600;
 /// The most attempts to create or extend a table for one row. Two are needed if another task
@@ -22,135 +24,191 @@ const MAX_COLUMNS: usize = 1600;
 /// the second attempt adds the missing columns. If any are still missing, the task reconnects.
 const MAX_SCHEMA_CHANGE_ATTEMPTS: usize = 2;
 
-/// For each column, whether it is generated and so cannot be written.
-type Columns = HashMap<String, bool>;
+/// A column of an existing table.
+#[derive(Default)]
+struct Column {
+    /// A generated column cannot be written.
+    is_generated: bool,
+    /// `None` if the column's type never rounds a value.
+    precision: Option<Precision>,
+}
 
-/// A task's cache of the columns of its tables, and the settings that let it add to them.
-pub struct TableCache {
+type Columns = HashMap<String, Column>;
+
+/// The columns of the tables of one batch, and the settings that allow adding to them.
+pub struct TableCache<'a> {
+    database: &'a Database,
     creates: bool,
     evolves: bool,
-    known: HashMap<String, Columns>,
+    allows_rounding: bool,
+    /// `None` for a table that does not exist.
+    known: HashMap<String, Option<Columns>>,
     /// Shared by consecutive changes that have the same statement.
     last_shape: Option<Rc<StatementShape>>,
 }
 
-impl TableCache {
-    pub fn new(config: &Config) -> TableCache {
+impl<'a> TableCache<'a> {
+    pub fn new(config: &Config, database: &'a Database) -> TableCache<'a> {
         let is_allowed = |name| config.boolean(name) && config.text("schema.evolution") == "basic";
         TableCache {
+            database,
             creates: is_allowed("auto.create"),
             evolves: is_allowed("auto.evolve"),
+            allows_rounding: config.boolean("allow.rounding"),
             known: HashMap::new(),
             last_shape: None,
         }
     }
 
-    /// Creates the table and the columns that a row needs, and encodes the row. Must be called
-    /// outside a transaction.
-    ///
-    /// Returns `None` for a delete or a truncate of a table that does not exist. The outer error
-    /// interrupts the task, and the inner error is the reason why the record is bad.
-    pub async fn prepare<'a>(
-        &mut self,
-        database: &Database,
-        row: Row<'a>,
-    ) -> Result<Result<Option<Change<'a>>, String>> {
-        let is_complete = |columns: &Columns| new_columns(&row, columns).next().is_none();
-        let mut attempts = 0..MAX_SCHEMA_CHANGE_ATTEMPTS;
-        while !self.known.get(&row.table).is_some_and(is_complete) {
-            if attempts.next().is_none() {
-                return Err(Error::retriable(format!(
-                    "table {} still lacks columns that were added; another session is changing it",
-                    row.table
-                )));
-            }
-            // The table may have been changed since it was read.
-            let columns = read_columns(database, &row.table).await?;
-            let definitions =
-                Vec::from_iter(new_columns(&row, &columns.clone().unwrap_or_default()));
-            let count = columns.as_ref().map_or(0, HashMap::len) + definitions.len();
-            let table = &row.table;
-            let ddl = match (&columns, row.operation) {
-                (None, Operation::Delete | Operation::Truncate) => return Ok(Ok(None)),
-                (None, _) if !self.creates => {
-                    return Err(Error::fatal(format!(
-                        "table {table} does not exist, and auto.create is off"
-                    )));
-                }
-                (None, _) if definitions.is_empty() => {
-                    return Ok(Err("the record has no fields".to_owned()));
-                }
-                (Some(_), _) if definitions.is_empty() => None,
-                _ if count > MAX_COLUMNS => {
-                    return Ok(Err(format!(
-                        "table {table} would have more than {MAX_COLUMNS} columns"
-                    )));
-                }
-                (None, _) => {
-                    let key = Vec::from_iter(
-                        row.fields[..row.key_columns]
-                            .iter()
-                            .map(|(name, _)| quote(name)),
-                    )
-                    .join(", ");
-                    let key = if key.is_empty() {
-                        key
-                    } else {
-                        format!(", PRIMARY KEY ({key})")
-                    };
-                    Some(format!(
-                        "CREATE TABLE IF NOT EXISTS {table} ({}{key})",
-                        definitions.join(", ")
-                    ))
-                }
-                (Some(_), _) if !self.evolves => {
-                    return Ok(Err(format!(
-                        "table {table} lacks the columns {}, and auto.evolve is off",
-                        definitions.join(", ")
-                    )));
-                }
-                (Some(_), _) => Some(format!(
-                    "ALTER TABLE {table} ADD IF NOT EXISTS {}",
-                    definitions.join(", ADD IF NOT EXISTS ")
-                )),
-            };
-            if let Some(ddl) = ddl {
-                tracing::info!(ddl, "changing a table");
-                database.change_schema(&ddl).await?;
-            }
-            if self.known.len() >= MAX_CACHED_TABLES {
-                self.known.clear();
-            }
-            self.known.insert(
-                table.clone(),
-                read_columns(database, table).await?.unwrap_or_default(),
-            );
+    /// Reads a table unless it is cached, and returns whether it exists.
+    pub async fn exists(&mut self, table: &str) -> Result<bool> {
+        if !self.known.contains_key(table) {
+            self.read(table).await?;
         }
-        Ok(self.encode(row).map(Some))
+        Ok(self.columns(table).is_some())
     }
 
-    fn encode<'a>(&mut self, row: Row<'a>) -> Result<Change<'a>, String> {
+    /// Returns whether the cached table has all columns that a row needs.
+    pub fn fits(&self, row: &Row<'_>) -> bool {
+        self.columns(&row.table).is_some_and(|columns| {
+            new_columns(row, columns).next().is_none()
+                && row.unchanged.iter().all(|name| columns.contains_key(name))
+        })
+    }
+
+    /// Creates the table or the columns that a row needs. Must be called outside a transaction,
+    /// after all earlier rows have been written.
+    pub async fn extend(&mut self, row: &Row<'_>) -> Result<(), WriteError> {
+        for _ in 0..MAX_SCHEMA_CHANGE_ATTEMPTS {
+            // In this order, rows that another task wrote after it added the columns do not count.
+            let has_rows =
+                self.exists(&row.table).await? && self.database.has_rows(&row.table).await?;
+            self.read(&row.table).await?;
+            if !self.fits(row) {
+                self.change_table(row, has_rows).await?;
+                self.read(&row.table).await?;
+            }
+            if self.fits(row) {
+                return Ok(());
+            }
+        }
+        Err(WriteError::Task(Error::retriable(format!(
+            "table {} still lacks columns that were added; another session is changing it",
+            row.table
+        ))))
+    }
+
+    async fn change_table(&self, row: &Row<'_>, has_rows: bool) -> Result<(), WriteError> {
+        let (table, no_columns) = (&row.table, Columns::new());
+        let existing = self.columns(table);
+        let columns = existing.unwrap_or(&no_columns);
+        if !row.unchanged.iter().all(|name| columns.contains_key(name)) {
+            return Err(placeholder::missing_values(&row.unchanged));
+        }
+        let added = Vec::from_iter(new_columns(row, columns));
+        self.check_change(table, &added)?;
+        let mut definitions = Vec::new();
+        for (name, data, column_type) in &added {
+            let definition = format!("{} {column_type}", quote(name));
+            // The default stays, for older records that arrive later from other partitions.
+            match defaults::backfill(self.database, row, name, data, column_type).await? {
+                Backfill::Constant(value) => {
+                    definitions.push(format!("{definition} DEFAULT {value}"));
+                }
+                Backfill::Unknown(reason) if has_rows => {
+                    return Err(WriteError::Stop(format!(
+                        "the existing rows of table {table} have no known value for the new field \
+                         {name}, because {reason}. Run ALTER TABLE {table} ADD {definition}, fill \
+                         the column if you need those values, and restart the task"
+                    )));
+                }
+                Backfill::Null | Backfill::Unknown(_) => definitions.push(definition),
+            }
+        }
+        if existing.is_some() {
+            let additions = definitions.join(", ADD IF NOT EXISTS ");
+            let ddl = format!("ALTER TABLE {table} ADD IF NOT EXISTS {additions}");
+            tracing::info!(ddl, "changing a table");
+            return Ok(self.database.execute_exclusively(table, &ddl).await?);
+        }
+        let key = &row.fields[..row.key_columns];
+        if !key.is_empty() {
+            let key = Vec::from_iter(key.iter().map(|(name, _)| quote(name)));
+            definitions.push(format!("PRIMARY KEY ({})", key.join(", ")));
+        }
+        let definitions = definitions.join(", ");
+        let ddl = format!("CREATE TABLE IF NOT EXISTS {table} ({definitions})");
+        tracing::info!(ddl, "changing a table");
+        Ok(self.database.change_schema(&ddl).await?)
+    }
+
+    /// Fails unless the settings and PostgreSQL allow adding the columns.
+    fn check_change(&self, table: &str, added: &[(&str, &Data, String)]) -> Result<(), WriteError> {
+        let existing = self.columns(table);
+        let reason = match existing {
+            None if !self.creates => {
+                let reason = format!("table {table} does not exist, and auto.create is off");
+                return Err(Error::Fatal(reason).into());
+            }
+            None if added.is_empty() => "the record has no fields".to_owned(),
+            _ if existing.map_or(0, HashMap::len) + added.len() > MAX_COLUMNS => {
+                format!("table {table} would have more than {MAX_COLUMNS} columns")
+            }
+            Some(_) if !self.evolves => {
+                let definitions = added
+                    .iter()
+                    .map(|(name, _, column_type)| format!("{} {column_type}", quote(name)));
+                let definitions = Vec::from_iter(definitions).join(", ");
+                format!("table {table} lacks the columns {definitions}, and auto.evolve is off")
+            }
+            _ => return Ok(()),
+        };
+        Err(reason.into())
+    }
+
+    fn columns(&self, table: &str) -> Option<&Columns> {
+        self.known.get(table)?.as_ref()
+    }
+
+    async fn read(&mut self, table: &str) -> Result<()> {
+        let rows = self.database.query(sql::READ_COLUMNS, table).await?;
+        let mut columns = Columns::new();
+        for row in rows.iter().filter(|row| row.get(2)) {
+            let column = columns.entry(row.get(0)).or_default();
+            column.is_generated = row.get(1);
+            column.precision = column.precision.or(Precision::of(row.get(3), row.get(4)));
+        }
+        let columns = (!rows.is_empty()).then_some(columns);
+        self.known.insert(table.to_owned(), columns);
+        Ok(())
+    }
+
+    /// Encodes a row that [fits](TableCache::fits) its table. An error means a bad record.
+    pub fn encode<'r>(&mut self, row: Row<'r>) -> Result<Change<'r>, String> {
         let Row {
             origin,
             table,
             operation,
             mut fields,
             key_columns,
+            unchanged,
+            ..
         } = row;
-        let columns = &self.known[&table];
+        let columns = self.known[&table].as_ref().expect("the row fits");
         // Drop generated columns, and nulls for which no column exists yet.
         let mut index = 0;
         fields.retain(|(name, _)| {
             index += 1;
-            index <= key_columns || columns.get(name) == Some(&false)
+            index <= key_columns || columns.get(name).is_some_and(|column| !column.is_generated)
         });
-        if fields.is_empty() && operation != Operation::Truncate {
+        if fields.is_empty() {
             return Err("the record has no fields".to_owned());
         }
         let names = || fields.iter().map(|(name, _)| name);
         let is_same = |shape: &Rc<StatementShape>| {
             (&shape.table, shape.operation, shape.key_columns) == (&table, operation, key_columns)
                 && shape.columns.iter().eq(names())
+                && shape.unchanged == unchanged
         };
         let shape = match self.last_shape.take().filter(is_same) {
             Some(shape) => shape,
@@ -159,6 +217,7 @@ impl TableCache {
                 table,
                 operation,
                 key_columns,
+                unchanged,
             }),
         };
         self.last_shape = Some(shape.clone());
@@ -167,7 +226,12 @@ impl TableCache {
             json.push(if index == 0 { b'{' } else { b',' });
             serde_json::to_writer(&mut json, &name).map_err(|error| error.to_string())?;
             json.push(b':');
+            let precision = columns[&name].precision;
+            let precision =
+                precision.filter(|limit| !self.allows_rounding && limit.may_round(&data));
+            let start = json.len();
             types::write_value(data, &mut json)
+                .and_then(|()| precision.map_or(Ok(()), |limit| limit.check(&json[start..])))
                 .map_err(|error| format!("field {name}: {error}"))?;
             if index < key_columns {
                 key_bytes = json.len();
@@ -183,21 +247,14 @@ impl TableCache {
     }
 }
 
-/// Returns the definitions of the columns that a row needs and its table lacks.
-fn new_columns(row: &Row<'_>, columns: &Columns) -> impl Iterator<Item = String> {
+/// Returns the name, the value and the type of each column that a row needs and its table lacks.
+fn new_columns<'r>(
+    row: &'r Row<'_>,
+    columns: &Columns,
+) -> impl Iterator<Item = (&'r str, &'r Data, String)> {
     let missing = row
         .fields
         .iter()
         .filter(|(name, _)| !columns.contains_key(name));
-    missing
-        .filter_map(|(name, data)| Some(format!("{} {}", quote(name), types::column_type(data)?)))
-}
-
-async fn read_columns(database: &Database, table: &str) -> Result<Option<Columns>> {
-    let rows = database.client.query(sql::READ_COLUMNS, &[&table]).await?;
-    let live = rows
-        .iter()
-        .filter(|row| row.get(2))
-        .map(|row| (row.get(0), row.get(1)));
-    Ok((!rows.is_empty()).then(|| live.collect()))
+    missing.filter_map(|(name, data)| Some((name.as_str(), data, types::column_type(data)?)))
 }
