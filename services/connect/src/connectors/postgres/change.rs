@@ -2,10 +2,11 @@
 //!
 //! [`RowMapping`] unwraps Debezium's change events, and chooses the table, the operation and the
 //! primary key. The result is a [`Row`]. `tables.rs` fits that row to its table and encodes it as a
-//! [`Change`], using `types.rs` to map Connect's types to PostgreSQL's.
+//! [`Change`], using `types.rs` for new columns and `values` for the encoding.
 
 use super::WriteError;
 use super::placeholder::{self, Placeholder};
+use super::types::ColumnType;
 use crate::data::{Data, Record, Value};
 use crate::settings::{Config, SettingError};
 use millrace_client::consumer::ConsumerRecord;
@@ -35,6 +36,8 @@ pub struct StatementShape {
     pub operation: Operation,
     /// The columns of the primary key come first.
     pub columns: Vec<String>,
+    /// The type of each of `columns`.
+    pub types: Vec<ColumnType>,
     pub key_columns: usize,
     /// The columns whose stored values an [`Operation::Update`] keeps.
     pub unchanged: Vec<String>,

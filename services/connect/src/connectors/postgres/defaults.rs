@@ -13,7 +13,8 @@
 
 use super::change::Row;
 use super::connection::{Database, is_data_error};
-use super::{sql, types};
+use super::types::ColumnType;
+use super::{sql, values};
 use crate::data::logical::Logical;
 use crate::data::{Data, Schema, Value};
 use crate::error::Result;
@@ -119,11 +120,15 @@ async fn to_literal(database: &Database, data: Data, column_type: &str) -> Resul
         return Ok(Some("NULL".to_owned()));
     }
     let mut json = Vec::new();
-    if types::write_value(data, &mut json).is_err() {
+    let column = ColumnType::default().with_name(column_type);
+    if values::write_value(data, column, &mut json).is_err() {
         return Ok(None);
     }
     let object = format!(r#"{{"value":{}}}"#, String::from_utf8_lossy(&json));
-    match database.query(&sql::literal(column_type), &object).await {
+    match database
+        .query(&sql::literal(column_type, column), &object)
+        .await
+    {
         Err(error) if is_data_error(&error) => Ok(None),
         rows => Ok(rows?.first().map(|row| row.get(0))),
     }

@@ -7,7 +7,7 @@
 //!   Debezium left out.
 //! - `tables.rs` fits the row to its table, and creates tables and columns. `defaults.rs` decides
 //!   what a new column holds in existing rows, and `rounding.rs` whether a value fits exactly.
-//! - `types.rs` maps Connect's types and values to PostgreSQL's.
+//! - `types.rs` maps Connect's types to PostgreSQL's, and `values` encodes the values.
 //! - `writer.rs` applies the changes of a batch, with the statements of `sql.rs`.
 //! - `connection.rs` connects.
 //!
@@ -23,6 +23,7 @@ mod settings;
 mod sql;
 mod tables;
 mod types;
+mod values;
 mod writer;
 
 use super::PluginDescription;

@@ -5,6 +5,8 @@
 //! therefore serves any number of rows, whatever the types of the existing columns.
 
 use super::change::{Change, Operation, StatementShape};
+use super::types::ColumnType;
+use super::values::select_expression;
 use std::collections::HashSet;
 
 /// Returns true if the offsets table is missing.
@@ -27,8 +29,9 @@ pub const DELETE_ALL_OFFSETS: &str = "DELETE FROM millrace_offsets WHERE connect
 pub const DELETE_OFFSET: &str =
     "DELETE FROM millrace_offsets WHERE connector = $1 AND topic_id = $2 AND partition = $3";
 /// Returns each column's name, whether it is generated, whether it is a user column that has not
-/// been dropped, its type and its type modifier. A column with a domain or an array type has
-/// further rows for the underlying types. Returns no rows if the table does not exist.
+/// been dropped, its type, its type modifier and the name for [`ColumnType::with_name`]. A column
+/// with a domain or an array type has further rows for the underlying types. Returns no rows if the
+/// table does not exist.
 pub const READ_COLUMNS: &str = "\
     WITH RECURSIVE found (name, is_generated, is_live, type_id, modifier) AS ( \
     SELECT attname, attgenerated <> '', attnum > 0 AND NOT attisdropped, atttypid, atttypmod \
@@ -36,7 +39,10 @@ pub const READ_COLUMNS: &str = "\
     UNION ALL SELECT name, is_generated, is_live, base.id, greatest(modifier, base.typtypmod) \
     FROM found, LATERAL (SELECT greatest(typbasetype, typelem) id, typtypmod FROM pg_type \
     WHERE oid = type_id AND (typtype = 'd' OR typcategory = 'A') LIMIT 1) base) \
-    SELECT name::text, is_generated, is_live, type_id, modifier FROM found";
+    SELECT name::text, is_generated, is_live, type_id, modifier, \
+    CASE WHEN typtype = 'c' THEN 'record' WHEN typcategory = 'A' THEN '[]' \
+    WHEN typtype = 'b' THEN typname::text ELSE '' END \
+    FROM found LEFT JOIN pg_type ON oid = type_id";
 /// Returns the version 3 UUID of some bytes: their MD5 hash, with the version and the variant set.
 pub const NAME_UUID: &str = "\
     SELECT encode(set_byte(set_byte(hash, 6, get_byte(hash, 6) & 15 | 48), \
@@ -54,9 +60,12 @@ pub fn statement(shape: &StatementShape) -> String {
     let quoted = Vec::from_iter(shape.columns.iter().map(|column| quote(column)));
     let (key, others) = quoted.split_at(shape.key_columns);
     let (columns, key) = (quoted.join(", "), key.join(", "));
+    let values = quoted.iter().zip(&shape.types);
+    let values = Vec::from_iter(values.map(|(name, column)| select_expression(name, *column)));
+    let values = values.join(", ");
     // A cast to the table's name would find a built-in type of that name first, such as `line`.
     let rows = format!(
-        "SELECT {columns} FROM json_populate_recordset((SELECT millrace_row FROM {table} \
+        "SELECT {values} FROM json_populate_recordset((SELECT millrace_row FROM {table} \
          millrace_row LIMIT 0), $1::text::json)"
     );
     let insert = format!("INSERT INTO {table} ({columns}) OVERRIDING SYSTEM VALUE {rows}");
@@ -112,9 +121,11 @@ fn update(shape: &StatementShape, rows: &str) -> String {
 }
 
 /// Returns the query that converts the member `value` of a JSON object to a literal of a type.
-pub fn literal(column_type: &str) -> String {
+pub fn literal(column_type: &str, column: ColumnType) -> String {
+    let value = select_expression("value", column);
     format!(
-        "SELECT quote_nullable(value) FROM json_to_record($1::text::json) AS (value {column_type})"
+        "SELECT quote_nullable(value) FROM (SELECT {value} \
+         FROM json_to_record($1::text::json) AS (value {column_type})) given"
     )
 }
 

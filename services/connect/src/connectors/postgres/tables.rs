@@ -10,7 +10,8 @@ use super::connection::Database;
 use super::defaults::{self, Backfill};
 use super::rounding::Precision;
 use super::sql::{self, quote};
-use super::{WriteError, placeholder, types};
+use super::types::{self, ColumnType};
+use super::{WriteError, placeholder, values};
 use crate::data::Data;
 use crate::error::{Error, Result};
 use crate::settings::Config;
@@ -29,6 +30,7 @@ const MAX_SCHEMA_CHANGE_ATTEMPTS: usize = 2;
 struct Column {
     /// A generated column cannot be written.
     is_generated: bool,
+    column_type: ColumnType,
     /// `None` if the column's type never rounds a value.
     precision: Option<Precision>,
 }
@@ -176,9 +178,12 @@ impl<'a> TableCache<'a> {
         for row in rows.iter().filter(|row| row.get(2)) {
             let column = columns.entry(row.get(0)).or_default();
             column.is_generated = row.get(1);
+            column.column_type = column.column_type.with_name(row.get(5));
             column.precision = column.precision.or(Precision::of(row.get(3), row.get(4)));
         }
         let columns = (!rows.is_empty()).then_some(columns);
+        // The types in the shape may have changed.
+        self.last_shape = None;
         self.known.insert(table.to_owned(), columns);
         Ok(())
     }
@@ -214,6 +219,7 @@ impl<'a> TableCache<'a> {
             Some(shape) => shape,
             None => Rc::new(StatementShape {
                 columns: names().cloned().collect(),
+                types: names().map(|name| columns[name].column_type).collect(),
                 table,
                 operation,
                 key_columns,
@@ -230,7 +236,7 @@ impl<'a> TableCache<'a> {
             let precision =
                 precision.filter(|limit| !self.allows_rounding && limit.may_round(&data));
             let start = json.len();
-            types::write_value(data, &mut json)
+            values::write_value(data, shape.types[index], &mut json)
                 .and_then(|()| precision.map_or(Ok(()), |limit| limit.check(&json[start..])))
                 .map_err(|error| format!("field {name}: {error}"))?;
             if index < key_columns {

@@ -115,11 +115,19 @@ fn bits_text(schema: &Schema, base: BaseType, bytes: &[u8]) -> Result<String, St
         "the length of the bit string is unknown or too large, and Debezium drops its leading \
          zeros; to store the bytes without them, give the column the type bytea",
     )?;
-    let is_set = |bit: usize| bytes.get(bit / 8).is_some_and(|byte| byte >> (bit % 8) & 1 == 1);
+    let is_set = |bit: usize| {
+        bytes
+            .get(bit / 8)
+            .is_some_and(|byte| byte >> (bit % 8) & 1 == 1)
+    };
     if (length..bytes.len() * 8).any(is_set) {
-        return Err(format!("the value has more than its schema's {length} bits"));
+        return Err(format!(
+            "the value has more than its schema's {length} bits"
+        ));
     }
-    let digits = (0..length).rev().map(|bit| if is_set(bit) { '1' } else { '0' });
+    let digits = (0..length)
+        .rev()
+        .map(|bit| if is_set(bit) { '1' } else { '0' });
     Ok(digits.collect())
 }
 
@@ -141,7 +149,11 @@ fn convert_year(text: &mut String) {
 fn hstore_text(entries: &[(String, Value)]) -> String {
     let entries = entries.iter().map(|(key, value)| match value {
         Value::Null => format!("{}=>NULL", quote_element(key)),
-        _ => format!("{}=>{}", quote_element(key), quote_element(&value.to_text())),
+        _ => format!(
+            "{}=>{}",
+            quote_element(key),
+            quote_element(&value.to_text())
+        ),
     });
     Vec::from_iter(entries).join(",")
 }
