@@ -7,9 +7,6 @@
 use millrace_client::wire::ErrorCode;
 use std::fmt::Display;
 
-/// The start of the message of every error that comes from a Kafka client.
-pub const KAFKA_PREFIX: &str = "Kafka: ";
-
 /// The result of an operation that can interrupt a task.
 pub type Result<T, E = Error> = std::result::Result<T, E>;
 
@@ -19,6 +16,9 @@ pub enum Error {
     /// The task reconnects after a backoff, and continues from its stored offsets.
     #[error("{0}")]
     Retriable(String),
+    /// A retriable error that comes from a Kafka client, and not from the external system.
+    #[error("{0}")]
+    KafkaOutage(String),
     /// The task fails until it is restarted.
     #[error("{0}")]
     Fatal(String),
@@ -41,9 +41,9 @@ impl From<millrace_client::Error> for Error {
             error.code(),
             Some(IllegalGeneration | RebalanceInProgress | UnknownMemberId)
         );
-        let message = format!("{KAFKA_PREFIX}{error}");
+        let message = format!("Kafka: {error}");
         if error.is_retriable() || has_left_group {
-            Error::Retriable(message)
+            Error::KafkaOutage(message)
         } else {
             Error::Fatal(message)
         }

@@ -139,9 +139,9 @@ async fn observe(
     if is_sink {
         match total_lag(client, definition, &partitions).await {
             Ok(lag) => lag_records = lag,
-            Err(outage @ Error::Retriable(_)) => return Err(outage),
             // If this error affects the tasks too, they fail and report it.
             Err(Error::Fatal(error)) => tracing::debug!(error, "the lag is unknown"),
+            Err(outage) => return Err(outage),
         }
     }
     *latest.lock() = Observation {
@@ -241,7 +241,7 @@ fn known_offsets(
             Ok(found) => drop(offsets.insert(partition, found.offset)),
             Err(error) if error.is_retriable() => {
                 let cause = format!("Kafka: partition {partition} is unavailable: {error}");
-                return Err(Error::Retriable(cause));
+                return Err(Error::KafkaOutage(cause));
             }
             Err(error) => tracing::debug!(%partition, %error, "the lag is unknown"),
         }
@@ -292,7 +292,7 @@ mod tests {
             known_offsets([(TopicPartition::new("a", 1), Err(error))].into())
         };
         let outage = lookup(ErrorCode::LeaderNotAvailable);
-        assert!(matches!(outage, Err(Error::Retriable(cause)) if cause.contains("a-1")));
+        assert!(matches!(outage, Err(Error::KafkaOutage(cause)) if cause.contains("a-1")));
         let denied = lookup(ErrorCode::TopicAuthorizationFailed);
         assert!(denied.expect("no outage").is_empty());
     }

@@ -4,7 +4,7 @@
 //! that passes says nothing about converting or writing records, so it clears only the problem of
 //! an earlier probe.
 
-use crate::error::KAFKA_PREFIX;
+use crate::error::Error;
 use std::time::Instant;
 
 /// The unresolved errors of one task.
@@ -34,11 +34,11 @@ impl Problems {
     }
 
     /// Records the error that has interrupted the task. Returns whether an outage continues.
-    pub fn record(&mut self, cause: &str, now: Instant) -> bool {
+    pub fn record(&mut self, error: &Error, now: Instant) -> bool {
         let continues_outage = self.cause().is_some();
         let since = self.kafka_outage_since().unwrap_or(now);
-        self.kafka_outage_since = cause.starts_with(KAFKA_PREFIX).then_some(since);
-        let cause = Some(cause.to_owned());
+        self.kafka_outage_since = matches!(error, Error::KafkaOutage(_)).then_some(since);
+        let cause = Some(error.to_string());
         if std::mem::take(&mut self.has_probe_failed) {
             self.of_probe = cause;
         } else {
@@ -68,10 +68,10 @@ mod tests {
         let start = Instant::now();
         let at = |seconds| start + Duration::from_secs(seconds);
         let mut problems = Problems::default();
-        problems.record("refused", at(0));
+        problems.record(&Error::retriable("Kafka: is only a prefix"), at(0));
         assert_eq!(problems.kafka_outage_since(), None);
-        problems.record("Kafka: no coordinator", at(1));
-        problems.record("Kafka: timed out", at(2));
+        problems.record(&Error::KafkaOutage("no coordinator".into()), at(1));
+        problems.record(&Error::KafkaOutage("timed out".into()), at(2));
         assert_eq!(problems.kafka_outage_since(), Some(at(1)));
         problems.clear();
         assert_eq!(problems.kafka_outage_since(), None);
@@ -81,7 +81,7 @@ mod tests {
     fn passed_probe_ends_the_outage_of_a_probe() {
         let mut problems = Problems::default();
         problems.note_failed_probe();
-        assert!(!problems.record("refused", Instant::now()));
+        assert!(!problems.record(&Error::retriable("refused"), Instant::now()));
         assert!(problems.clear_probe());
         assert_eq!(problems.cause(), None);
     }
@@ -89,10 +89,10 @@ mod tests {
     #[test]
     fn failed_write_outlasts_any_probe() {
         let mut problems = Problems::default();
-        problems.record("no registry", Instant::now());
+        problems.record(&Error::retriable("no registry"), Instant::now());
         assert!(!problems.clear_probe());
         problems.note_failed_probe();
-        assert!(problems.record("refused", Instant::now()));
+        assert!(problems.record(&Error::retriable("refused"), Instant::now()));
         assert_eq!(problems.cause().expect("an outage"), "refused");
         assert!(!problems.clear_probe());
         assert_eq!(problems.cause().expect("an outage"), "no registry");

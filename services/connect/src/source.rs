@@ -151,10 +151,10 @@ async fn convert(
     let mut backoff = Duration::ZERO;
     loop {
         let result = converter.encode(topic, data).await;
-        let Err(ConvertError::Task(Error::Retriable(cause))) = &result else {
+        let Err(ConvertError::Task(outage @ Error::Retriable(_))) = &result else {
             return result;
         };
-        if !context.back_off(cause, &mut backoff).await {
+        if !context.back_off(outage, &mut backoff).await {
             return result;
         }
     }

@@ -237,10 +237,10 @@ impl TaskContext {
                     source::run(self, new(config).map_err(Error::fatal)?).await
                 }
             };
-            let Err(Error::Retriable(cause)) = result else {
+            let Err(outage @ (Error::Retriable(_) | Error::KafkaOutage(_))) = result else {
                 return result;
             };
-            if !self.back_off(&cause, &mut backoff).await {
+            if !self.back_off(&outage, &mut backoff).await {
                 return Ok(());
             }
         }
@@ -248,8 +248,8 @@ impl TaskContext {
 
     /// Reports an outage and waits, for twice as long as last time if the outage continues. Returns
     /// false if the task is stopped meanwhile.
-    pub async fn back_off(&self, cause: &str, backoff: &mut Duration) -> bool {
-        let continues_outage = self.problems.lock().record(cause, Instant::now());
+    pub async fn back_off(&self, outage: &Error, backoff: &mut Duration) -> bool {
+        let continues_outage = self.problems.lock().record(outage, Instant::now());
         *backoff = if continues_outage {
             (*backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF)
         } else {
@@ -260,7 +260,7 @@ impl TaskContext {
             connector = self.definition.name,
             task = self.id,
             ?backoff,
-            cause,
+            cause = outage.to_string(),
             "the task will reconnect"
         );
         let wait = tokio::time::sleep(*backoff);
@@ -271,7 +271,7 @@ impl TaskContext {
         tracing::error!(connector = self.definition.name, task = self.id, %error, "the task failed");
         self.problems
             .lock()
-            .record(&error.to_string(), Instant::now());
+            .record(error, Instant::now());
         self.metrics.failed.set(1);
     }
 }
