@@ -269,9 +269,7 @@ impl TaskContext {
 
     fn fail(&self, error: &Error) {
         tracing::error!(connector = self.definition.name, task = self.id, %error, "the task failed");
-        self.problems
-            .lock()
-            .record(error, Instant::now());
+        self.problems.lock().record(error, Instant::now());
         self.metrics.failed.set(1);
     }
 }

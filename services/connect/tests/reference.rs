@@ -22,14 +22,13 @@ fn section(title: &str, settings: &[Setting], fixed: &[Setting]) -> String {
         let choices = match setting.kind {
             Kind::Choice(options) => format!(" One of `{}`.", options.join("`, `")),
             Kind::Fixed([""]) => "Fixed: must be empty.".to_owned(),
-            Kind::Fixed(values) => match setting.condition {
-                None => format!("Fixed: must be `{}`.", values.join("` or `")),
-                Some((other, required)) => {
-                    let cases = values.iter().zip(required);
-                    let cases = cases.map(|(own, value)| format!("`{own}` with `{other}={value}`"));
-                    format!("Fixed: only {}.", Vec::from_iter(cases).join(", or "))
-                }
-            },
+            Kind::Fixed(values) => format!("Fixed: must be `{}`.", values.join("` or `")),
+            Kind::FixedWith(other, pairs) => {
+                let cases = pairs
+                    .iter()
+                    .map(|(own, value)| format!("`{own}` with `{other}={value}`"));
+                format!("Fixed: only {}.", Vec::from_iter(cases).join(", or "))
+            }
             _ => String::new(),
         };
         format!(

@@ -101,7 +101,9 @@ impl ConvertError {
     pub fn within(mut self, context: &str) -> ConvertError {
         let (ConvertError::Record(message)
         | ConvertError::NotFound(message)
-        | ConvertError::Task(Error::Retriable(message) | Error::KafkaOutage(message) | Error::Fatal(message))) = &mut self;
+        | ConvertError::Task(
+            Error::Retriable(message) | Error::KafkaOutage(message) | Error::Fatal(message),
+        )) = &mut self;
         *message = format!("{context}: {message}");
         self
     }

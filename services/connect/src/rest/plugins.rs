@@ -104,7 +104,9 @@ fn default_of(setting: &Setting) -> Option<&'static str> {
 
 fn definition_of(setting: &Setting) -> Value {
     let kind = match setting.kind {
-        Kind::Text | Kind::Verbatim | Kind::Choice(_) | Kind::Fixed(_) => "STRING",
+        Kind::Text | Kind::Verbatim | Kind::Choice(_) | Kind::Fixed(_) | Kind::FixedWith(..) => {
+            "STRING"
+        }
         Kind::Password => "PASSWORD",
         Kind::List => "LIST",
         Kind::Boolean => "BOOLEAN",

@@ -62,13 +62,12 @@ impl Config {
 
     /// Returns an error if another setting makes the given value of a fixed setting untrue.
     fn unmet_condition(&self, setting: &Setting) -> Option<SettingError> {
-        let (Kind::Fixed(values), Some((other, required))) = (setting.kind, setting.condition)
-        else {
+        let Kind::FixedWith(other, pairs) = setting.kind else {
             return None;
         };
         // An invalid setting has no value, and is reported already.
         let (own, actual) = (self.values.get(setting.name)?, self.values.get(other)?);
-        let required = required[values.iter().position(|value| *value == own.text)?];
+        let (_, required) = *pairs.iter().find(|(value, _)| *value == own.text)?;
         (actual.text != required).then(|| {
             let other = actual.given_as.unwrap_or(other);
             let message = format!("{} is supported only with {other}={required}", own.text);

@@ -2,7 +2,7 @@
 //!
 //! Each is accepted only with a value that describes what the native runtime does anyway, so that
 //! an existing configuration needs fewer edits. A setting that has no such value is in no table,
-//! and is therefore rejected. If another setting decides what happens, `only_with` names it.
+//! and is therefore rejected. If another setting decides what happens, `fixed_with` names it.
 
 use super::Setting;
 
@@ -105,8 +105,11 @@ pub const POSTGRES: &[Setting] = &[
     Setting::fixed("database.time_zone", &["UTC"]),
     Setting::fixed("use.time.zone", &["UTC"]),
     Setting::fixed("field.exclude.list", &[""]),
-    Setting::fixed("use.reduction.buffer", &["false", "true"])
-        .only_with("insert.mode", &["insert", "upsert"]),
+    Setting::fixed_with(
+        "use.reduction.buffer",
+        "insert.mode",
+        &[("false", "insert"), ("true", "upsert")],
+    ),
     Setting::fixed("connection.restart.on.errors", &["true"]),
     Setting::fixed("column.naming.strategy", &["DefaultColumnNamingStrategy"]),
     Setting::fixed("table.naming.strategy", &["DefaultTableNamingStrategy"]),
@@ -146,11 +149,21 @@ pub const SEARCH: &[Setting] = &[
     Setting::fixed("external.version.header", &[""]),
     Setting::fixed("data.stream.type", &["none"]),
     Setting::fixed("data.stream.enabled", &["false"]),
-    Setting::fixed("drop.invalid.message", &["false"]).only_with("errors.tolerance", &["none"]),
-    Setting::fixed("behavior.on.malformed.documents", &["fail"])
-        .only_with("errors.tolerance", &["none"]),
-    Setting::fixed("behavior.on.version.conflict", &["ignore"])
-        .only_with("write.method", &["insert"]),
+    Setting::fixed_with(
+        "drop.invalid.message",
+        "errors.tolerance",
+        &[("false", "none")],
+    ),
+    Setting::fixed_with(
+        "behavior.on.malformed.documents",
+        "errors.tolerance",
+        &[("fail", "none")],
+    ),
+    Setting::fixed_with(
+        "behavior.on.version.conflict",
+        "write.method",
+        &[("ignore", "insert")],
+    ),
     Setting::fixed("flush.synchronously", &["true"]),
     Setting::fixed("max.in.flight.requests", &["1"]),
     Setting::fixed("linger.ms", &["0"]),
@@ -165,8 +178,11 @@ pub const AMQP_SOURCE: &[Setting] = &[
     Setting::fixed("character.encoding", &["UTF-8"]),
     Setting::fixed("jms.message.selector", &[""]),
     Setting::fixed("jms.session.acknowledge.mode", &["client"]),
-    Setting::fixed("jms.subscription.durable", &["false", "true"])
-        .only_with("jms.destination.type", &["queue", "topic"]),
+    Setting::fixed_with(
+        "jms.subscription.durable",
+        "jms.destination.type",
+        &[("false", "queue"), ("true", "topic")],
+    ),
     Setting::fixed("ssl.truststore.type", STORE_TYPES),
 ];
 

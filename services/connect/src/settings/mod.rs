@@ -72,6 +72,9 @@ pub enum Kind {
     Choice(&'static [&'static str]),
     /// A setting that cannot be changed. The given values or classes describe what always happens.
     Fixed(&'static [&'static str]),
+    /// A fixed setting whose truth depends on the named setting in its table. Each pair is an
+    /// accepted value, and the value that the other setting must then have.
+    FixedWith(&'static str, &'static [(&'static str, &'static str)]),
 }
 
 /// The declaration of one setting: its name, type, default and help text.
@@ -84,9 +87,6 @@ pub struct Setting {
     /// `None` for a required setting, and empty for an optional one without a default.
     pub default: Option<&'static str>,
     pub documentation: &'static str,
-    /// For a fixed setting whose truth depends on another setting in its table: that setting's
-    /// name, and the value that it must have for each of the fixed values, in the same order.
-    pub condition: Option<(&'static str, &'static [&'static str])>,
     /// The error for another value of a fixed setting, if listing the values would mislead.
     pub refusal: Option<&'static str>,
 }
@@ -99,7 +99,6 @@ impl Setting {
             kind,
             default: None,
             documentation,
-            condition: None,
             refusal: None,
         }
     }
@@ -116,7 +115,6 @@ impl Setting {
             kind,
             default: Some(default),
             documentation,
-            condition: None,
             refusal: None,
         }
     }
@@ -132,14 +130,13 @@ impl Setting {
         Setting::optional(name, Kind::Fixed(values), values[0], "")
     }
 
-    /// Sets [`Setting::condition`]. No value is always true then, so there is no default.
-    pub const fn only_with(self, other: &'static str, values: &'static [&'static str]) -> Setting {
-        assert!(matches!(self.kind, Kind::Fixed(own) if own.len() == values.len()));
-        Setting {
-            condition: Some((other, values)),
-            default: Some(""),
-            ..self
-        }
+    /// Declares a [`Kind::FixedWith`]. No value is always true, so there is no default.
+    pub const fn fixed_with(
+        name: &'static str,
+        other: &'static str,
+        pairs: &'static [(&'static str, &'static str)],
+    ) -> Setting {
+        Setting::optional(name, Kind::FixedWith(other, pairs), "", "")
     }
 
     pub const fn refusal(self, message: &'static str) -> Setting {
@@ -150,7 +147,7 @@ impl Setting {
     }
 
     pub fn is_fixed(&self) -> bool {
-        matches!(self.kind, Kind::Fixed(_))
+        matches!(self.kind, Kind::Fixed(_) | Kind::FixedWith(..))
     }
 
     /// Returns the name and the alias.
@@ -169,6 +166,12 @@ impl Setting {
         };
         let choose =
             |options: &[&str]| find(options, trimmed).ok_or_else(|| expected(options.join(" or ")));
+        let fixed = |values: &[&str]| {
+            find(values, without_vendor_package(trimmed)).ok_or_else(|| match self.refusal {
+                Some(message) => message.to_owned(),
+                None => format!("only {} is supported", values.join(" or ")),
+            })
+        };
         match self.kind {
             Kind::Password | Kind::Verbatim => Ok(text.to_owned()),
             _ if text.is_empty() && self.default == Some("") => Ok(String::new()),
@@ -188,12 +191,8 @@ impl Setting {
                 _ => Err(expected(format!("-1, or a number from 1 to {max}"))),
             },
             Kind::Fixed([""]) => Err("only an empty value is supported".to_owned()),
-            Kind::Fixed(values) => {
-                find(values, without_vendor_package(trimmed)).ok_or_else(|| match self.refusal {
-                    Some(message) => message.to_owned(),
-                    None => format!("only {} is supported", values.join(" or ")),
-                })
-            }
+            Kind::Fixed(values) => fixed(values),
+            Kind::FixedWith(_, pairs) => fixed(&Vec::from_iter(pairs.iter().map(|(own, _)| *own))),
         }
     }
 }
