@@ -255,7 +255,7 @@ class Scenario:
         self.wait_for_state("sink", "PAUSED")
         with self.input.open("a") as file:
             file.write("c\n")
-        self.wait_for("/connectors/source/offsets", self.source_offsets(6))
+        wait_until("the source has stored its position", lambda: self.source_positions() == [6])
         assert_stays("the paused sink writes nothing", lambda: self.written() == "ab", 1)
         self.resume("sink")
         self.wait_for_output("abc")
@@ -351,6 +351,12 @@ class Scenario:
     def source_offsets(self, position):
         entry = {"partition": {"filename": str(self.input)}, "offset": {"position": position}}
         return {"offsets": [entry]}
+
+    def source_positions(self):
+        """The native source's offsets also have fields that identify the file."""
+        offsets = self.get("/connectors/source/offsets")["offsets"]
+        assert all(entry["partition"] == {"filename": str(self.input)} for entry in offsets)
+        return [entry["offset"]["position"] for entry in offsets]
 
     def written(self):
         return self.output.read_text().replace("\n", "") if self.output.exists() else ""

@@ -14,7 +14,7 @@ use crate::task::{self, TaskContext, bounded};
 use async_trait::async_trait;
 use bytes::Bytes;
 use millrace_client::admin::NewTopic;
-use millrace_client::producer::ProducerRecord;
+use millrace_client::producer::{Delivery, Producer, ProducerRecord};
 use millrace_client::wire::ErrorCode;
 use std::collections::HashSet;
 use std::time::Duration;
@@ -52,7 +52,8 @@ pub trait Source {
     /// Returns a bounded number of records, or none after at most a second.
     async fn poll(&mut self) -> Result<Vec<SourceRecord>>;
 
-    /// Called once all polled records are in Kafka. Returns the offsets to store.
+    /// Called once all polled records are in Kafka. Returns the offsets to store. A source that
+    /// stores offsets also gets this call after an empty poll, which may have changed them.
     async fn acknowledge(&mut self) -> Result<Vec<SourceOffset>>;
 
     /// Checks an offset that the user wants to store.
@@ -81,7 +82,7 @@ pub async fn run(context: &TaskContext, mut source: Box<dyn Source>) -> Result<(
     let mut topics = HashSet::new();
     while !context.stop.is_cancelled() {
         let polled = bounded(source.poll()).await?;
-        if polled.is_empty() {
+        if polled.is_empty() && !source.stores_offsets() {
             context.report_success();
             continue;
         }
@@ -102,21 +103,64 @@ pub async fn run(context: &TaskContext, mut source: Box<dyn Source>) -> Result<(
                 task::ensure_topic(&admin, new_topic(context, &record.topic)).await?;
             }
             context.report_topic(&record.topic);
-            match producer.send(record).await {
-                Err(error) if error.code() == Some(ErrorCode::MessageTooLarge) => {
-                    context.reject(&origin, &error.to_string())?
-                }
-                delivery => deliveries.push(delivery?),
+            if let Some(delivery) =
+                unless_too_large(context, &origin, producer.send(record.clone()).await)?
+            {
+                deliveries.push((delivery, record, origin));
             }
         }
-        for delivery in &deliveries {
-            delivery.wait().await?;
-        }
-        context.metrics.written.inc_by(deliveries.len() as u64);
+        wait_for_deliveries(context, &producer, deliveries).await?;
         store.write(&bounded(source.acknowledge()).await?).await?;
         context.report_success();
     }
     Ok(())
+}
+
+/// Waits until each record is in Kafka, or has been rejected as too large.
+///
+/// A broker rejects a whole batch, so its records are sent again one at a time. If one of them then
+/// succeeds, later records may have overtaken it, and are repeated to restore the order.
+async fn wait_for_deliveries(
+    context: &TaskContext,
+    producer: &Producer,
+    deliveries: Vec<(Delivery, ProducerRecord, String)>,
+) -> Result<()> {
+    let mut is_overtaken = false;
+    for (delivery, record, origin) in deliveries {
+        match delivery.wait().await {
+            Err(error) if error.code() != Some(ErrorCode::MessageTooLarge) => {
+                return Err(error.into());
+            }
+            Ok(_) if !is_overtaken => {}
+            _ => {
+                let result = producer.send(record).await?.wait().await;
+                if unless_too_large(context, &origin, result)?.is_none() {
+                    continue;
+                }
+                is_overtaken = true;
+            }
+        }
+        context.metrics.written.inc();
+    }
+    Ok(())
+}
+
+/// Rejects the record if the producer or the broker has found it too large.
+fn unless_too_large<T>(
+    context: &TaskContext,
+    origin: &str,
+    result: Result<T, millrace_client::Error>,
+) -> Result<Option<T>> {
+    match result {
+        Err(error) if error.code() == Some(ErrorCode::MessageTooLarge) => {
+            let reason = format!(
+                "the record must fit both the topic's max.message.bytes and \
+                 producer.override.max.request.size: {error}"
+            );
+            context.reject(origin, &reason).map(|()| None)
+        }
+        result => Ok(Some(result?)),
+    }
 }
 
 async fn encode(

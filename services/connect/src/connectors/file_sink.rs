@@ -1,7 +1,7 @@
 //! Appends each record's value to a file, or to standard output, as a line.
 //!
 //! Each batch is written and synced before its offsets are committed. Delivery is at least once:
-//! after a crash, the file can have repeated lines and a partial line.
+//! after a crash, the file can have repeated lines. The sink never removes anything from the file.
 
 use super::PluginDescription;
 use crate::error::{Error, Result};
@@ -12,7 +12,6 @@ use async_trait::async_trait;
 use std::fs::File;
 use std::io::{self, Write as _};
 use std::os::unix::fs::FileExt as _;
-use std::path::Path;
 
 const SETTINGS: &[Setting] = &[Setting::optional(
     "file",
@@ -57,7 +56,13 @@ impl Sink for FileSink {
             self.file = Some(
                 self.files
                     .resolve(path)
-                    .and_then(|path| open_at_line_start(&path))
+                    .and_then(|path| {
+                        File::options()
+                            .read(true)
+                            .append(true)
+                            .create(true)
+                            .open(path)
+                    })
                     .map_err(|error| Error::fatal(format!("cannot open {path}: {error}")))?,
             );
         }
@@ -72,36 +77,75 @@ impl Sink for FileSink {
         }
         // One write keeps the lines of several tasks apart.
         let written = match &mut self.file {
-            Some(file) => file.write_all(&lines).and_then(|()| sync(file)),
+            Some(file) => append(file, &lines),
             None => io::stdout().write_all(&lines),
         };
         written.map_err(|error| Error::retriable(format!("cannot write the file: {error}")))
     }
 }
 
-/// Opens a file for appending. If a crash has cut the last line short, adds a newline, so that the
-/// redelivered record gets a line of its own.
-fn open_at_line_start(path: &Path) -> io::Result<File> {
-    let mut file = File::options()
-        .read(true)
-        .append(true)
-        .create(true)
-        .open(path)?;
-    let mut last = [b'\n'];
-    if let Some(position) = file.metadata()?.len().checked_sub(1) {
-        file.read_exact_at(&mut last, position)?;
+/// Appends whole lines, and syncs them unless the file is a device or a pipe.
+fn append(mut file: &File, lines: &[u8]) -> io::Result<()> {
+    if lines.is_empty() || !file.metadata()?.is_file() {
+        return file.write_all(lines);
     }
-    if last != [b'\n'] {
-        file.write_all(b"\n")?;
-    }
-    Ok(file)
+    // Without the lock, a write of another task that is in progress would look like a partial line.
+    file.lock()?;
+    let written = finish_last_line(file, lines).and_then(|rest| file.write_all(rest));
+    file.unlock()?;
+    written.and_then(|()| file.sync_data())
 }
 
-/// Syncs a regular file. Devices and pipes cannot be synced, and are skipped.
-fn sync(file: &File) -> io::Result<()> {
-    if file.metadata()?.is_file() {
-        file.sync_data()
-    } else {
-        Ok(())
+/// Ends the file with a whole line, and returns the part of `lines` that is left to write.
+///
+/// If a crash or a full disk has cut a line short, its record is delivered again, and completes the
+/// line. Text that starts none of `lines` may be someone else's, and only gets a newline.
+fn finish_last_line<'a>(mut file: &File, lines: &'a [u8]) -> io::Result<&'a [u8]> {
+    if matches!(read_end(file, 1)?[..], [] | [b'\n']) {
+        return Ok(lines);
+    }
+    let end = read_end(file, lines.len() + 1)?;
+    let partial = end.rsplit(|byte| *byte == b'\n').next().unwrap_or_default();
+    if let Some(rest) = lines.strip_prefix(partial) {
+        return Ok(rest);
+    }
+    let mut candidates = lines.split_inclusive(|byte| *byte == b'\n');
+    let rest = candidates.find_map(|line| line.strip_prefix(partial));
+    if rest.is_none() {
+        tracing::warn!("the file ends with a partial line that no record completes; keeping it");
+    }
+    file.write_all(rest.unwrap_or(b"\n"))?;
+    Ok(lines)
+}
+
+/// Returns at most `limit` bytes from the end of a file.
+fn read_end(file: &File, limit: usize) -> io::Result<Vec<u8>> {
+    let length = file.metadata()?.len();
+    let start = length.saturating_sub(limit as u64);
+    let mut bytes = vec![0; (length - start) as usize];
+    file.read_exact_at(&mut bytes, start)?;
+    Ok(bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn partial_line_is_completed_by_its_record_and_other_text_is_kept() {
+        for (before, after) in [
+            ("", "one\ntwo\n"),
+            ("old\non", "old\none\ntwo\n"),
+            ("one\ntw", "one\ntwo\none\ntwo\n"),
+            (
+                "a title that ends in on",
+                "a title that ends in on\none\ntwo\n",
+            ),
+        ] {
+            let mut file = tempfile::NamedTempFile::new().expect("a file");
+            file.write_all(before.as_bytes()).expect("written");
+            append(file.as_file(), b"one\ntwo\n").expect("appended");
+            assert_eq!(std::fs::read_to_string(&file).expect("text"), after);
+        }
     }
 }

@@ -1,10 +1,11 @@
 //! Writes each line of a file, or of standard input, to a topic.
 //!
-//! The source follows the file as it grows, and returns only complete lines. Its stored offset is
-//! the byte position after the last line that was delivered. If the file is shorter than that
-//! position, the source reads it from the start. Standard input has no stored offset.
+//! The source returns only complete lines. Its stored offset is the byte position after the last
+//! line that was delivered, with the identity of the [`FollowedFile`]. Standard input has no stored
+//! offset.
 
 use super::PluginDescription;
+use super::followed_file::{FollowedFile, MAX_LINE_BYTES, READ_BYTES};
 use crate::data::{Data, Record, Schema, Type, Value};
 use crate::error::{Error, Result};
 use crate::file_access::FileAccess;
@@ -13,11 +14,10 @@ use crate::settings::{Config, Kind, Setting, SettingError};
 use crate::source::{Source, SourceRecord};
 use async_trait::async_trait;
 use serde_json::json;
-use std::io::{ErrorKind, SeekFrom};
+use std::io::{self, ErrorKind};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::fs::File;
-use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncSeekExt as _};
+use tokio::io::{AsyncReadExt as _, Stdin};
 
 const SETTINGS: &[Setting] = &[
     Setting::optional(
@@ -35,9 +35,12 @@ const SETTINGS: &[Setting] = &[
     ),
 ];
 
-const READ_BYTES: usize = 256 << 10;
-const MAX_LINE_BYTES: usize = 16 << 20;
 const IDLE_INTERVAL: Duration = Duration::from_millis(200);
+
+enum Input {
+    File(Box<FollowedFile>),
+    Standard(Stdin),
+}
 
 /// The only task of `FileStreamSourceConnector`. Without a path, it reads standard input.
 pub struct FileSource {
@@ -45,11 +48,13 @@ pub struct FileSource {
     files: FileAccess,
     topic: Arc<str>,
     batch_size: usize,
-    input: Option<Box<dyn AsyncRead + Unpin>>,
+    input: Option<Input>,
     /// The bytes after `position` that have been read, but not yet returned as lines.
     pending: Vec<u8>,
     /// The end of the last line that was returned.
     position: u64,
+    /// The offset that was last stored.
+    stored: serde_json::Value,
 }
 
 #[async_trait(?Send)]
@@ -79,6 +84,7 @@ impl Source for FileSource {
             input: None,
             pending: Vec::new(),
             position: 0,
+            stored: serde_json::Value::Null,
         })
     }
 
@@ -90,17 +96,13 @@ impl Source for FileSource {
         let own = offsets
             .iter()
             .find(|stored| stored.partition["filename"].as_str() == self.path.as_deref());
-        self.position = own
-            .and_then(|stored| stored.offset["position"].as_u64())
-            .unwrap_or(0);
-        self.input = Some(match self.path.clone() {
-            None => Box::new(tokio::io::stdin()),
-            Some(path) => Box::new(self.open_file(&path).await.map_err(
-                |error| match error.kind() {
-                    ErrorKind::NotFound => Error::retriable(format!("{path} does not exist yet")),
-                    _ => Error::fatal(format!("cannot read {path}: {error}")),
-                },
-            )?),
+        self.stored = own.map(|own| own.offset.clone()).unwrap_or_default();
+        self.input = Some(match &self.path {
+            None => Input::Standard(tokio::io::stdin()),
+            Some(path) => {
+                let file = FollowedFile::open(path, &self.files, &self.stored);
+                Input::File(Box::new(file.map_err(|error| read_error(path, &error))?))
+            }
         });
         Ok(())
     }
@@ -136,16 +138,24 @@ impl Source for FileSource {
             });
             self.position += line.len() as u64;
         }
-        self.pending.drain(..(self.position - start) as usize);
+        let consumed = self.pending.drain(..(self.position - start) as usize);
+        if let Some(Input::File(file)) = &mut self.input {
+            file.consume(consumed.as_slice());
+        }
         Ok(records)
     }
 
     async fn acknowledge(&mut self) -> Result<Vec<SourceOffset>> {
-        let offset = |path| SourceOffset {
-            partition: json!({ "filename": path }),
-            offset: json!({ "position": self.position }),
+        let Some(Input::File(file)) = &self.input else {
+            return Ok(Vec::new());
         };
-        Ok(self.path.iter().map(offset).collect())
+        let offset = file.offset();
+        if offset == self.stored {
+            return Ok(Vec::new());
+        }
+        self.stored = offset.clone();
+        let partition = json!({ "filename": self.path });
+        Ok(vec![SourceOffset { partition, offset }])
     }
 
     fn check_offset(&self, entry: &SourceOffset) -> Result<(), String> {
@@ -160,43 +170,41 @@ impl Source for FileSource {
 }
 
 impl FileSource {
-    async fn open_file(&mut self, path: &str) -> std::io::Result<File> {
-        let mut file = File::open(self.files.resolve(path)?).await?;
-        if file.metadata().await?.len() < self.position {
-            tracing::warn!(
-                path,
-                "the file is shorter than the stored position; reading it from its start"
-            );
-            self.position = 0;
-        }
-        file.seek(SeekFrom::Start(self.position)).await?;
-        Ok(file)
-    }
-
     async fn read_more(&mut self) -> Result<()> {
+        let name = self.path.as_deref().unwrap_or("standard input");
         if self.pending.len() > MAX_LINE_BYTES {
             return Err(Error::fatal(format!(
-                "the line at byte {} is longer than {MAX_LINE_BYTES} bytes",
+                "the line at byte {} of {name} is longer than {MAX_LINE_BYTES} bytes",
                 self.position
             )));
         }
-        let input = self.input.as_mut().expect("the source is open");
-        self.pending.reserve(READ_BYTES);
-        let read = tokio::time::timeout(IDLE_INTERVAL, input.read_buf(&mut self.pending)).await;
-        if read.unwrap_or(Ok(1)).map_err(Error::fatal)? > 0 {
-            return Ok(());
-        }
-        tokio::time::sleep(IDLE_INTERVAL).await;
-        let end = self.position + self.pending.len() as u64;
-        match &self.path {
-            Some(path)
-                if tokio::fs::metadata(path)
-                    .await
-                    .is_ok_and(|metadata| metadata.len() < end) =>
-            {
-                Err(Error::retriable(format!("{path} has been truncated")))
+        let is_idle = match self.input.as_mut().expect("the source is open") {
+            Input::File(file) => {
+                // An unfinished line is read again, because the file may have been refilled.
+                self.pending = file.read().map_err(|error| read_error(name, &error))?;
+                self.position = file.position();
+                !self.pending.contains(&b'\n')
             }
-            _ => Ok(()),
+            Input::Standard(input) => {
+                self.pending.reserve(READ_BYTES);
+                let read = tokio::time::timeout(IDLE_INTERVAL, input.read_buf(&mut self.pending));
+                let has_ended = read.await.unwrap_or(Ok(1)).map_err(Error::fatal)? == 0;
+                if has_ended && !self.pending.is_empty() {
+                    self.pending.push(b'\n');
+                }
+                has_ended
+            }
+        };
+        if is_idle {
+            tokio::time::sleep(IDLE_INTERVAL).await;
         }
+        Ok(())
+    }
+}
+
+fn read_error(path: &str, error: &io::Error) -> Error {
+    match error.kind() {
+        ErrorKind::NotFound => Error::retriable(format!("{path} does not exist yet")),
+        _ => Error::fatal(format!("cannot read {path}: {error}")),
     }
 }

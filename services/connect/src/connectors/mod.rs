@@ -7,6 +7,7 @@
 mod amqp;
 mod file_sink;
 mod file_source;
+mod followed_file;
 mod postgres;
 mod s3;
 mod search;

@@ -37,7 +37,7 @@ async fn only_the_registrys_verdict_makes_a_record_bad() {
         registry.state.lock().failure = Some((status, body));
         let mut converter = registry.converter(AVRO, "");
         let outcome = match converter.prepare([("t", &one(0))].into_iter()).await {
-            Err(Error::Retriable(_)) => "retry",
+            Err(Error::Retriable(_) | Error::KafkaOutage(_)) => "retry",
             Err(Error::Fatal(_)) => "fail",
             Ok(()) => converter
                 .decode("t", Some(&one(0)))
@@ -45,7 +45,7 @@ async fn only_the_registrys_verdict_makes_a_record_bad() {
         };
         assert_eq!(outcome, sink, "{status} {body}");
         let outcome = match converter.encode("t", &number()).await.expect_err(body) {
-            ConvertError::Task(Error::Retriable(_)) => "retry",
+            ConvertError::Task(Error::Retriable(_) | Error::KafkaOutage(_)) => "retry",
             ConvertError::Task(Error::Fatal(_)) | ConvertError::NotFound(_) => "fail",
             ConvertError::Record(_) => "bad record",
         };
