@@ -74,3 +74,16 @@ def wait_for_commit(worker, connector, total):
         return sum(entry["offset"]["kafka_offset"] for entry in offsets) == total
 
     worker.wait_until(f"{connector} has committed {total} records", is_committed)
+
+
+def change_offsets(worker, connector, topic=None, offset=None):
+    """Stops a sink, sets its offset in partition 0 of `topic` or else deletes all, and resumes."""
+    path = f"/connectors/{connector}"
+    worker.call("PUT", f"{path}/stop")
+    if topic:
+        partition = {"kafka_topic": topic, "kafka_partition": 0}
+        entry = {"partition": partition, "offset": {"kafka_offset": offset}}
+        worker.call("PATCH", f"{path}/offsets", {"offsets": [entry]})
+    else:
+        worker.call("DELETE", f"{path}/offsets")
+    worker.call("PUT", f"{path}/resume")

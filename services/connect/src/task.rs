@@ -172,8 +172,16 @@ impl TaskContext {
     pub fn reject(&self, record: &str, reason: &str) -> Result<()> {
         let reason = String::from_iter(reason.chars().take(MAX_REASON_CHARS));
         if !self.definition.tolerates_errors() {
+            let alternative = match self.definition.plugin.kind {
+                PluginKind::Sink(_) => {
+                    ". With errors.tolerance=all and errors.deadletterqueue.topic.name, the record \
+                     would go to a dead letter queue, and would be missing from the target"
+                }
+                // A source has no dead letter queue, so skipping would lose the record.
+                PluginKind::Source(_) => "",
+            };
             return Err(Error::fatal(format!(
-                "bad record {record}: {reason}. To skip such records, set errors.tolerance=all"
+                "bad record {record}: {reason}{alternative}"
             )));
         }
         let count = self.metrics.rejected.inc() + 1;

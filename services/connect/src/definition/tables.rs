@@ -56,6 +56,13 @@ pub const SINK_SETTINGS: &[Setting] = &[
         "A pattern for the topics to read, instead of `topics`.",
     ),
     Setting::optional(
+        "behavior.on.offset.out.of.range",
+        Kind::Choice(&["fail", "reset"]),
+        "fail",
+        "Whether the task fails or applies `auto.offset.reset` if its next offset does not exist, \
+         as when retention has deleted unread records.",
+    ),
+    Setting::optional(
         "errors.deadletterqueue.topic.name",
         Kind::Text,
         "",

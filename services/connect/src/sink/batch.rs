@@ -5,7 +5,7 @@
 //! that case its original bytes are queued for the dead-letter topic, if there is one, and are sent
 //! before the batch's offsets are stored.
 
-use super::Range;
+use super::{Partitions, Range};
 use crate::converter::Converter;
 use crate::data::Record;
 use crate::error::Result;
@@ -14,6 +14,7 @@ use bytes::Bytes;
 use millrace_client::admin::NewTopic;
 use millrace_client::consumer::ConsumerRecord;
 use millrace_client::producer::{Producer, ProducerRecord};
+use millrace_client::{Client, TopicPartition, TopicSelection};
 use std::cell::{Cell, RefCell};
 
 /// A record for a sink to write, together with the Kafka record that it came from.
@@ -27,12 +28,13 @@ pub struct SinkRecord<'a> {
 /// The converters and the dead-letter producer of a sink task, which its batches share.
 pub(super) struct Pipeline<'a> {
     context: &'a TaskContext,
+    client: Client,
     converters: RefCell<(Converter, Converter)>,
     dead_letters: Option<(Producer, &'a str)>,
 }
 
 impl<'a> Pipeline<'a> {
-    pub async fn new(context: &'a TaskContext) -> Result<Pipeline<'a>> {
+    pub async fn new(context: &'a TaskContext, client: Client) -> Result<Pipeline<'a>> {
         let definition = &*context.definition;
         let mut dead_letters = None;
         if let Some(topic) = definition
@@ -54,6 +56,7 @@ impl<'a> Pipeline<'a> {
         );
         Ok(Pipeline {
             context,
+            client,
             converters: converters.into(),
             dead_letters,
         })
@@ -194,6 +197,30 @@ impl<'a> Batch<'a> {
             delivery.wait().await?;
         }
         Ok(())
+    }
+
+    /// Returns the client of the task's consumer.
+    pub fn client(&self) -> &Client {
+        &self.pipeline.client
+    }
+
+    /// Looks up the partitions that the connector reads, including those of its other tasks.
+    pub async fn subscribed_partitions(&self) -> Result<Partitions> {
+        let definition = &self.pipeline.context.definition;
+        let names = definition.config.list("topics");
+        let metadata = self.client().refresh(TopicSelection::All, false).await?;
+        let topics = metadata
+            .topics
+            .values()
+            .filter(|topic| match &definition.topic_pattern {
+                Some(pattern) => pattern.is_match(&topic.name),
+                None => names.contains(&topic.name),
+            });
+        let partitions = topics.flat_map(|topic| {
+            let indexes = topic.partitions.iter().map(|partition| partition.id);
+            indexes.map(|index| (TopicPartition::new(topic.name.as_str(), index), topic.id))
+        });
+        Ok(partitions.collect())
     }
 
     pub(super) fn accepted(&self) -> u64 {

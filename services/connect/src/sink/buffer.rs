@@ -9,7 +9,7 @@ use super::{Batching, Offsets};
 use millrace_client::TopicPartition;
 use millrace_client::consumer::ConsumerRecord;
 use std::collections::BTreeMap;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 /// All records of a partition with offsets from `start` to just before `end`.
 #[derive(Debug)]
@@ -18,6 +18,9 @@ pub struct Range {
     pub start: i64,
     pub end: i64,
     pub records: Vec<ConsumerRecord>,
+    /// With [`Batching::repeats_ranges`], a random number that all attempts to write this range
+    /// share. A replay after a reset of the offsets has another, even if its bounds are the same.
+    pub id: u64,
 }
 
 #[derive(Default)]
@@ -81,6 +84,11 @@ impl RangeBuffer {
             .is_none_or(|queue| queue.records.is_empty() && queue.repeated.is_none())
     }
 
+    /// Makes records ready without waiting for more.
+    pub fn stop_collecting(&mut self) {
+        self.batching.linger = Duration::ZERO;
+    }
+
     /// Removes at most one range for each partition. `positions` are those of the consumer.
     pub fn take_ready(&mut self, positions: &Offsets, now: Instant) -> Vec<Range> {
         let Batching {
@@ -124,6 +132,7 @@ impl RangeBuffer {
                 start,
                 end,
                 records,
+                id: 0,
             })
         });
         ready.collect()
@@ -131,10 +140,9 @@ impl RangeBuffer {
 }
 
 #[cfg(test)]
-mod tests {
+pub(super) mod tests {
     use super::*;
     use millrace_client::wire::batch::TimestampType;
-    use std::time::Duration;
 
     const LINGER: Duration = Duration::from_secs(60);
     const BATCHING: Batching = Batching {
@@ -144,12 +152,12 @@ mod tests {
         repeats_ranges: true,
     };
 
-    fn partition() -> TopicPartition {
+    pub fn partition() -> TopicPartition {
         TopicPartition::new("orders", 0)
     }
 
-    fn push(buffer: &mut RangeBuffer, offset: i64, now: Instant) -> bool {
-        let record = ConsumerRecord {
+    pub fn record(offset: i64) -> ConsumerRecord {
+        ConsumerRecord {
             topic: partition().topic,
             partition: 0,
             offset,
@@ -160,8 +168,11 @@ mod tests {
             value: None,
             headers: Default::default(),
             memory: None,
-        };
-        buffer.push(record, now)
+        }
+    }
+
+    fn push(buffer: &mut RangeBuffer, offset: i64, now: Instant) -> bool {
+        buffer.push(record(offset), now)
     }
 
     /// Returns the bounds and the number of records of each range.

@@ -9,6 +9,7 @@
 
 mod batch;
 mod buffer;
+mod positions;
 mod session;
 
 pub use batch::{Batch, SinkRecord};

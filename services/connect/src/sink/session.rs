@@ -3,29 +3,37 @@
 //! Each iteration polls the consumer, buffers the records, writes the ranges that are ready, and
 //! commits their end offsets. After a rebalance, the task discards its buffer, and resumes from the
 //! sink's own offsets or else from the group's. For a sink that repeats ranges, it first commits
-//! each range's start with the end in the metadata, where the partition's next owner finds it.
+//! each range's start, with the range's end and ID in the metadata for the partition's next owner.
 
 use super::batch::Pipeline;
 use super::buffer::RangeBuffer;
+use super::positions::{self, ExpectedOffsets};
 use super::{Batch, Offsets, Partitions, Range, Sink};
 use crate::definition::ConnectorDefinition;
 use crate::error::{Error, Result};
 use crate::task::{TaskContext, bounded};
 use millrace_client::admin::CommittedOffset;
 use millrace_client::consumer::{
-    ConsumerConfig, GroupConfig, GroupConsumer, Isolation, OffsetReset, TopicSubscription,
+    ConsumerConfig, ConsumerRecord, GroupConfig, GroupConsumer, Isolation, OffsetReset,
+    TopicSubscription,
 };
 use millrace_client::{Client, TopicPartition, TopicSelection};
 use std::collections::{BTreeMap, BTreeSet};
+use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 const TOPIC_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// After a write that took this long, a topic may have been recreated since it was last checked.
+const SLOW_WRITE: Duration = Duration::from_millis(250);
 /// A sink that has written nothing for this long checks its connection.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The prefix of a committed offset's metadata while the range from that offset is being written.
-/// The range's end offset follows the prefix.
+/// The range's end offset and its ID follow the prefix.
 const WRITING_UNTIL: &str = "writing until ";
+/// The prefix of a committed offset's metadata if only transaction markers and aborted records lie
+/// between the offset that follows the prefix and the committed one.
+const EMPTY_SINCE: &str = "no records since ";
 /// One fetch from each broker may be in memory, besides the batch that is being written.
 const FETCH_MAX_BYTES: i32 = 2 << 20;
 
@@ -40,16 +48,25 @@ struct Session<'a> {
     partitions: Partitions,
     /// The offsets that the task has committed since the last rebalance.
     committed: Offsets,
+    /// The offsets that the sink returned when it was opened, or up to which it has written since.
+    /// Unlike the committed ones, they do not move past transaction markers.
+    stored: Offsets,
+    expected: ExpectedOffsets,
+    /// The IDs of the interrupted ranges that the task has yet to repeat.
+    repeated_ids: BTreeMap<TopicPartition, u64>,
 }
 
 pub async fn run(context: &TaskContext, sink: Box<dyn Sink>) -> Result<()> {
     let client = context.client("consumer", &context.definition.consumer)?;
     let mut session = Session {
         consumer: new_consumer(context, &client, &*sink)?,
-        pipeline: Pipeline::new(context).await?,
+        pipeline: Pipeline::new(context, client.clone()).await?,
         buffer: RangeBuffer::new(sink.batching(), BTreeMap::new()),
         partitions: Partitions::new(),
         committed: Offsets::new(),
+        stored: Offsets::new(),
+        expected: ExpectedOffsets::default(),
+        repeated_ids: BTreeMap::new(),
         context,
         client,
         sink,
@@ -112,32 +129,23 @@ impl Session<'_> {
             let mut records = self.consumer.poll(POLL_TIMEOUT).await?;
             let current = self.consumer.group_metadata();
             if current != generation {
-                let stored = self.start_generation().await?;
+                self.start_generation().await?;
                 records.retain(|record| {
-                    !stored
+                    !self
+                        .stored
                         .contains_key(&TopicPartition::new(record.topic.clone(), record.partition))
                 });
                 generation = current;
             }
             self.context.metrics.read.inc_by(records.len() as u64);
             let (is_idle, now) = (records.is_empty(), Instant::now());
-            if !records
-                .into_iter()
-                .all(|record| self.buffer.push(record, now))
-            {
-                return Err(Error::retriable("a topic has been recreated or truncated"));
-            }
             let positions = self.consumer.offsets_to_commit().into_iter();
             let positions: Offsets = positions
                 .map(|(partition, position)| (partition, position.offset))
                 .collect();
-            loop {
-                let ranges = self.buffer.take_ready(&positions, now);
-                if ranges.is_empty() {
-                    break;
-                }
-                self.write(&ranges).await?;
-                self.context.report_success();
+            self.check_positions(&mut records, &positions).await?;
+            self.push(records, now)?;
+            if self.write_ready(&positions, now).await? {
                 reached_at = Instant::now();
             }
             if reached_at.elapsed() > IDLE_CHECK_INTERVAL {
@@ -160,45 +168,115 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Forgets the previous assignment. Returns the offsets from which the sink continues.
-    async fn start_generation(&mut self) -> Result<Offsets> {
+    /// Forgets the previous assignment. Continues from the sink's own offsets, if it has any.
+    async fn start_generation(&mut self) -> Result<()> {
         let assigned = Vec::from_iter(self.consumer.assignment().cloned());
         self.partitions = assigned_partitions(&self.client, &assigned).await?;
         let open = bounded(self.sink.open(&self.partitions));
-        let stored = self.context.probe(open).await?;
-        for (partition, offset) in &stored {
-            self.consumer.seek(partition, *offset);
+        self.stored = self.context.probe(open).await?;
+        let mut committed = BTreeMap::new();
+        if !assigned.is_empty() {
+            let group = self.context.definition.group();
+            committed.extend(
+                self.client
+                    .list_group_offsets(&group, Some(&assigned))
+                    .await?,
+            );
         }
         let batching = self.sink.batching();
-        let mut repeated = BTreeMap::new();
-        if batching.repeats_ranges && !assigned.is_empty() {
-            let group = self.context.definition.group();
-            for (partition, committed) in self
-                .client
-                .list_group_offsets(&group, Some(&assigned))
-                .await?
+        let (mut repeated, mut expected) = (BTreeMap::new(), self.stored.clone());
+        self.repeated_ids.clear();
+        for (partition, committed) in committed {
+            if batching.repeats_ranges
+                && let Some((end, id)) = parse_intent(&committed.metadata)
             {
-                let end = committed
-                    .metadata
-                    .strip_prefix(WRITING_UNTIL)
-                    .and_then(|end| end.parse().ok());
-                repeated.extend(end.map(|end| (partition, (committed.offset, end))));
+                repeated.insert(partition.clone(), (committed.offset, end));
+                self.repeated_ids
+                    .extend(id.map(|id| (partition.clone(), id)));
+            }
+            // Retention may have deleted the markers after the sink's own offset, which is no loss.
+            let stored = self.stored.get(&partition);
+            if stored.is_none_or(|stored| committed.metadata == format!("{EMPTY_SINCE}{stored}")) {
+                expected.insert(partition, committed.offset);
             }
         }
+        for partition in self.stored.keys() {
+            self.consumer.seek(partition, expected[partition]);
+        }
+        self.expected = ExpectedOffsets(expected);
         self.buffer = RangeBuffer::new(batching, repeated);
         self.committed.clear();
-        Ok(stored)
+        Ok(())
+    }
+
+    /// Fails if the consumer has reset an offset that was out of range.
+    async fn check_positions(
+        &mut self,
+        records: &mut Vec<ConsumerRecord>,
+        positions: &Offsets,
+    ) -> Result<()> {
+        let config = &self.context.definition.config;
+        let jumps = self.expected.advance(records, positions);
+        if jumps.is_empty() || config.text("behavior.on.offset.out.of.range") == "reset" {
+            return Ok(());
+        }
+        let errors = positions::out_of_range(&self.client, &jumps).await?;
+        let Some(error) = errors.values().next().map(Error::fatal) else {
+            return Ok(());
+        };
+        self.check_topics(jumps.keys()).await?;
+        // The task may hold the last copy of the records before the gap, so it writes them first.
+        records.retain(|record| {
+            let partition = TopicPartition::new(record.topic.clone(), record.partition);
+            let gap = errors.get(&partition).and(jumps.get(&partition));
+            gap.is_none_or(|gap| record.offset < gap.from && gap.from < gap.to)
+        });
+        let now = Instant::now();
+        self.push(std::mem::take(records), now)?;
+        self.buffer.stop_collecting();
+        self.write_ready(&Offsets::new(), now).await?;
+        Err(error)
+    }
+
+    fn push(&mut self, records: Vec<ConsumerRecord>, now: Instant) -> Result<()> {
+        if records
+            .into_iter()
+            .all(|record| self.buffer.push(record, now))
+        {
+            Ok(())
+        } else {
+            Err(Error::retriable("a topic has been recreated or truncated"))
+        }
+    }
+
+    /// Writes the ranges that are ready at `now`. Returns whether there were any.
+    async fn write_ready(&mut self, positions: &Offsets, now: Instant) -> Result<bool> {
+        let mut has_written = false;
+        loop {
+            let mut ranges = self.buffer.take_ready(positions, now);
+            if ranges.is_empty() {
+                return Ok(has_written);
+            }
+            for range in &mut ranges {
+                let repeated = self.repeated_ids.remove(&range.partition);
+                range.id = repeated.unwrap_or_else(|| RandomState::new().hash_one(()));
+            }
+            self.write(&ranges).await?;
+            self.context.report_success();
+            has_written = true;
+        }
     }
 
     async fn write(&mut self, ranges: &[Range]) -> Result<()> {
         self.pipeline.prepare(ranges).await?;
-        self.check_topics(ranges.iter().map(|range| &range.partition))
-            .await?;
+        let partitions = || ranges.iter().map(|range| &range.partition);
+        self.check_topics(partitions()).await?;
+        let checked_at = Instant::now();
         // The coordinator rejects this commit from a member that has lost the partitions, so all
         // tasks agree on the bounds of every range that is ever written.
         if self.sink.batching().repeats_ranges {
             let intents = ranges.iter().map(|range| {
-                let metadata = format!("{WRITING_UNTIL}{}", range.end);
+                let metadata = format!("{WRITING_UNTIL}{} {}", range.end, range.id);
                 (
                     range.partition.clone(),
                     CommittedOffset {
@@ -215,6 +293,11 @@ impl Session<'_> {
         self.context.metrics.written.inc_by(batch.accepted());
         for range in ranges {
             self.context.report_topic(&range.partition.topic);
+            self.stored.insert(range.partition.clone(), range.end);
+        }
+        // The group would apply the old topic's offsets to the new topic, and skip its records.
+        if checked_at.elapsed() > SLOW_WRITE {
+            self.check_topics(partitions()).await?;
         }
         self.commit(
             ranges
@@ -259,13 +342,26 @@ impl Session<'_> {
     }
 
     async fn commit(&mut self, offsets: Offsets) -> Result<()> {
-        let committed = offsets
-            .iter()
-            .map(|(partition, offset)| (partition.clone(), CommittedOffset::at(*offset)));
+        let committed = offsets.iter().map(|(partition, offset)| {
+            let mut committed = CommittedOffset::at(*offset);
+            if let Some(stored) = self.stored.get(partition).filter(|stored| *stored < offset) {
+                committed.metadata = format!("{EMPTY_SINCE}{stored}");
+            }
+            (partition.clone(), committed)
+        });
         self.consumer.commit_offsets(&committed.collect()).await?;
         self.committed.extend(offsets);
         Ok(())
     }
+}
+
+/// Returns the end and the ID of the range that a committed offset's metadata announces.
+fn parse_intent(metadata: &str) -> Option<(i64, Option<u64>)> {
+    let mut numbers = metadata.strip_prefix(WRITING_UNTIL)?.split(' ');
+    Some((
+        numbers.next()?.parse().ok()?,
+        numbers.next().and_then(|id| id.parse().ok()),
+    ))
 }
 
 /// Looks up the topic IDs of some partitions.
