@@ -11,8 +11,8 @@ from harness.installed import ensure_installed
 from harness.s3 import CREDENTIALS, S3Server
 
 from .outages import OUTAGE_WARNINGS
-from .records import send, send_numbers, wait_for_commit
-from .task_warnings import task_reconnects
+from .records import change_offsets, send, send_numbers, wait_for_commit
+from .task_warnings import task_failed, task_reconnects
 
 
 @pytest.fixture(scope="module")
@@ -92,6 +92,37 @@ def test_buffered_records_survive_a_rebalance(start_cluster, connect_worker, s3)
         send(cluster, "buffered", [{"id": 1}], partition=partition)
     wait_for_commit(first, "sink", 4)
     assert list(objects(s3, "buffered").values()) == [b'{"id":0}\n{"id":1}\n'] * 2
+
+
+@pytest.mark.expect_warnings(task_failed("behavior.on.overlap"))
+def test_replay_needs_an_option_and_replaces_no_object(start_cluster, connect_worker, s3):
+    cluster = start_cluster()
+    create_topic(cluster, "replayed")
+    send_numbers(cluster, "replayed", range(4))
+    connector = sink(s3, "replayed", {"flush.size": "2"})
+    worker = connect_worker(cluster, [connector])
+    wait_for_commit(worker, "sink", 4)
+    original = objects(s3, "replayed")
+
+    # The first replay has the bounds of an earlier range, and the second has a key that is free.
+    for offset in (2, 1):
+        change_offsets(worker, "sink", "replayed", offset)
+        assert "uploads before offset 4" in worker.wait_for_failure("sink")
+        worker.call("POST", "/connectors/sink/tasks/0/restart")
+        assert "uploads before offset 4" in worker.wait_for_failure("sink")
+    worker.call("PUT", "/connectors/other/config", connector | {"name": "other"})
+    assert "same topics.dir" in worker.wait_for_failure("other")
+    worker.call("DELETE", "/connectors/other")
+    assert objects(s3, "replayed") == original
+
+    worker.call("PUT", "/connectors/sink/stop")
+    settings = {"behavior.on.overlap": "duplicate", "flush.size": "4"}
+    worker.call("PATCH", "/connectors/sink/config", settings)
+    change_offsets(worker, "sink")
+    wait_for_commit(worker, "sink", 4)
+    stored = objects(s3, "replayed")
+    assert {key: stored.pop(key) for key in original} == original
+    assert list(stored.values()) == [b"".join(original.values())]
 
 
 def test_field_partitioner_makes_one_directory_for_each_value(upload):

@@ -3,8 +3,10 @@
 //! A partitioner assigns each record of a [`Range`] to a directory, and the range becomes one
 //! object in each of those directories. An object's key depends only on the records and on the
 //! start of their range, and a range that is retried has the same bounds
-//! ([`Batching::repeats_ranges`]). A retry therefore overwrites objects with the same content. An
-//! object's metadata holds its topic's ID, so that a recreated topic overwrites nothing.
+//! ([`Batching::repeats_ranges`]). A retry therefore finds the objects that are already stored, and
+//! adds the others. The [`Bucket`] tells such a retry from a replay.
+
+mod bucket;
 
 use super::PluginDescription;
 use crate::data::time_format::TimeFormat;
@@ -13,14 +15,12 @@ use crate::error::{Error, Result, describe};
 use crate::settings::{Config, Kind, Setting, SettingError, fixed, without_vendor_package};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Range, Sink, SinkRecord};
 use async_trait::async_trait;
+use bucket::{Bucket, MAX_CONCURRENT_REQUESTS};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::tz::TimeZone;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::path::{Path, PathPart};
-use object_store::{
-    Attribute, Attributes, GetOptions, ObjectStore as _, PutMode, PutOptions, PutPayload,
-    PutResult, RetryConfig,
-};
+use object_store::{GetOptions, ObjectStore as _, RetryConfig};
 use std::collections::BTreeMap;
 use std::io::Write as _;
 use std::time::Duration;
@@ -141,6 +141,12 @@ const SETTINGS: &[Setting] = &[
         "The longest that a record waits for its upload. -1 means a day.",
     ),
     Setting::optional(
+        "behavior.on.overlap",
+        Kind::Choice(&["fail", "duplicate"]),
+        "fail",
+        "Whether offsets that are already in `topics.dir` fail the task, or are stored again.",
+    ),
+    Setting::optional(
         "s3.buffer.bytes",
         Kind::Number(1 << 10, 1 << 32),
         "33554432",
@@ -154,7 +160,6 @@ const SETTINGS: &[Setting] = &[
     ),
 ];
 
-const MAX_CONCURRENT_UPLOADS: usize = 8;
 /// S3 allows 1,024 bytes in a key. The rest is left for the prefix and the file's name.
 const MAX_DIRECTORY_BYTES: usize = 700;
 
@@ -166,10 +171,10 @@ enum Partitioner {
 }
 
 /// An S3 object that is ready to be compressed and uploaded.
-struct Object {
+struct Object<'a> {
     /// The key without its extension.
     stem: String,
-    topic_id: String,
+    range: &'a Range,
     content: Vec<u8>,
 }
 
@@ -179,8 +184,7 @@ pub struct S3Sink {
     partitioner: Partitioner,
     is_json: bool,
     separator: String,
-    store: Option<AmazonS3>,
-    partitions: Partitions,
+    bucket: Option<Bucket<AmazonS3>>,
 }
 
 #[async_trait(?Send)]
@@ -228,8 +232,7 @@ impl Sink for S3Sink {
             config: config.clone(),
             partitioner: Partitioner::new(config)?,
             is_json,
-            store: None,
-            partitions: Partitions::new(),
+            bucket: None,
         })
     }
 
@@ -245,17 +248,19 @@ impl Sink for S3Sink {
     }
 
     async fn open(&mut self, partitions: &Partitions) -> Result<Offsets> {
-        self.partitions = partitions.clone();
-        if self.store.is_none() {
-            self.store = Some(self.connect().map_err(Error::fatal)?);
+        if self.bucket.is_none() {
+            let store = self.connect().map_err(Error::fatal)?;
+            self.bucket = Some(Bucket::new(store, &self.config));
         }
+        let bucket = self.bucket.as_mut().expect("the sink is open");
+        bucket.assign(partitions).await?;
         Ok(Offsets::new())
     }
 
     /// Reads an object that need not exist. Without `s3:ListBucket`, S3 denies access to a missing
     /// object, so only the error's code tells that from wrong credentials.
     async fn check(&mut self) -> Result<()> {
-        let store = self.store.as_ref().expect("the sink is open");
+        let store = &self.bucket().store;
         let key = self.key(&format!(
             "{}/connection-check",
             self.config.text("topics.dir")
@@ -277,17 +282,28 @@ impl Sink for S3Sink {
     async fn write(&mut self, batch: &Batch<'_>) -> Result<()> {
         let this = &*self;
         // A range is encoded only when an upload slot is free.
-        let encoded = stream::iter(batch.ranges).map(|range| this.encode(batch, range));
+        let encoded = stream::iter(batch.ranges).map(async |range| {
+            let objects = this.encode(batch, range)?;
+            if !objects.is_empty() {
+                this.bucket().claim(range).await?;
+            }
+            Ok::<_, Error>(objects)
+        });
         let objects = encoded
+            .buffer_unordered(MAX_CONCURRENT_REQUESTS)
             .map_ok(|objects| stream::iter(objects).map(Ok))
             .try_flatten();
         objects
-            .try_for_each_concurrent(MAX_CONCURRENT_UPLOADS, |object| this.upload(object))
+            .try_for_each_concurrent(MAX_CONCURRENT_REQUESTS, |object| this.upload(object))
             .await
     }
 }
 
 impl S3Sink {
+    fn bucket(&self) -> &Bucket<AmazonS3> {
+        self.bucket.as_ref().expect("the sink is open")
+    }
+
     fn connect(&self) -> object_store::Result<AmazonS3> {
         let config = &self.config;
         let retry = RetryConfig {
@@ -315,7 +331,7 @@ impl S3Sink {
     }
 
     /// Returns the uncompressed objects of a range.
-    fn encode<'a>(&self, batch: &Batch<'a>, range: &'a Range) -> Result<Vec<Object>> {
+    fn encode<'a>(&self, batch: &Batch<'a>, range: &'a Range) -> Result<Vec<Object<'a>>> {
         let mut directories = BTreeMap::<String, Vec<u8>>::new();
         for item in batch.records_of(range) {
             let SinkRecord { record, origin } = item?;
@@ -345,14 +361,9 @@ impl S3Sink {
             "{}+{}+{:010}",
             partition.topic, partition.partition, range.start
         );
-        let topic_id = self
-            .partitions
-            .get(partition)
-            .map(|id| id.simple().to_string())
-            .unwrap_or_default();
         let objects = directories.into_iter().map(|(directory, content)| Object {
             stem: format!("{}/{directory}/{name}", self.config.text("topics.dir")),
-            topic_id: topic_id.clone(),
+            range,
             content,
         });
         Ok(objects.collect())
@@ -402,7 +413,7 @@ impl S3Sink {
         }
     }
 
-    async fn upload(&self, mut object: Object) -> Result<()> {
+    async fn upload(&self, mut object: Object<'_>) -> Result<()> {
         let content = std::mem::take(&mut object.content);
         let content = match self.config.text("s3.compression.type") {
             "gzip" => {
@@ -413,52 +424,9 @@ impl S3Sink {
             "zstd" => zstd::encode_all(&content[..], 0),
             _ => Ok(content),
         };
-        match self
-            .put(&object, content.map_err(Error::fatal)?.into())
-            .await
-        {
-            Ok(_) => Ok(()),
-            Err(error @ object_store::Error::Generic { .. }) => {
-                Err(Error::retriable(describe(&error)))
-            }
-            Err(error) => Err(Error::fatal(describe(&error))),
-        }
-    }
-
-    /// Stores an object. If its usual key holds records of an earlier topic of the same name, the
-    /// topic's ID is added to the key.
-    async fn put(&self, object: &Object, payload: PutPayload) -> object_store::Result<PutResult> {
-        let store = self.store.as_ref().expect("the sink is open");
-        let attribute = Attribute::Metadata("topic-id".into());
-        let attributes = Attributes::from_iter([(attribute.clone(), object.topic_id.clone())]);
-        let options = |mode| PutOptions {
-            mode,
-            attributes: attributes.clone(),
-            ..PutOptions::default()
-        };
-        let mut key = self.key(&object.stem);
-        match store
-            .put_opts(&key, payload.clone(), options(PutMode::Create))
-            .await
-        {
-            Err(object_store::Error::AlreadyExists { .. }) => {}
-            result => return result,
-        }
-        let existing = store
-            .get_opts(
-                &key,
-                GetOptions {
-                    head: true,
-                    ..GetOptions::default()
-                },
-            )
-            .await?;
-        if existing.attributes.get(&attribute) != attributes.get(&attribute) {
-            key = self.key(&format!("{}+{}", object.stem, object.topic_id));
-        }
-        store
-            .put_opts(&key, payload, options(PutMode::Overwrite))
-            .await
+        let key = |suffix: &str| self.key(&format!("{}{suffix}", object.stem));
+        let payload = content.map_err(Error::fatal)?.into();
+        self.bucket().store(object.range, key, payload).await
     }
 
     fn key(&self, stem: &str) -> Path {

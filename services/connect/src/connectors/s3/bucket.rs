@@ -1,0 +1,334 @@
+//! Stores objects so that none is ever replaced, and no record is in two of them.
+//!
+//! Each object's metadata has the IDs of its topic and of its range, which tell the repetition of
+//! an interrupted range from a replay. A replay may also have other bounds, and then other keys.
+//! Each partition therefore has a *marker*: an empty object whose metadata says how far the
+//! partition has been uploaded. It is written before the objects of a range.
+
+use crate::error::{Error, Result, describe};
+use crate::settings::Config;
+use crate::sink::{Partitions, Range};
+use futures_util::{StreamExt as _, TryStreamExt as _, stream};
+use millrace_client::TopicPartition;
+use object_store::path::Path;
+use object_store::{
+    Attribute, Attributes, GetOptions, ObjectStore, PutMode, PutOptions, PutPayload,
+};
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use tokio::sync::OnceCell;
+
+pub const MAX_CONCURRENT_REQUESTS: usize = 8;
+/// Query engines skip a directory whose name starts with an underscore.
+const MARKER_DIRECTORY: &str = "_millrace";
+const TOPIC_ID: &str = "topic-id";
+const RANGE_ID: &str = "range-id";
+const END_OFFSET: &str = "end-offset";
+
+#[derive(Clone, Copy, Default)]
+struct Marker {
+    /// The range whose upload began last.
+    range_id: u64,
+    /// The offset after all ranges whose upload has begun.
+    end: i64,
+}
+
+/// The part of a bucket below `topics.dir`, as one task sees it.
+pub struct Bucket<S> {
+    pub store: S,
+    prefix: String,
+    allows_overlap: bool,
+    partitions: Partitions,
+    markers: RefCell<BTreeMap<TopicPartition, Marker>>,
+    has_conditional_puts: OnceCell<bool>,
+}
+
+impl<S: ObjectStore> Bucket<S> {
+    pub fn new(store: S, config: &Config) -> Bucket<S> {
+        Bucket {
+            store,
+            prefix: config.text("topics.dir").to_owned(),
+            allows_overlap: config.text("behavior.on.overlap") == "duplicate",
+            partitions: Partitions::new(),
+            markers: RefCell::default(),
+            has_conditional_puts: OnceCell::new(),
+        }
+    }
+
+    /// Reads the markers of a new assignment. Reading them later could show a task that has lost
+    /// its partitions the progress of its successor, which would look like an overlap.
+    pub async fn assign(&mut self, partitions: &Partitions) -> Result<()> {
+        self.partitions = partitions.clone();
+        let reads = stream::iter(partitions.keys()).map(async |partition| {
+            Ok::<_, Error>((partition.clone(), self.read_marker(partition).await?))
+        });
+        let markers = reads
+            .buffered(MAX_CONCURRENT_REQUESTS)
+            .try_collect()
+            .await?;
+        self.markers.replace(markers);
+        Ok(())
+    }
+
+    /// Records that a range is about to be uploaded. Fails if another range had some of its
+    /// offsets.
+    pub async fn claim(&self, range: &Range) -> Result<()> {
+        let (partition, key) = (&range.partition, self.marker_key(&range.partition));
+        let last = self
+            .markers
+            .borrow()
+            .get(partition)
+            .copied()
+            .unwrap_or_default();
+        if range.start < last.end && range.id != last.range_id && !self.allows_overlap {
+            return Err(overlap(&format!(
+                "the sink is at offset {} of {partition}, but {key} shows uploads before offset {}",
+                range.start, last.end
+            )));
+        }
+        let marker = Marker {
+            range_id: range.id,
+            end: range.end.max(last.end),
+        };
+        let attributes = attributes([
+            (RANGE_ID, range.id.to_string()),
+            (END_OFFSET, marker.end.to_string()),
+        ]);
+        self.put(&key, PutPayload::new(), &attributes, PutMode::Overwrite)
+            .await
+            .map_err(failure)?;
+        self.markers.borrow_mut().insert(partition.clone(), marker);
+        Ok(())
+    }
+
+    /// Stores an object of a range, unless an earlier attempt has. That attempt's object is kept,
+    /// because compaction or retention may have removed some of its records since. `key` returns
+    /// the object's key with a suffix, which is empty unless another object has the usual key.
+    pub async fn store(
+        &self,
+        range: &Range,
+        key: impl Fn(&str) -> Path,
+        payload: PutPayload,
+    ) -> Result<()> {
+        let (topic_id, range_id) = (self.topic_id(&range.partition), range.id.to_string());
+        let own = attributes([(TOPIC_ID, topic_id.clone()), (RANGE_ID, range_id.clone())]);
+        for suffix in [
+            "",
+            &format!("+{topic_id}"),
+            &format!("+{topic_id}+{range_id}"),
+        ] {
+            let key = key(suffix);
+            let Some(existing) = self.create(&key, payload.clone(), &own).await? else {
+                return Ok(());
+            };
+            if attribute(&existing, RANGE_ID) == Some(&range_id) {
+                return Ok(());
+            }
+            let is_of_other_topic = attribute(&existing, TOPIC_ID).is_some_and(|id| id != topic_id);
+            if !is_of_other_topic && !self.allows_overlap {
+                return Err(overlap(&format!("another upload has written {key}")));
+            }
+        }
+        Err(overlap(&format!("{} and its alternatives exist", key(""))))
+    }
+
+    /// Creates an object. If the key is taken, returns the existing object's metadata instead.
+    async fn create(
+        &self,
+        key: &Path,
+        payload: PutPayload,
+        attributes: &Attributes,
+    ) -> Result<Option<Attributes>> {
+        let probe = || self.probe_conditional_puts();
+        let result = if *self.has_conditional_puts.get_or_try_init(probe).await? {
+            self.put(key, payload, attributes, PutMode::Create).await
+        } else if let Some(existing) = self.head(key).await.map_err(failure)? {
+            return Ok(Some(existing));
+        } else {
+            self.put(key, payload, attributes, PutMode::Overwrite).await
+        };
+        let Err(object_store::Error::AlreadyExists { .. }) = result else {
+            return result.map(|()| None).map_err(failure);
+        };
+        let existing = self.head(key).await.map_err(failure)?;
+        existing
+            .map(Some)
+            .ok_or_else(|| Error::retriable(format!("another upload of {key} is in progress")))
+    }
+
+    /// Returns whether the server refuses to create an object twice. Some servers reject the
+    /// condition, and others ignore it.
+    async fn probe_conditional_puts(&self) -> Result<bool> {
+        let key = self.own_key("conditional-put-check");
+        for _ in 0..2 {
+            match self
+                .put(&key, PutPayload::new(), &Attributes::new(), PutMode::Create)
+                .await
+            {
+                Ok(()) => {}
+                Err(object_store::Error::AlreadyExists { .. }) => return Ok(true),
+                Err(object_store::Error::NotImplemented { .. }) => break,
+                Err(error) if describe(&error).contains("501 Not Implemented") => break,
+                Err(error) => return Err(failure(error)),
+            }
+        }
+        Ok(false)
+    }
+
+    async fn read_marker(&self, partition: &TopicPartition) -> Result<Marker> {
+        let key = self.marker_key(partition);
+        let existing = match self.head(&key).await {
+            // Without `s3:ListBucket`, S3 denies access to a missing object.
+            Err(object_store::Error::PermissionDenied { .. }) => {
+                self.create(&key, PutPayload::new(), &Attributes::new())
+                    .await?
+            }
+            result => result.map_err(failure)?,
+        };
+        let marker = existing.and_then(|existing| {
+            Some(Marker {
+                range_id: attribute(&existing, RANGE_ID)?.parse().ok()?,
+                end: attribute(&existing, END_OFFSET)?.parse().ok()?,
+            })
+        });
+        Ok(marker.unwrap_or_default())
+    }
+
+    async fn head(&self, key: &Path) -> object_store::Result<Option<Attributes>> {
+        let options = GetOptions {
+            head: true,
+            ..GetOptions::default()
+        };
+        match self.store.get_opts(key, options).await {
+            Err(object_store::Error::NotFound { .. }) => Ok(None),
+            result => Ok(Some(result?.attributes)),
+        }
+    }
+
+    async fn put(
+        &self,
+        key: &Path,
+        payload: PutPayload,
+        attributes: &Attributes,
+        mode: PutMode,
+    ) -> object_store::Result<()> {
+        let options = PutOptions {
+            mode,
+            attributes: attributes.clone(),
+            ..PutOptions::default()
+        };
+        self.store.put_opts(key, payload, options).await.map(drop)
+    }
+
+    fn topic_id(&self, partition: &TopicPartition) -> String {
+        let id = self.partitions.get(partition);
+        id.map(|id| id.simple().to_string()).unwrap_or_default()
+    }
+
+    fn marker_key(&self, partition: &TopicPartition) -> Path {
+        let topic_id = self.topic_id(partition);
+        self.own_key(&format!(
+            "{}+{}+{topic_id}",
+            partition.topic, partition.partition
+        ))
+    }
+
+    fn own_key(&self, name: &str) -> Path {
+        Path::from(format!("{}/{MARKER_DIRECTORY}/{name}", self.prefix))
+    }
+}
+
+fn attributes(entries: [(&'static str, String); 2]) -> Attributes {
+    Attributes::from_iter(entries.map(|(name, value)| (Attribute::Metadata(name.into()), value)))
+}
+
+fn attribute<'a>(attributes: &'a Attributes, name: &'static str) -> Option<&'a str> {
+    attributes
+        .get(&Attribute::Metadata(name.into()))
+        .map(AsRef::as_ref)
+}
+
+fn overlap(evidence: &str) -> Error {
+    Error::fatal(format!(
+        "{evidence}. The offsets have been reset or lost, or another connector has the same \
+         topics.dir. Move the offsets past the uploaded records, use another topics.dir, or set \
+         behavior.on.overlap=duplicate to store records twice"
+    ))
+}
+
+fn failure(error: object_store::Error) -> Error {
+    match error {
+        object_store::Error::Generic { .. } => Error::retriable(describe(&error)),
+        _ => Error::fatal(describe(&error)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_client::uuid::Uuid;
+    use object_store::ObjectStoreExt as _;
+    use object_store::memory::InMemory;
+    use std::sync::Arc;
+
+    /// Uploads one object for a range from a new task, as after a restart.
+    async fn upload(
+        store: &Arc<InMemory>,
+        is_conditional: bool,
+        (start, end, id): (i64, i64, u64),
+        content: &'static str,
+    ) -> Result<()> {
+        let partition = TopicPartition::new("orders", 0);
+        let mut bucket = Bucket {
+            store: store.clone() as Arc<dyn ObjectStore>,
+            prefix: "topics".to_owned(),
+            allows_overlap: false,
+            partitions: Partitions::new(),
+            markers: RefCell::default(),
+            has_conditional_puts: OnceCell::new_with((!is_conditional).then_some(false)),
+        };
+        bucket
+            .assign(&[(partition.clone(), Uuid::from_u128(1))].into())
+            .await?;
+        let range = Range {
+            partition,
+            start,
+            end,
+            records: Vec::new(),
+            id,
+        };
+        bucket.claim(&range).await?;
+        bucket
+            .store(
+                &range,
+                |suffix| format!("{start}{suffix}").into(),
+                content.into(),
+            )
+            .await
+    }
+
+    #[tokio::test]
+    async fn only_the_interrupted_range_is_repeated_and_its_object_is_kept() {
+        for is_conditional in [true, false] {
+            let store = Arc::new(InMemory::new());
+            let upload = |range, content| upload(&store, is_conditional, range, content);
+            upload((0, 4, 1), "abcd").await.expect("the first attempt");
+            upload((0, 4, 1), "cd")
+                .await
+                .expect("a repetition after compaction");
+            for replay in [(0, 4, 2), (0, 2, 2), (3, 9, 2)] {
+                assert!(matches!(upload(replay, "x").await, Err(Error::Fatal(_))));
+            }
+            upload((4, 6, 3), "ef").await.expect("the next range");
+            store
+                .put(&"6".into(), "foreign".into())
+                .await
+                .expect("stored");
+            assert!(matches!(upload((6, 7, 4), "g").await, Err(Error::Fatal(_))));
+            for (key, content) in [("0", "abcd"), ("4", "ef"), ("6", "foreign")] {
+                let object = store.get(&key.into()).await.expect("an object");
+                assert_eq!(object.bytes().await.expect("content"), content);
+            }
+        }
+    }
+}
