@@ -5,9 +5,16 @@ from harness.clients import create_topic
 from harness.opensearch import ElasticsearchServer, OpenSearchServer
 
 from .outages import OUTAGE_WARNINGS, PARTITIONS
-from .records import TOLERANT, read_dead_letters, send, send_numbers, wait_for_commit
+from .records import (
+    TOLERANT,
+    change_offsets,
+    read_dead_letters,
+    send,
+    send_numbers,
+    wait_for_commit,
+)
 from .rsyslog import Rsyslog
-from .task_warnings import RECORD_SKIPPED
+from .task_warnings import RECORD_SKIPPED, task_failed
 
 
 @pytest.fixture(scope="module")
@@ -61,6 +68,64 @@ def test_last_record_of_a_key_wins_and_a_tombstone_deletes(start_cluster, connec
     send(cluster, "products", [None, None], ["b", "unknown"])
     wait_for_commit(worker, "sink", 5)
     assert server.documents("products") == {"a": {"price": 3}}
+
+
+def test_records_of_a_recreated_topic_are_applied(start_cluster, connect_worker, server):
+    def index(values, keys):
+        # In each new cluster, the topic has another ID.
+        cluster = start_cluster()
+        create_topic(cluster, "reborn")
+        send(cluster, "reborn", values, keys)
+        worker = connect_worker(cluster, [sink(server, "reborn")])
+        wait_for_commit(worker, "sink", len(values))
+        documents = server.documents("reborn")
+        change_offsets(worker, "sink")
+        wait_for_commit(worker, "sink", len(values))
+        assert server.documents("reborn") == documents, "a replay changes nothing"
+        return documents
+
+    index([{"v": 1}] * 4, [None, "kept", "updated", "deleted"])
+    documents = index([{"v": 2}, {"v": 2}, None], [None, "updated", "deleted"])
+    (added,) = [name for name in documents if name.startswith("reborn+0+0+")]
+    old, new = {"v": 1}, {"v": 2}
+    assert documents == {"reborn+0+0": old, added: new, "kept": old, "updated": new}
+
+
+@pytest.mark.expect_warnings(task_failed("behavior.on.version.conflict"))
+def test_key_may_move_between_partitions_and_topics(start_cluster, connect_worker, server):
+    cluster = start_cluster()
+    create_topic(cluster, "east", 2)
+    create_topic(cluster, "west")
+    routing = {
+        "transforms": "route",
+        "transforms.route.type": "RegexRouter",
+        "transforms.route.regex": ".*",
+        "transforms.route.replacement": "moved",
+    }
+    worker = connect_worker(cluster, [sink(server, "east,west", routing)])
+    places = [("east", 0), ("east", 1), ("west", 0)] * 2 + [("east", 1), ("east", 0), ("east", 1)]
+    for number, (topic, partition) in enumerate(places, 1):
+        value = None if number == 8 else {"v": number}
+        send(cluster, topic, [value], ["key"], partition=partition)
+        wait_for_commit(worker, "sink", number)
+        assert server.documents("moved") == ({"key": value} if value else {})
+
+    # A replay of the key's earlier partition must not restore an old value.
+    change_offsets(worker, "sink", "east", 0)
+    assert "the document is from east-1" in worker.wait_for_failure("sink")
+    worker.call("PATCH", "/connectors/sink/config", {"behavior.on.version.conflict": "ignore"})
+    wait_for_commit(worker, "sink", len(places))
+    assert server.documents("moved") == {"key": {"v": len(places)}}
+
+
+def test_upsert_writes_nulls_and_keeps_absent_fields(start_cluster, connect_worker, server):
+    cluster = start_cluster()
+    create_topic(cluster, "merged")
+    values = [{"a": 1, "b": 1, "c": {"d": 1}}, {"a": None, "c": {"e": 2}}, {"a": 1}, None]
+    send(cluster, "merged", values, ["kept", "kept", "deleted", "deleted"])
+    worker = connect_worker(cluster, [sink(server, "merged", {"write.method": "upsert"})])
+    wait_for_commit(worker, "sink", 4)
+    assert server.documents("merged") == {"kept": {"a": None, "b": 1, "c": {"d": 1, "e": 2}}}
 
 
 @pytest.mark.expect_warnings(RECORD_SKIPPED)

@@ -159,11 +159,6 @@ pub const SEARCH: &[Setting] = &[
         "errors.tolerance",
         &[("fail", "none")],
     ),
-    Setting::fixed_with(
-        "behavior.on.version.conflict",
-        "write.method",
-        &[("ignore", "insert")],
-    ),
     Setting::fixed("flush.synchronously", &["true"]),
     Setting::fixed("max.in.flight.requests", &["1"]),
     Setting::fixed("linger.ms", &["0"]),

@@ -1,9 +1,12 @@
 //! Indexes records in Elasticsearch or OpenSearch through the bulk API.
 //!
 //! The index is the topic's name in lowercase. A document's ID is the record's key, or else its
-//! topic, partition and offset. With `write.method=insert`, the record's offset is the document's
-//! external version, so the server ignores a repeated or delayed write. Upserts have no version. A
-//! document that the server cannot parse or map is a bad record.
+//! topic, partition and offset. A document's external [`version`] identifies its record, so the
+//! server rejects a repeated or delayed write, and [`conflict`] decides what that means. Upserts
+//! have no version. A document that the server cannot parse or map is a bad record.
+
+mod conflict;
+mod version;
 
 use super::{PluginDescription, tls_config};
 use crate::data::{Record, Value, logical};
@@ -11,13 +14,16 @@ use crate::error::{Error, Result, describe};
 use crate::settings::{Config, Kind, Setting, SettingError, fixed};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
 use async_trait::async_trait;
+use bytes::Bytes;
+use conflict::{Action, ConflictResolver};
 use millrace_client::consumer::ConsumerRecord;
+use millrace_client::uuid::Uuid;
 use reqwest::{Client, RequestBuilder, Response, StatusCode, Url, header};
 use serde::Deserialize;
-use serde_json::json;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, HashSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
+use version::Version;
 
 const SETTINGS: &[Setting] = &[
     Setting::required(
@@ -77,6 +83,13 @@ const SETTINGS: &[Setting] = &[
         "What a tombstone does.",
     ),
     Setting::optional(
+        "behavior.on.version.conflict",
+        Kind::Choice(&["fail", "ignore", "overwrite"]),
+        "fail",
+        "What a record does if its document is from a later record of another partition. \
+         `overwrite` turns off the versions of documents with keys.",
+    ),
+    Setting::optional(
         "batch.size",
         Kind::Number(1, 10_000),
         "2000",
@@ -86,6 +99,8 @@ const SETTINGS: &[Setting] = &[
 
 /// A request is sent when it exceeds this size.
 const MAX_REQUEST_BYTES: usize = 5 << 20;
+/// Limits the requests for an action whose document other tasks keep changing.
+const MAX_ATTEMPTS: usize = 8;
 const MAX_ID_BYTES: usize = 512;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -97,6 +112,7 @@ pub struct SearchSink {
     config: Config,
     urls: Vec<Url>,
     connection: Option<(Client, Url)>,
+    partitions: Partitions,
 }
 
 #[derive(Deserialize)]
@@ -146,10 +162,16 @@ impl Sink for SearchSink {
         )?;
         config.forbid_without(truststore, "elastic.https.ssl.truststore.password")?;
         config.forbid_without("connection.username", "connection.password")?;
+        config.forbid_unless(
+            config.text("write.method") == "insert",
+            &["behavior.on.version.conflict"],
+            "write.method=insert",
+        )?;
         Ok(SearchSink {
             config: config.clone(),
             urls,
             connection: None,
+            partitions: Partitions::new(),
         })
     }
 
@@ -157,7 +179,8 @@ impl Sink for SearchSink {
         Batching::immediate(self.config.number("batch.size"))
     }
 
-    async fn open(&mut self, _: &Partitions) -> Result<Offsets> {
+    async fn open(&mut self, partitions: &Partitions) -> Result<Offsets> {
+        self.partitions = partitions.clone();
         if self.connection.is_none() {
             let truststore = |name: &str| {
                 self.config
@@ -202,35 +225,39 @@ impl Sink for SearchSink {
     }
 
     async fn write(&mut self, batch: &Batch<'_>) -> Result<()> {
-        let (mut body, mut origins) = (Vec::new(), Vec::new());
-        for item in batch.records() {
-            let SinkRecord { record, origin } = item?;
-            match self.append(&mut body, record, origin) {
-                Ok(true) => origins.push(origin),
-                Ok(false) => {}
-                Err(reason) => batch.reject(origin, &reason)?,
-            }
-            if body.len() > MAX_REQUEST_BYTES {
-                self.send(
-                    batch,
-                    std::mem::take(&mut body),
-                    std::mem::take(&mut origins),
-                )
-                .await?;
+        let (mut body, mut actions) = (Vec::new(), Vec::new());
+        for range in batch.ranges {
+            let topic_id = self
+                .partitions
+                .get(&range.partition)
+                .copied()
+                .unwrap_or_default();
+            for item in batch.records_of(range) {
+                let SinkRecord { record, origin } = item?;
+                match self.append(&mut body, record, origin, topic_id) {
+                    Ok(action) => actions.extend(action),
+                    Err(reason) => batch.reject(origin, &reason)?,
+                }
+                if body.len() > MAX_REQUEST_BYTES {
+                    let body = std::mem::take(&mut body).into();
+                    self.apply(batch, body, std::mem::take(&mut actions))
+                        .await?;
+                }
             }
         }
-        self.send(batch, body, origins).await
+        self.apply(batch, body.into(), actions).await
     }
 }
 
 impl SearchSink {
-    /// Appends the action for a record, and returns whether it has one.
-    fn append(
+    /// Appends the action for a record, if it has one.
+    fn append<'a>(
         &self,
         body: &mut Vec<u8>,
         record: Record,
-        origin: &ConsumerRecord,
-    ) -> Result<bool, String> {
+        origin: &'a ConsumerRecord,
+        topic_id: Uuid,
+    ) -> Result<Option<Action<'a>>, String> {
         let has_key = !record.key.is_null() && !self.config.boolean("key.ignore");
         let id = if has_key {
             record.key.value.to_text()
@@ -249,15 +276,18 @@ impl SearchSink {
             (false, _) => Some(to_document(record.value)?),
             (true, "delete") if has_key => None,
             (true, "fail") => return Err("the record has no value".to_owned()),
-            (true, _) => return Ok(false),
+            (true, _) => return Ok(None),
         };
-        let mut target = json!({ "_index": record.topic.to_lowercase(), "_id": id });
+        let is_upsert = has_key && self.config.text("write.method") == "upsert";
         // The update API has no external versions.
-        let is_upsert = self.config.text("write.method") == "upsert";
-        if !is_upsert {
-            (target["version"], target["version_type"]) = (origin.offset.into(), "external".into());
-        }
-        let (action, document) = match document {
+        let version = if !has_key {
+            Some(version::of_only_record(topic_id, origin.timestamp_ms))
+        } else if is_upsert || self.config.text("behavior.on.version.conflict") == "overwrite" {
+            None
+        } else {
+            Some(Version::of(topic_id, origin.partition, origin.offset).0)
+        };
+        let (name, document) = match document {
             None => ("delete", None),
             Some(fields) if is_upsert => (
                 "update",
@@ -268,12 +298,24 @@ impl SearchSink {
             ),
             document => ("index", document),
         };
-        body.extend(format!("{}\n", json!({ action: target })).bytes());
+        let mut action = Action {
+            origin,
+            topic_id,
+            name,
+            index: record.topic.to_lowercase(),
+            id,
+            is_id_key: has_key,
+            version,
+            document: 0..0,
+        };
+        action.write_header(body);
+        let start = body.len();
         if let Some(document) = document {
             document.write_json(body);
             body.push(b'\n');
         }
-        Ok(true)
+        action.document = start..body.len();
+        Ok(Some(action))
     }
 
     async fn execute(&self, mut request: RequestBuilder) -> Result<Response> {
@@ -283,15 +325,49 @@ impl SearchSink {
         request.send().await.map_err(unreachable)
     }
 
-    async fn send(
+    /// Sends the actions in `first_body`, and then again those whose conflict calls for that.
+    async fn apply(
         &self,
         batch: &Batch<'_>,
-        body: Vec<u8>,
-        origins: Vec<&ConsumerRecord>,
+        first_body: Bytes,
+        mut actions: Vec<Action<'_>>,
     ) -> Result<()> {
-        if origins.is_empty() {
-            return Ok(());
+        let keeps_later_document = self.config.text("behavior.on.version.conflict") == "ignore";
+        let mut body = first_body.clone();
+        for _ in 0..MAX_ATTEMPTS {
+            if actions.is_empty() {
+                return Ok(());
+            }
+            let results = self.send(body, actions.len()).await?;
+            let mut resolver = ConflictResolver::new(batch, keeps_later_document);
+            let (mut next_body, mut resent) = (Vec::new(), HashSet::new());
+            for (mut action, result) in std::mem::take(&mut actions).into_iter().zip(results) {
+                // A resent action must not replace what a later action of this request has written.
+                let mut must_resend = result.error.is_none()
+                    && !resent.is_empty()
+                    && resent.contains(&(action.index.clone(), action.id.clone()));
+                if let Some((own, current)) = check_result(batch, &action, result)? {
+                    must_resend = resolver.resolve(&mut action, own, current).await?;
+                }
+                if must_resend {
+                    resent.insert((action.index.clone(), action.id.clone()));
+                    action.write_header(&mut next_body);
+                    next_body.extend_from_slice(&first_body[action.document.clone()]);
+                    actions.push(action);
+                }
+            }
+            body = next_body.into();
         }
+        actions.first().map_or(Ok(()), |action| {
+            Err(Error::retriable(format!(
+                "document {} keeps changing",
+                action.id
+            )))
+        })
+    }
+
+    /// Sends a bulk request, and returns the result of each of its `count` actions.
+    async fn send(&self, body: Bytes, count: usize) -> Result<Vec<ActionResult>> {
         let (client, url) = self.connection.as_ref().expect("the sink is open");
         let request = client
             .post(url.clone())
@@ -306,41 +382,49 @@ impl SearchSink {
                 &String::from_utf8_lossy(&body[..body.len().min(1000)]),
             ));
         }
-        let response = serde_json::from_slice::<BulkResponse>(&body)
-            .ok()
-            .filter(|response| response.items.len() == origins.len());
-        let items = response
-            .ok_or_else(|| Error::fatal("the server's response is not that of the bulk API"))?
-            .items;
-        for (item, origin) in items.into_iter().zip(origins) {
-            // Deleting a missing document is no error.
-            let Some((
-                action,
-                ActionResult {
-                    status,
-                    error: Some(error),
-                },
-            )) = item.into_iter().next()
-            else {
-                continue;
-            };
-            match (StatusCode::from_u16(status), error["type"].as_str()) {
-                // The same record or a later one has been written.
-                (Ok(StatusCode::CONFLICT), _) if action != "update" => {}
-                (Ok(StatusCode::NOT_FOUND), Some("index_not_found_exception"))
-                    if action == "delete" => {}
-                (Ok(StatusCode::BAD_REQUEST), Some(kind))
-                    if kind.contains("pars")
-                        || kind.contains("mapper")
-                        || kind.contains("mapping")
-                        || kind == "illegal_argument_exception" =>
-                {
-                    batch.reject(origin, &error.to_string())?;
-                }
-                _ => return Err(failure(status, &error.to_string())),
-            }
+        let response = serde_json::from_slice::<BulkResponse>(&body).ok();
+        let items = response.into_iter().flat_map(|response| response.items);
+        Some(Vec::from_iter(items.flat_map(BTreeMap::into_values)))
+            .filter(|results| results.len() == count)
+            .ok_or_else(|| Error::fatal("the server's response is not that of the bulk API"))
+    }
+}
+
+/// Handles an action's error. For a conflict, returns the action's version and the document's.
+fn check_result(
+    batch: &Batch<'_>,
+    action: &Action<'_>,
+    result: ActionResult,
+) -> Result<Option<(u64, u64)>> {
+    // Deleting a missing document is no error.
+    let Some(error) = result.error else {
+        return Ok(None);
+    };
+    match (StatusCode::from_u16(result.status), error["type"].as_str()) {
+        (Ok(StatusCode::CONFLICT), _) if action.version.is_some() => {
+            let current = conflict::current_version(&error).ok_or_else(|| {
+                Error::fatal(format!(
+                    "the conflict does not name the document's version: {error}"
+                ))
+            })?;
+            Ok(action.version.zip(Some(current)))
         }
-        Ok(())
+        (Ok(StatusCode::NOT_FOUND), Some("index_not_found_exception"))
+            if action.name == "delete" =>
+        {
+            Ok(None)
+        }
+        (Ok(StatusCode::BAD_REQUEST), Some(kind))
+            if kind.contains("pars")
+                || kind.contains("mapper")
+                || kind.contains("mapping")
+                || kind == "illegal_argument_exception" =>
+        {
+            batch
+                .reject(action.origin, &error.to_string())
+                .map(|()| None)
+        }
+        _ => Err(failure(result.status, &error.to_string())),
     }
 }
 

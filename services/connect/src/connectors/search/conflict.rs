@@ -1,0 +1,172 @@
+//! Decides what becomes of an action that the server has rejected with a version conflict.
+//!
+//! | The document's [`Version`] stands for | Result |
+//! |---|---|
+//! | This record, or a later one of its partition | The action is done |
+//! | A later record of another partition, by timestamp | `behavior.on.version.conflict` decides |
+//! | Anything else, such as a record of a deleted topic | The action gets a higher version |
+
+use super::version::{self, Version};
+use crate::error::{Error, Result};
+use crate::sink::{Batch, Partitions};
+use millrace_client::TopicPartition;
+use millrace_client::admin::OffsetSpec;
+use millrace_client::consumer::{ConsumerRecord, Isolation};
+use millrace_client::uuid::Uuid;
+use serde_json::json;
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+/// One operation of a bulk request.
+pub struct Action<'a> {
+    pub origin: &'a ConsumerRecord,
+    pub topic_id: Uuid,
+    /// `index`, `update` or `delete`.
+    pub name: &'static str,
+    pub index: String,
+    pub id: String,
+    pub is_id_key: bool,
+    pub version: Option<u64>,
+    /// The place of the document's line in the body of the first request.
+    pub document: Range<usize>,
+}
+
+impl Action<'_> {
+    /// Appends the line that precedes the document.
+    pub fn write_header(&self, body: &mut Vec<u8>) {
+        let mut target = json!({ "_index": self.index, "_id": self.id });
+        if let Some(version) = self.version {
+            (target["version"], target["version_type"]) = (version.into(), "external".into());
+        }
+        body.extend(format!("{}\n", json!({ self.name: target })).bytes());
+    }
+}
+
+/// Extracts the document's version from the error of a conflict. The server has no field for it.
+pub fn current_version(error: &serde_json::Value) -> Option<u64> {
+    let (_, rest) = error["reason"].as_str()?.rsplit_once("current version [")?;
+    rest.split_once(']')?.0.parse().ok()
+}
+
+/// Resolves the conflicts of one response, and remembers what it has looked up in Kafka for that.
+pub struct ConflictResolver<'a> {
+    batch: &'a Batch<'a>,
+    keeps_later_document: bool,
+    subscribed: Option<Partitions>,
+    end_offsets: BTreeMap<TopicPartition, i64>,
+}
+
+impl<'a> ConflictResolver<'a> {
+    pub fn new(batch: &'a Batch<'a>, keeps_later_document: bool) -> ConflictResolver<'a> {
+        ConflictResolver {
+            batch,
+            keeps_later_document,
+            subscribed: None,
+            end_offsets: BTreeMap::new(),
+        }
+    }
+
+    /// Returns whether the action must be sent again, and changes it for that.
+    pub async fn resolve(
+        &mut self,
+        action: &mut Action<'_>,
+        own: u64,
+        current: u64,
+    ) -> Result<bool> {
+        if version::is_same_record(own, current) {
+            return Ok(false);
+        }
+        if !action.is_id_key {
+            // The document belongs to an earlier topic of the same name, and both are kept.
+            action.id = format!("{}+{}", action.id, action.topic_id.simple());
+            return Ok(true);
+        }
+        let (origin, current) = (action.origin, Version(current));
+        let partition = TopicPartition::new(origin.topic.clone(), origin.partition);
+        let failure = |problem: &str| {
+            Error::fatal(format!(
+                "the record at offset {} of {partition} cannot be applied to document {} in index \
+                 {}: {problem}, or set behavior.on.version.conflict=overwrite to apply records in \
+                 the order in which they are read",
+                origin.offset, action.id, action.index
+            ))
+        };
+        if let Some(offset) = self.offset_in(current, &partition, action.topic_id).await? {
+            if offset >= origin.offset {
+                return Ok(false);
+            }
+        } else if let Some(other) = self.later_source(current, origin).await? {
+            if self.keeps_later_document {
+                return Ok(false);
+            }
+            return Err(failure(&format!(
+                "the document is from {other}, whose records were created later. Set \
+                 behavior.on.version.conflict=ignore to keep such documents"
+            )));
+        }
+        let version = Version(own).above(current).ok_or_else(|| {
+            failure("the document has changed its partition or topic too often. Use a new index")
+        })?;
+        action.version = Some(version.0);
+        Ok(true)
+    }
+
+    /// Returns the offset of the partition's record that has this version, if it has one.
+    async fn offset_in(
+        &mut self,
+        version: Version,
+        partition: &TopicPartition,
+        topic_id: Uuid,
+    ) -> Result<Option<i64>> {
+        let Some(offset) = version.offset_in(topic_id, partition.partition) else {
+            return Ok(None);
+        };
+        if !self.end_offsets.contains_key(partition) {
+            let end = self.list_offset(partition, OffsetSpec::Latest).await?;
+            self.end_offsets.insert(partition.clone(), end);
+        }
+        Ok((offset < self.end_offsets[partition]).then_some(offset))
+    }
+
+    /// Returns the partition that a version is from, if the connector reads that partition and it
+    /// had passed the time of `origin` by then.
+    async fn later_source(
+        &mut self,
+        version: Version,
+        origin: &ConsumerRecord,
+    ) -> Result<Option<TopicPartition>> {
+        if self.subscribed.is_none() {
+            self.subscribed = Some(self.batch.subscribed_partitions().await?);
+        }
+        let candidates = self
+            .subscribed
+            .iter()
+            .flatten()
+            .filter_map(|(partition, id)| {
+                Some((version.offset_in(*id, partition.partition)?, partition, *id))
+            });
+        let Some((_, partition, topic_id)) = candidates.min() else {
+            return Ok(None);
+        };
+        let partition = partition.clone();
+        let Some(offset) = self.offset_in(version, &partition, topic_id).await? else {
+            return Ok(None);
+        };
+        let after = OffsetSpec::Timestamp(origin.timestamp_ms.saturating_add(1));
+        let first_later = self.list_offset(&partition, after).await?;
+        Ok((0..=offset).contains(&first_later).then_some(partition))
+    }
+
+    async fn list_offset(&self, partition: &TopicPartition, spec: OffsetSpec) -> Result<i64> {
+        let request = [(partition.clone(), spec)];
+        let mut found = self
+            .batch
+            .client()
+            .list_offsets(&request, Isolation::ReadUncommitted)
+            .await?;
+        let found = found
+            .remove(partition)
+            .ok_or_else(|| Error::retriable(format!("no offset was returned for {partition}")))?;
+        Ok(found?.offset)
+    }
+}
