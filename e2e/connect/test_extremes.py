@@ -259,9 +259,12 @@ def test_search_rejects_what_a_dynamic_mapping_cannot_hold(topics, index):
     assert all("failed to parse field" in reason for reason in reasons.values())
 
 
-def test_search_upsert_rounds_no_number(topics, index):
+def test_search_upsert_rounds_no_number(cluster, topics, fill, index):
+    # Only a record with a key is merged.
+    values = [message.value() for message in read_messages(cluster, "plain", len(CASES))]
+    fill("upserts", values, list(by_id(topics[1])))
     settings = {"write.method": "upsert"}
-    documents, reasons = index("plain", len(CASES), settings, {"dynamic": False})
+    documents, reasons = index("upserts", len(CASES), settings, {"dynamic": False})
     # The server prints the smallest double as Java does.
     smallest = f"plain+0+{CASES.index(('double', 5e-324))}"
     respelled = {smallest: loads(dumps(nest("double", Decimal("4.9e-324"))))}

@@ -172,8 +172,16 @@ impl TaskContext {
     pub fn reject(&self, record: &str, reason: &str) -> Result<()> {
         let reason = String::from_iter(reason.chars().take(MAX_REASON_CHARS));
         if !self.definition.tolerates_errors() {
+            let alternative = match self.definition.plugin.kind {
+                PluginKind::Sink(_) => {
+                    ". With errors.tolerance=all and errors.deadletterqueue.topic.name, the record \
+                     would go to a dead letter queue, and would be missing from the target"
+                }
+                // A source has no dead letter queue, so skipping would lose the record.
+                PluginKind::Source(_) => "",
+            };
             return Err(Error::fatal(format!(
-                "bad record {record}: {reason}. To skip such records, set errors.tolerance=all"
+                "bad record {record}: {reason}{alternative}"
             )));
         }
         let count = self.metrics.rejected.inc() + 1;
@@ -237,10 +245,10 @@ impl TaskContext {
                     source::run(self, new(config).map_err(Error::fatal)?).await
                 }
             };
-            let Err(Error::Retriable(cause)) = result else {
+            let Err(outage @ (Error::Retriable(_) | Error::KafkaOutage(_))) = result else {
                 return result;
             };
-            if !self.back_off(&cause, &mut backoff).await {
+            if !self.back_off(&outage, &mut backoff).await {
                 return Ok(());
             }
         }
@@ -248,8 +256,8 @@ impl TaskContext {
 
     /// Reports an outage and waits, for twice as long as last time if the outage continues. Returns
     /// false if the task is stopped meanwhile.
-    pub async fn back_off(&self, cause: &str, backoff: &mut Duration) -> bool {
-        let continues_outage = self.problems.lock().record(cause, Instant::now());
+    pub async fn back_off(&self, outage: &Error, backoff: &mut Duration) -> bool {
+        let continues_outage = self.problems.lock().record(outage, Instant::now());
         *backoff = if continues_outage {
             (*backoff * 2).clamp(MIN_BACKOFF, MAX_BACKOFF)
         } else {
@@ -260,7 +268,7 @@ impl TaskContext {
             connector = self.definition.name,
             task = self.id,
             ?backoff,
-            cause,
+            cause = outage.to_string(),
             "the task will reconnect"
         );
         let wait = tokio::time::sleep(*backoff);
@@ -269,9 +277,7 @@ impl TaskContext {
 
     fn fail(&self, error: &Error) {
         tracing::error!(connector = self.definition.name, task = self.id, %error, "the task failed");
-        self.problems
-            .lock()
-            .record(&error.to_string(), Instant::now());
+        self.problems.lock().record(error, Instant::now());
         self.metrics.failed.set(1);
     }
 }
