@@ -69,8 +69,7 @@ impl Precision {
         !matches!(
             (self, kind, &data.value),
             (_, _, Value::Null)
-                | (Precision::Real, Some(data::Type::Float), _)
-                | (Precision::Double, Some(data::Type::Double), _)
+                | (Precision::Real, Some(data::Type::Float), Value::Float(_))
                 | (Precision::Double, _, Value::Float(_))
         )
     }
@@ -236,6 +235,22 @@ mod tests {
         let kept = "9007199254740992|0.10000000000000001|1e23";
         let rounded = r#"9007199254740993|"1234.123456789012345678""#;
         assert_precision(Type::FLOAT8, -1, kept, rounded);
+    }
+
+    #[test]
+    fn schema_of_a_float_does_not_exempt_a_longer_number() {
+        for (precision, kind) in [
+            (Precision::Real, data::Type::Float),
+            (Precision::Double, data::Type::Double),
+        ] {
+            let may_round = |json: &str| {
+                let value = Value::from_json(json.as_bytes()).expect("valid");
+                precision.may_round(&Data::typed(kind, value))
+            };
+            assert!(may_round("1234.123456789012345678"));
+            assert!(may_round("9007199254740993"));
+            assert!(!may_round("0.5"));
+        }
     }
 
     #[test]
