@@ -300,6 +300,20 @@ def test_search_id_is_the_exact_key(fill, index):
     assert documents.keys() == set(map(to_base64, keys))
 
 
+def test_binary_key_is_a_bad_string_only_for_a_sink_that_uses_it(
+    fill, drain, upload, index, tmp_path
+):
+    fill("keyed", [{"id": 1}], [b"\xff\0"])
+    settings = {"key.converter": STRING_CONVERTER}
+    assert drain(file_sink("keyed", tmp_path / "out") | settings, 1) == {}
+    assert json_lines((tmp_path / "out").read_bytes()) == [{"id": 1}]
+    assert upload("keyed", 1, settings) == ({"partition=0": b'{"id":1}\n'}, {})
+    assert index("keyed", 1, settings | {"key.ignore": "true"}) == ({"keyed+0+0": {"id": 1}}, {})
+    documents, reasons = index("keyed", 1, settings)
+    assert documents == {}
+    assert_reasons(reasons, {0: "ByteArrayConverter"})
+
+
 def amqp_sink(artemis, topic, settings):
     sink = test_amqp.connector(artemis, "Sink", topic)
     # The worker's JsonConverter applies instead.

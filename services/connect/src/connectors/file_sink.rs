@@ -64,6 +64,10 @@ impl Sink for FileSink {
         })
     }
 
+    fn uses_keys(&self) -> bool {
+        false
+    }
+
     fn batching(&self) -> Batching {
         Batching::immediate(2000)
     }

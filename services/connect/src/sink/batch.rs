@@ -7,7 +7,7 @@
 
 use super::{Partitions, Range};
 use crate::converter::Converter;
-use crate::data::Record;
+use crate::data::{Data, Record};
 use crate::error::{Error, Result};
 use crate::task::{self, TaskContext};
 use bytes::Bytes;
@@ -31,11 +31,16 @@ pub(super) struct Pipeline<'a> {
     context: &'a TaskContext,
     client: Client,
     converters: RefCell<(Converter, Converter)>,
+    uses_keys: bool,
     dead_letters: Option<(Producer, &'a str)>,
 }
 
 impl<'a> Pipeline<'a> {
-    pub async fn new(context: &'a TaskContext, client: Client) -> Result<Pipeline<'a>> {
+    pub async fn new(
+        context: &'a TaskContext,
+        client: Client,
+        uses_keys: bool,
+    ) -> Result<Pipeline<'a>> {
         let definition = &*context.definition;
         let mut dead_letters = None;
         if let Some(topic) = definition
@@ -59,6 +64,7 @@ impl<'a> Pipeline<'a> {
             context,
             client,
             converters: converters.into(),
+            uses_keys,
             dead_letters,
         })
     }
@@ -81,13 +87,16 @@ impl<'a> Pipeline<'a> {
 
     fn decode(&self, origin: &ConsumerRecord) -> Result<Record, String> {
         let (keys, values) = &mut *self.converters.borrow_mut();
+        let key = match keys.decode(&origin.topic, origin.key.as_ref()) {
+            // Workers often have `StringConverter` for all keys, including binary ones.
+            Err(_) if !self.uses_keys && matches!(keys, Converter::Text(_)) => Data::default(),
+            key => key.map_err(|error| format!("key.converter: {error}"))?,
+        };
         Ok(Record {
             topic: origin.topic.clone(),
             position: Some((origin.partition, origin.offset)),
             timestamp_ms: Some(origin.timestamp_ms).filter(|timestamp_ms| *timestamp_ms >= 0),
-            key: keys
-                .decode(&origin.topic, origin.key.as_ref())
-                .map_err(|error| format!("key.converter: {error}"))?,
+            key,
             value: values
                 .decode(&origin.topic, origin.value.as_ref())
                 .map_err(|error| format!("value.converter: {error}"))?,

@@ -46,6 +46,9 @@ pub trait Sink {
 
     fn batching(&self) -> Batching;
 
+    /// Returns whether the sink reads keys. If not, a key that `StringConverter` rejects is null.
+    fn uses_keys(&self) -> bool;
+
     /// Connects if necessary. Called after each rebalance. The offsets that it returns take
     /// precedence over the group's.
     async fn open(&mut self, partitions: &Partitions) -> Result<Offsets>;

@@ -60,7 +60,7 @@ pub async fn run(context: &TaskContext, sink: Box<dyn Sink>) -> Result<()> {
     let client = context.client("consumer", &context.definition.consumer)?;
     let mut session = Session {
         consumer: new_consumer(context, &client, &*sink)?,
-        pipeline: Pipeline::new(context, client.clone()).await?,
+        pipeline: Pipeline::new(context, client.clone(), sink.uses_keys()).await?,
         buffer: RangeBuffer::new(sink.batching(), BTreeMap::new()),
         partitions: Partitions::new(),
         committed: Offsets::new(),

@@ -79,6 +79,10 @@ impl Sink for AmqpSink {
         })
     }
 
+    fn uses_keys(&self) -> bool {
+        self.config.boolean("jms.forward.kafka.key")
+    }
+
     fn batching(&self) -> Batching {
         Batching::immediate(1000)
     }

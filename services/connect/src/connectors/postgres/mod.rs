@@ -100,6 +100,10 @@ impl Sink for PostgresSink {
         })
     }
 
+    fn uses_keys(&self) -> bool {
+        self.config.text("pk.mode") == "record_key"
+    }
+
     fn batching(&self) -> Batching {
         Batching::immediate(self.config.number("batch.size"))
     }

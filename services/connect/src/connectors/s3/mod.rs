@@ -257,6 +257,10 @@ impl Sink for S3Sink {
         })
     }
 
+    fn uses_keys(&self) -> bool {
+        false
+    }
+
     fn batching(&self) -> Batching {
         let linger_ms = Some(self.config.number("rotate.schedule.interval.ms"))
             .filter(|interval_ms| *interval_ms > 0);

@@ -181,6 +181,10 @@ impl Sink for SearchSink {
         })
     }
 
+    fn uses_keys(&self) -> bool {
+        !self.config.boolean("key.ignore")
+    }
+
     fn batching(&self) -> Batching {
         Batching::immediate(self.config.number("batch.size"))
     }
