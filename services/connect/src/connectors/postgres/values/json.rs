@@ -3,8 +3,8 @@
 //! Most documents are embedded in their row as they are. `json_populate_recordset` would change
 //! some: it reads `null` as SQL's NULL, drops surrounding whitespace, and rewrites or rejects the
 //! escapes in strings. Such a document is sent as a JSON string that holds its text, and
-//! [`select_expression`] parses that text. A document that is itself a string is always sent in this
-//! way, so the two forms cannot be confused.
+//! [`select_expression`] parses that text. A document that is itself a string is always sent in
+//! this way, so the two forms cannot be confused.
 
 use super::quote_element;
 use crate::connectors::postgres::types::ColumnType;
