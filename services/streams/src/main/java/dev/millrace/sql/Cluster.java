@@ -104,6 +104,14 @@ public final class Cluster {
     return await("list the topics", admin.listTopics().names());
   }
 
+  /** Returns the ID of each topic, by name. */
+  public Map<String, String> topicIds() {
+    Map<String, String> ids = new HashMap<>();
+    await("list the topics", admin.listTopics().listings())
+        .forEach(topic -> ids.put(topic.name(), topic.topicId().toString()));
+    return ids;
+  }
+
   /** Creates a topic with the brokers' defaults. */
   public void createTopic(String name, boolean isCompacted) {
     NewTopic topic = new NewTopic(name, Optional.empty(), Optional.empty());

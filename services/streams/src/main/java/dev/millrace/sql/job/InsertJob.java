@@ -3,19 +3,22 @@ package dev.millrace.sql.job;
 import dev.millrace.sql.Cluster;
 import dev.millrace.sql.Options;
 import dev.millrace.sql.UserError;
+import dev.millrace.sql.plan.CheckedSink;
+import dev.millrace.sql.plan.OperatorIds;
 import dev.millrace.sql.plan.Session;
 import dev.millrace.sql.plan.TopicTables;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
 import java.time.Duration;
-import java.time.Instant;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
+import java.util.regex.Pattern;
 import org.apache.flink.api.common.JobID;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.core.execution.RecoveryClaimMode;
@@ -42,10 +45,6 @@ public final class InsertJob {
 
   private boolean isStopRequested;
   private long reportedRestarts;
-  private long lastCheckpoint = -1;
-
-  /** Null if no transaction can be waiting for its commit, or that has been reported. */
-  private Instant lastCheckpointAt;
 
   public InsertJob(Session.Plan plan, Cluster cluster, Options options) throws Exception {
     name = plan.name();
@@ -54,13 +53,13 @@ public final class InsertJob {
     try {
       state.bindTo(cluster);
       Optional<JobState.Snapshot> snapshot = state.latest();
-      JobGraph graph = prepare(plan, state, snapshot, options).getJobGraph();
+      JobGraph graph = prepare(plan, cluster, state, snapshot, options).getJobGraph();
       prepareTopics(plan, cluster);
+      state.bindToTopics(plan.readTopics(), cluster);
       if (snapshot.isPresent()) {
         String kind = snapshot.get().isSavepoint() ? "savepoint" : "checkpoint";
         long id = snapshot.get().metadata().getCheckpointId();
         System.err.printf("Job %s resumes from %s %d.%n", name, kind, id);
-        lastCheckpointAt = snapshot.get().isSavepoint() ? null : snapshot.get().writtenAt();
       }
       metrics = JobMetrics.register(name);
       flink = LocalFlink.run(graph, plan.configuration());
@@ -76,7 +75,7 @@ public final class InsertJob {
       throws IOException {
     JobState state = new JobState(options, plan.name());
     state.checkCluster(cluster);
-    prepare(plan, state, state.latest(), options);
+    prepare(plan, cluster, state, state.latest(), options);
   }
 
   /** Aborts a stopped job's open transactions and deletes its state. */
@@ -91,7 +90,12 @@ public final class InsertJob {
 
   /** Returns the job, set to resume from the snapshot. Fails if that would discard state. */
   public static StreamGraph prepare(
-      Session.Plan plan, JobState state, Optional<JobState.Snapshot> snapshot, Options options) {
+      Session.Plan plan,
+      Cluster cluster,
+      JobState state,
+      Optional<JobState.Snapshot> snapshot,
+      Options options)
+      throws IOException {
     Configuration settings = plan.configuration();
     settings.setString("execution.checkpointing.dir", state.directory.toString());
     settings.setString(
@@ -99,6 +103,9 @@ public final class InsertJob {
     if (plan.isBounded()) {
       settings.setString("restart-strategy.exponential-delay.attempts-before-reset-backoff", "5");
     }
+    CheckedSink.install(plan, state.receipts());
+    Map<String, String> recreated = state.recreatedTopics(plan.readTopics(), cluster);
+    OperatorIds.renewSources(plan, recreated);
     StreamGraph graph = plan.graph();
     graph.setJobId(JOB_ID);
     plan.warnings().forEach(warning -> System.err.println("warning: " + warning));
@@ -110,6 +117,7 @@ public final class InsertJob {
         snapshot.get().isSavepoint() || (UserError.isResource && options.has("validate"));
     List<String> lost = snapshot.get().unclaimedBy(plan.graph().getJobGraph(), isCommitted);
     if (!lost.isEmpty() && !options.has("allow-state-loss")) {
+      rejectRecreatedTopics(plan.name(), recreated.keySet(), lost);
       throw new UserError(
           "job %s has saved state that this SQL cannot use: %s%nRestore the SQL, %s.",
           plan.name(),
@@ -124,6 +132,22 @@ public final class InsertJob {
     graph.setSavepointRestoreSettings(
         SavepointRestoreSettings.forPath(path, true, RecoveryClaimMode.CLAIM));
     return graph;
+  }
+
+  /** Fails if a recreated topic is the reason why one of the {@code lost} operators is unused. */
+  private static void rejectRecreatedTopics(String job, Set<String> recreated, List<String> lost) {
+    for (String topic : recreated) {
+      String source = "(bounded )?source (.*,)?" + Pattern.quote(topic) + "([, ].*)?";
+      if (lost.stream().anyMatch(operator -> operator.matches(source))) {
+        throw new UserError(
+            "topic %s was deleted and created again, so job %s cannot use this saved state: %s%n"
+                + "To read the new topic with the remaining state, %s.",
+            topic,
+            job,
+            String.join(", ", lost),
+            UserError.remedy("use --allow-state-loss", "set spec.allowStateLoss: true"));
+      }
+    }
   }
 
   /** Checks that the topics to read exist, and returns all topics. */
@@ -153,23 +177,11 @@ public final class InsertJob {
     return metrics.progress();
   }
 
-  /** Reports restarts and possible data loss since the previous call. */
+  /** Reports restarts since the previous call. */
   public void reportProblems() throws InterruptedException {
     if (metrics.restarts() > reportedRestarts && !isDone()) {
       reportedRestarts = metrics.restarts();
       System.err.printf("warning: job %s is restarting: %s%n", name, lastFailure());
-    }
-    Duration timeout = TopicTables.TRANSACTION_TIMEOUT;
-    if (lastCheckpointAt != null && lastCheckpointAt.plus(timeout).isBefore(Instant.now())) {
-      System.err.printf(
-          "warning: job %s has completed no checkpoint since %s, which exceeds the transaction "
-              + "timeout of %d minutes. If that checkpoint's output was not committed, it is lost.%n",
-          name, lastCheckpointAt, timeout.toMinutes());
-      lastCheckpointAt = null;
-    }
-    if (metrics.checkpoint() > lastCheckpoint) {
-      lastCheckpoint = metrics.checkpoint();
-      lastCheckpointAt = Instant.now();
     }
   }
 

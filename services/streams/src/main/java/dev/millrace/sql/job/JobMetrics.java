@@ -17,7 +17,6 @@ import org.apache.flink.metrics.reporter.MetricReporterFactory;
 
 /** The metrics of a job in this process. A task's counters start from zero when it restarts. */
 final class JobMetrics {
-  private static final String CHECKPOINT = "lastCompletedCheckpointId";
   private static final String LAG = "pendingRecords";
   private static final String LATE = "numLateRecordsDropped";
   private static final String RESTARTS = "numRestarts";
@@ -25,7 +24,6 @@ final class JobMetrics {
   private static final String WRITTEN = "numRecordsSend";
   private static final Set<String> NAMES =
       Set.of(
-          CHECKPOINT,
           LAG,
           LATE,
           RESTARTS,
@@ -43,10 +41,6 @@ final class JobMetrics {
     JobMetrics metrics = new JobMetrics();
     BY_JOB.put(job, metrics);
     return metrics;
-  }
-
-  long checkpoint() {
-    return values(CHECKPOINT).max().orElse(-1);
   }
 
   long restarts() {

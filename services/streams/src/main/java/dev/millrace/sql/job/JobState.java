@@ -2,21 +2,22 @@ package dev.millrace.sql.job;
 
 import dev.millrace.sql.Cluster;
 import dev.millrace.sql.Options;
+import dev.millrace.sql.StateFiles;
 import dev.millrace.sql.UserError;
 import dev.millrace.sql.plan.OperatorIds;
 import java.io.DataInputStream;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
-import java.nio.charset.StandardCharsets;
 import java.nio.file.Files;
 import java.nio.file.StandardOpenOption;
-import java.time.Instant;
 import java.util.ArrayList;
 import java.util.Comparator;
 import java.util.HashSet;
 import java.util.List;
+import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
+import java.util.TreeMap;
 import org.apache.flink.core.fs.FileStatus;
 import org.apache.flink.core.fs.FileSystem;
 import org.apache.flink.core.fs.Path;
@@ -31,7 +32,7 @@ import org.apache.flink.runtime.jobgraph.OperatorID;
 /** The directory with a job's checkpoints and savepoints, on a disk or in S3. */
 public final class JobState {
   /** A checkpoint or a savepoint. Both are numbered in one sequence. */
-  record Snapshot(Path directory, Instant writtenAt, CheckpointMetadata metadata) {
+  record Snapshot(Path directory, CheckpointMetadata metadata) {
     boolean isSavepoint() {
       return directory.getName().startsWith("savepoint-");
     }
@@ -122,7 +123,7 @@ public final class JobState {
 
   /** Fails if the state holds the offsets of another Kafka cluster. */
   public void checkCluster(Cluster cluster) throws IOException {
-    String stored = storedClusterId();
+    String stored = StateFiles.read(clusterIdFile);
     if (!stored.isEmpty() && !stored.equals(cluster.id())) {
       String remedy =
           UserError.remedy(
@@ -137,27 +138,42 @@ public final class JobState {
 
   /** Records the cluster before the job's first run, and checks it before each later run. */
   public void bindTo(Cluster cluster) throws IOException {
-    if (storedClusterId().isEmpty()) {
-      byte[] id = cluster.id().getBytes(StandardCharsets.UTF_8);
-      FileSystem storage = directory.getFileSystem();
-      try (var out = storage.create(clusterIdFile, FileSystem.WriteMode.OVERWRITE)) {
-        out.write(id);
-      }
+    if (StateFiles.read(clusterIdFile).isEmpty()) {
+      StateFiles.write(clusterIdFile, cluster.id());
     }
     checkCluster(cluster);
   }
 
-  /** Returns an empty string if no cluster has been recorded. */
-  private String storedClusterId() throws IOException {
-    FileSystem storage = directory.getFileSystem();
-    if (!storage.exists(clusterIdFile)) {
-      return "";
+  /** Records the ID of each topic that the job reads for the first time. */
+  public void bindToTopics(Set<String> topics, Cluster cluster) throws IOException {
+    for (var topic : cluster.topicIds().entrySet()) {
+      Path file = topicIdFile(topic.getKey());
+      if (topics.contains(topic.getKey()) && StateFiles.read(file).isEmpty()) {
+        StateFiles.write(file, topic.getValue());
+      }
     }
-    byte[] id = new byte[(int) storage.getFileStatus(clusterIdFile).getLen()];
-    try (var in = new DataInputStream(storage.open(clusterIdFile))) {
-      in.readFully(id);
+  }
+
+  /** Returns the current IDs of the topics that had another ID when the job first read them. */
+  Map<String, String> recreatedTopics(Set<String> topics, Cluster cluster) throws IOException {
+    Map<String, String> recreated = new TreeMap<>();
+    for (var topic : cluster.topicIds().entrySet()) {
+      String first =
+          topics.contains(topic.getKey()) ? StateFiles.read(topicIdFile(topic.getKey())) : "";
+      if (!first.isEmpty() && !first.equals(topic.getValue())) {
+        recreated.put(topic.getKey(), topic.getValue());
+      }
     }
-    return new String(id, StandardCharsets.UTF_8).strip();
+    return recreated;
+  }
+
+  private Path topicIdFile(String topic) {
+    return new Path(directory, InsertJob.JOB_ID + "/topic-ids/" + topic);
+  }
+
+  /** Returns the directory in which the job's sinks record their commits. */
+  Path receipts() {
+    return new Path(directory, InsertJob.JOB_ID + "/receipts");
   }
 
   /** Deletes only this job's entries, because the directory may contain those of other jobs. */
@@ -203,10 +219,9 @@ public final class JobState {
   private static Optional<Snapshot> read(Path snapshot) throws IOException {
     Path file = new Path(snapshot, "_metadata");
     try (var in = new DataInputStream(file.getFileSystem().open(file))) {
-      long writtenAt = file.getFileSystem().getFileStatus(file).getModificationTime();
       ClassLoader classes = JobState.class.getClassLoader();
       var metadata = Checkpoints.loadCheckpointMetadata(in, classes, snapshot.toString());
-      return Optional.of(new Snapshot(snapshot, Instant.ofEpochMilli(writtenAt), metadata));
+      return Optional.of(new Snapshot(snapshot, metadata));
     } catch (IOException error) {
       if (!file.getFileSystem().exists(file)) {
         return Optional.empty();

@@ -62,8 +62,9 @@ public final class KubernetesMain {
         Cluster cluster = new Cluster(options);
         Session.Plan plan = plan(cluster, options);
         state.bindTo(cluster);
-        StreamGraph job = InsertJob.prepare(plan, state, state.latest(), options);
+        StreamGraph job = InsertJob.prepare(plan, cluster, state, state.latest(), options);
         InsertJob.prepareTopics(plan, cluster);
+        state.bindToTopics(plan.readTopics(), cluster);
         new ApplicationCluster(settings, state).runJobManager(job);
       }
       case "taskmanager" -> new ApplicationCluster(settings, state).runTaskManager();
@@ -87,7 +88,7 @@ public final class KubernetesMain {
     Session.Plan plan = plan(cluster, options);
     state.checkCluster(cluster);
     InsertJob.checkTopics(plan, cluster);
-    StreamGraph job = InsertJob.prepare(plan, state, state.latest(), options);
+    StreamGraph job = InsertJob.prepare(plan, cluster, state, state.latest(), options);
     int slots = job.getJobGraph().getMaximumParallelism();
     if (slots > options.parallelism()) {
       throw new UserError("the SQL asks for a parallelism of %d; raise spec.parallelism", slots);

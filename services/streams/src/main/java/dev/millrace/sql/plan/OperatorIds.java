@@ -12,7 +12,6 @@ import java.util.UUID;
 import java.util.stream.Collectors;
 import org.apache.flink.api.connector.source.Boundedness;
 import org.apache.flink.api.dag.Transformation;
-import org.apache.flink.connector.base.DeliveryGuarantee;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
 import org.apache.flink.streaming.api.lineage.LineageDataset;
 import org.apache.flink.streaming.api.lineage.LineageVertexProvider;
@@ -69,6 +68,23 @@ public final class OperatorIds {
         });
   }
 
+  /**
+   * Adds the IDs of recreated topics to the IDs of their sources. The saved offsets then belong to
+   * no operator, so they cannot be applied to the new topics.
+   */
+  public static void renewSources(Session.Plan plan, Map<String, String> recreatedTopicIds) {
+    for (Transformation<?> operator : plan.operators()) {
+      if (operator instanceof SourceTransformation<?, ?, ?> source
+          && source.getSource() instanceof TopicSource<?> topicSource) {
+        for (String topic : topics(topicSource.kafka()).orElse("").split(",")) {
+          if (recreatedTopicIds.containsKey(topic)) {
+            source.setUid(source.getUid() + " " + digest(recreatedTopicIds.get(topic)));
+          }
+        }
+      }
+    }
+  }
+
   /** Returns what the operator computes, such as {@code GroupAggregate(groupBy=[id], ...)}. */
   static String describe(Transformation<?> operator) {
     String text = Optional.ofNullable(operator.getDescription()).orElse(operator.getName());
@@ -116,8 +132,7 @@ public final class OperatorIds {
     } else if (operator instanceof SinkTransformation<?, ?> sink) {
       // Only an exactly-once sink commits the transactions in its state.
       boolean isTransactional =
-          sink.getSink() instanceof KafkaSink<?> kafka
-              && Fields.get(kafka, "deliveryGuarantee") == DeliveryGuarantee.EXACTLY_ONCE;
+          sink.getSink() instanceof KafkaSink<?> kafka && CheckedSink.isTransactional(kafka);
       return (isTransactional ? "exactly-once " : "")
           + SINK
           + topics(sink.getSink()).orElse(describe(sink));

@@ -11,6 +11,7 @@ import java.util.HashSet;
 import java.util.LinkedHashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Properties;
 import java.util.Set;
 import java.util.TreeMap;
 import java.util.TreeSet;
@@ -73,6 +74,10 @@ public final class Session {
       StreamGraph graph = new StreamExecutionEnvironment(configuration).generateStreamGraph(sinks);
       graph.setJobName(name);
       return graph;
+    }
+
+    Set<Transformation<?>> operators() {
+      return Session.operators(sinks);
     }
   }
 
@@ -187,8 +192,7 @@ public final class Session {
     List<Transformation<?>> sinks = tables.getPlanner().translate(inserts);
     OperatorIds.assign(sinks);
     Configuration configuration = new Configuration(tables.getConfig().getConfiguration());
-    Set<Transformation<?>> operators = new LinkedHashSet<>();
-    sinks.forEach(sink -> operators.addAll(sink.getTransitivePredecessors()));
+    Set<Transformation<?>> operators = operators(sinks);
     boolean isBounded = true;
     Set<String> read = new TreeSet<>();
     Map<String, Boolean> written = new TreeMap<>();
@@ -217,17 +221,27 @@ public final class Session {
     return new Plan(name, sinks, configuration, isBounded, read, written, warnings);
   }
 
+  private static Set<Transformation<?>> operators(List<Transformation<?>> sinks) {
+    Set<Transformation<?>> operators = new LinkedHashSet<>();
+    sinks.forEach(sink -> operators.addAll(sink.getTransitivePredecessors()));
+    return operators;
+  }
+
   /** Adapts a Kafka source, and returns the topics of this cluster that it reads. */
   private List<String> prepare(SourceTransformation<?, ?, ?> source) {
     if (!(source.getSource() instanceof KafkaSource<?> kafka)) {
       return List.of();
     }
     List<String> topics = List.of(OperatorIds.topics(kafka).orElse("").split(","));
+    Properties settings = TopicSource.clientSettings(kafka);
+    Object table = settings.remove(TopicTables.TABLE_PROPERTY);
     CheckedDeserializer.install(
-        kafka, options.skipsMalformed(), topicTables.read.get(topics.get(0)));
-    if (kafka.getBoundedness() == Boundedness.BOUNDED) {
-      Fields.set(source, "source", new BoundedSource<>(kafka));
+        kafka, options.skipsMalformed(), topicTables.requirements.get(table));
+    if (table != null) {
+      // The connector has replaced this setting with one that skips deleted records silently.
+      settings.put("auto.offset.reset", settings.remove(TopicTables.OFFSET_RESET_PROPERTY));
     }
-    return topics.stream().filter(topicTables.read::containsKey).toList();
+    TopicSource.install(source, kafka);
+    return topics.stream().filter(topicTables.read::contains).toList();
   }
 }

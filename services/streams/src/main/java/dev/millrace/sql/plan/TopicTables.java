@@ -6,6 +6,7 @@ import dev.millrace.sql.registry.RegistryFormat;
 import dev.millrace.sql.registry.TopicSchemas;
 import java.time.Duration;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
 import java.util.Optional;
@@ -35,15 +36,25 @@ public final class TopicTables
   public static final String QUERY_CONNECTOR = "millrace-query";
 
   /** The most that brokers allow by default. Flink's own default exceeds it. */
-  public static final Duration TRANSACTION_TIMEOUT = Duration.ofMinutes(15);
+  private static final Duration TRANSACTION_TIMEOUT = Duration.ofMinutes(15);
+
+  /** The rows of a new partition may be late until it is found. Flink's default is five minutes. */
+  private static final String DISCOVERY_INTERVAL = "10s";
+
+  // These client settings reach Session through the connector, and Session removes them.
+  static final String TABLE_PROPERTY = "millrace.table";
+  static final String OFFSET_RESET_PROPERTY = "millrace.auto.offset.reset";
 
   private static final Pattern CONVERTED_COLUMN = Pattern.compile("TO_TIMESTAMP\\w*\\(`([^`]+)`.*");
 
   /** What a topic's records must have. {@code timeField} may be null. */
   record Requirements(String timeField, boolean needsKey) {}
 
-  /** For each topic that a statement has read. */
-  final Map<String, Requirements> read = new HashMap<>();
+  /** For each table that a statement has read. Tables on the same topic may differ. */
+  final Map<String, Requirements> requirements = new HashMap<>();
+
+  /** The topics that statements have read. */
+  final Set<String> read = new HashSet<>();
 
   /** For each topic that a statement has written, whether its table has a primary key. */
   final Map<String, Boolean> written = new HashMap<>();
@@ -69,13 +80,20 @@ public final class TopicTables
   public DynamicTableSource createDynamicTableSource(Context context) {
     ResolvedCatalogTable table = context.getCatalogTable();
     if (!table.getOptions().containsKey("connector")) {
-      Map<String, String> all = commonOptions(context);
+      Map<String, String> all = commonOptions(context, Map.of());
       if (all.get("connector").equals("kafka")) {
         all.putIfAbsent("scan.startup.mode", "earliest-offset");
       }
       if (options.has("bounded")) {
         all.putIfAbsent("scan.bounded.mode", "latest-offset");
       }
+      all.putIfAbsent("scan.topic-partition-discovery.interval", DISCOVERY_INTERVAL);
+      // Accepting a loss takes the table's own option. A shared --command-config does not count.
+      String reset = table.getOptions().getOrDefault("properties.auto.offset.reset", "none");
+      boolean usesGroup = "group-offsets".equals(all.get("scan.startup.mode"));
+      all.put(
+          "properties." + OFFSET_RESET_PROPERTY,
+          usesGroup ? all.getOrDefault("properties.auto.offset.reset", reset) : reset);
       // Checkpoints hold the positions. The group only makes the lag visible to Kafka's tools.
       var job = context.getConfiguration().getOptional(PipelineOptions.NAME);
       job.ifPresent(name -> all.putIfAbsent("properties.group.id", name));
@@ -83,10 +101,12 @@ public final class TopicTables
       boolean needsKey =
           all.get("connector").equals("upsert-kafka")
               || (all.containsKey("key.format") && !usesRegistry(all.get("key.format")));
-      var requirements =
-          new Requirements(timeField(table.getResolvedSchema()).orElse(null), needsKey);
+      String tableName = context.getObjectIdentifier().asSummaryString();
+      all.put("properties." + TABLE_PROPERTY, tableName);
+      requirements.put(
+          tableName, new Requirements(timeField(table.getResolvedSchema()).orElse(null), needsKey));
       if (all.containsKey("topic")) {
-        List.of(all.get("topic").split(";")).forEach(topic -> read.put(topic, requirements));
+        read.addAll(List.of(all.get("topic").split(";")));
       }
       table = table.copy(all);
     }
@@ -106,7 +126,7 @@ public final class TopicTables
     if (QUERY_CONNECTOR.equals(table.getOptions().get("connector"))) {
       return querySink;
     } else if (!table.getOptions().containsKey("connector")) {
-      Map<String, String> all = commonOptions(context);
+      Map<String, String> all = commonOptions(context, orderOptions(table));
       String job = context.getConfiguration().getOptional(PipelineOptions.NAME).orElse("explain");
       String prefix = transactionPrefix(job) + context.getObjectIdentifier().getObjectName() + ".";
       String guarantee = options.isExactlyOnce() ? "exactly-once" : "at-least-once";
@@ -130,9 +150,27 @@ public final class TopicTables
         context.isTemporary());
   }
 
-  private Map<String, String> commonOptions(Context context) {
+  /**
+   * Returns the options that keep the changes of a row in one partition, for formats such as
+   * debezium-json. The producer would spread records without a key, and so reorder the changes.
+   */
+  private static Map<String, String> orderOptions(ResolvedCatalogTable table) {
+    Map<String, String> own = table.getOptions();
+    String format = own.getOrDefault("format", own.getOrDefault("value.format", ""));
+    if (!format.endsWith("-json") || own.containsKey("key.fields")) {
+      return Map.of();
+    }
+    return table
+        .getResolvedSchema()
+        .getPrimaryKey()
+        .map(key -> Map.of("key.fields", String.join(";", key.getColumns())))
+        .orElse(Map.of("sink.partitioner", "fixed"));
+  }
+
+  private Map<String, String> commonOptions(Context context, Map<String, String> defaults) {
     ResolvedCatalogTable table = context.getCatalogTable();
     Map<String, String> all = new HashMap<>(table.getOptions());
+    defaults.forEach(all::putIfAbsent);
     cluster.settings().forEach((name, value) -> all.putIfAbsent("properties." + name, value));
     if (!all.containsKey("topic-pattern")) {
       all.putIfAbsent("topic", context.getObjectIdentifier().getObjectName());

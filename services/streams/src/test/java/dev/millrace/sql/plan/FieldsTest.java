@@ -15,6 +15,7 @@ import org.apache.flink.api.connector.source.SplitEnumeratorContext;
 import org.apache.flink.connector.base.DeliveryGuarantee;
 import org.apache.flink.connector.kafka.source.enumerator.KafkaSourceEnumState;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
+import org.apache.flink.core.fs.Path;
 import org.apache.flink.streaming.api.transformations.SinkTransformation;
 import org.apache.flink.streaming.api.transformations.SourceTransformation;
 import org.junit.jupiter.api.Test;
@@ -29,22 +30,55 @@ class FieldsTest {
 
   @Test
   void deserializationSchemaOfKafkaSourceIsReplaced() {
-    var source = find(SourceTransformation.class).getSource();
+    var source = ((TopicSource<?>) find(SourceTransformation.class).getSource()).kafka();
     assertInstanceOf(CheckedDeserializer.class, Fields.get(source, "deserializationSchema"));
   }
 
   @Test
-  void sourceOfSourceTransformationIsReplaced() {
-    assertInstanceOf(
-        BoundedSource.class, find(SourceTransformation.class, "--bounded").getSource());
+  void idlenessOfWatermarkStrategyMovesToTheSource() {
+    var operator = find(SourceTransformation.class);
+    assertEquals(30_000, ((TopicSource<?>) operator.getSource()).idleTimeoutMs());
+    assertInstanceOf(RecordWatermarks.class, operator.getWatermarkStrategy());
+  }
+
+  @Test
+  void propsOfKafkaSourceForbidAnOffsetReset() {
+    var source = (TopicSource<?>) find(SourceTransformation.class).getSource();
+    var settings = TopicSource.clientSettings(source.kafka());
+    assertEquals("none", settings.get("auto.offset.reset"));
+    assertEquals("10000", settings.get("partition.discovery.interval.ms"));
+  }
+
+  @Test
+  void sinkOfSinkTransformationIsReplaced() {
+    var sink = checkedSink("INSERT INTO totals SELECT id, amount FROM limits");
+    assertEquals("900000", ((CheckedSink<?>) sink).clientSettings().get("transaction.timeout.ms"));
+  }
+
+  @Test
+  void wrappedSinkOfReducingUpsertSinkIsReplaced() {
+    var sink =
+        checkedSink(
+            """
+            ALTER TABLE totals
+            SET ('sink.buffer-flush.max-rows' = '9', 'sink.buffer-flush.interval' = '1s');
+            INSERT INTO totals SELECT id, amount FROM limits
+            """);
+    assertInstanceOf(CheckedSink.class, Fields.get(sink, "wrappedSink"));
+  }
+
+  private static Object checkedSink(String script) {
+    Session.Plan plan = Plans.plan(script);
+    CheckedSink.install(plan, new Path("unused"));
+    return ((SinkTransformation<?, ?>) plan.sinks().get(0)).getSink();
   }
 
   @Test
   void noMoreNewPartitionSplitsOfKafkaSourceEnumeratorEndsARestoredSource() throws Exception {
-    var source = (BoundedSource<?>) find(SourceTransformation.class, "--bounded").getSource();
+    var source = (TopicSource<?>) find(SourceTransformation.class, "--bounded").getSource();
     assertEquals(List.of(0), readersEndedAfterRestore(source));
     assertEquals(
-        List.of(), readersEndedAfterRestore(source.kafka()), "BoundedSource is no longer needed");
+        List.of(), readersEndedAfterRestore(source.kafka()), "the workaround is no longer needed");
   }
 
   /** Plans a job that copies a topic, and returns its operator of the given type. */

@@ -25,6 +25,10 @@ final class Plans {
 
   /** Returns the operators of the job that a script defines, given these command-line options. */
   static Stream<Transformation<?>> operators(String script, String... options) {
+    return plan(script, options).operators().stream();
+  }
+
+  static Session.Plan plan(String script, String... options) {
     var arguments = Stream.concat(Stream.of("--schema-registry-url="), Stream.of(options));
     Session session = new Session(CLUSTER, new Options(arguments.toArray(String[]::new)));
     List<ModifyOperation> inserts = new ArrayList<>();
@@ -34,9 +38,7 @@ final class Plans {
         session.execute(operation);
       }
     }
-    return session.plan("test", inserts).sinks().stream()
-        .flatMap(sink -> sink.getTransitivePredecessors().stream())
-        .distinct();
+    return session.plan("test", inserts);
   }
 
   /** Returns the sorted IDs of the stateful operators. */

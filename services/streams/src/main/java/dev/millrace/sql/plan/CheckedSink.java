@@ -1,0 +1,153 @@
+package dev.millrace.sql.plan;
+
+import java.io.IOException;
+import java.time.Duration;
+import java.util.Collection;
+import java.util.List;
+import java.util.Properties;
+import org.apache.flink.api.connector.sink2.Committer;
+import org.apache.flink.api.connector.sink2.CommitterInitContext;
+import org.apache.flink.api.connector.sink2.WriterInitContext;
+import org.apache.flink.connector.base.DeliveryGuarantee;
+import org.apache.flink.connector.kafka.sink.KafkaCommittable;
+import org.apache.flink.connector.kafka.sink.KafkaSink;
+import org.apache.flink.connector.kafka.sink.KafkaWriterState;
+import org.apache.flink.connector.kafka.sink.TwoPhaseCommittingStatefulSink;
+import org.apache.flink.connector.kafka.sink.internal.KafkaCommitter;
+import org.apache.flink.core.fs.Path;
+import org.apache.flink.core.io.SimpleVersionedSerializer;
+import org.apache.flink.streaming.api.connector.sink2.CommittableMessage;
+import org.apache.flink.streaming.api.connector.sink2.SupportsPostCommitTopology;
+import org.apache.flink.streaming.api.datastream.DataStream;
+import org.apache.flink.streaming.api.transformations.SinkTransformation;
+import org.apache.kafka.clients.admin.Admin;
+
+/**
+ * An exactly-once Kafka sink that does not continue after the brokers have aborted its output.
+ * Flink's own sink only logs that. See "Transactions that time out" in docs/design/stream-jobs.md.
+ *
+ * @param receipts the directory in which {@link CheckedCommitter} records its commits
+ * @param acceptedCheckpoint the value of {@link CheckedCommitter#ACCEPT_LOSS}
+ */
+public record CheckedSink<T>(KafkaSink<T> kafka, Path receipts, String acceptedCheckpoint)
+    implements TwoPhaseCommittingStatefulSink<T, KafkaWriterState, KafkaCommittable>,
+        SupportsPostCommitTopology<KafkaCommittable> {
+  /** Wraps each exactly-once Kafka sink of a job. */
+  public static void install(Session.Plan plan, Path receipts) {
+    String accepted = plan.configuration().getString(CheckedCommitter.ACCEPT_LOSS, "");
+    for (var operator : plan.operators()) {
+      if (operator instanceof SinkTransformation<?, ?> sink) {
+        // With the options sink.buffer-flush.*, the Kafka sink is inside another sink.
+        boolean isBuffered = sink.getSink().getClass().getSimpleName().equals("ReducingUpsertSink");
+        Object owner = isBuffered ? sink.getSink() : sink;
+        String field = isBuffered ? "wrappedSink" : "sink";
+        if (Fields.get(owner, field) instanceof KafkaSink<?> kafka && isTransactional(kafka)) {
+          Fields.set(owner, field, new CheckedSink<>(kafka, receipts, accepted));
+        }
+      }
+    }
+  }
+
+  static boolean isTransactional(KafkaSink<?> kafka) {
+    return Fields.get(kafka, "deliveryGuarantee") == DeliveryGuarantee.EXACTLY_ONCE;
+  }
+
+  Properties clientSettings() {
+    return (Properties) Fields.get(kafka, "kafkaProducerConfig");
+  }
+
+  @Override
+  public Committer<KafkaCommittable> createCommitter(CommitterInitContext context) {
+    var committer = (KafkaCommitter) kafka.createCommitter(context);
+    return new CheckedCommitter(this, committer, context.getRestoredCheckpointId());
+  }
+
+  @Override
+  public PrecommittingStatefulSinkWriter<T, KafkaWriterState, KafkaCommittable> createWriter(
+      WriterInitContext context) throws IOException {
+    return restoreWriter(context, List.of());
+  }
+
+  @Override
+  public PrecommittingStatefulSinkWriter<T, KafkaWriterState, KafkaCommittable> restoreWriter(
+      WriterInitContext context, Collection<KafkaWriterState> state) throws IOException {
+    TwoPhaseCommittingStatefulSink<T, KafkaWriterState, KafkaCommittable> sink = kafka;
+    return new Writer<>(sink.restoreWriter(context, state), Admin.create(clientSettings()));
+  }
+
+  @Override
+  public SimpleVersionedSerializer<KafkaCommittable> getCommittableSerializer() {
+    return kafka.getCommittableSerializer();
+  }
+
+  @Override
+  public SimpleVersionedSerializer<KafkaWriterState> getWriterStateSerializer() {
+    return kafka.getWriterStateSerializer();
+  }
+
+  @Override
+  public void addPostCommitTopology(DataStream<CommittableMessage<KafkaCommittable>> committed) {
+    kafka.addPostCommitTopology(committed);
+  }
+
+  /**
+   * Fails a checkpoint whose transaction can no longer be committed. The job then restarts from the
+   * previous checkpoint, and writes the same output again.
+   */
+  private static final class Writer<T>
+      implements PrecommittingStatefulSinkWriter<T, KafkaWriterState, KafkaCommittable> {
+    private final PrecommittingStatefulSinkWriter<T, KafkaWriterState, KafkaCommittable> kafka;
+    private final Admin admin;
+
+    /** The time of the current transaction's first record, or 0. It includes a laptop's sleep. */
+    private long startedAtMs;
+
+    Writer(
+        PrecommittingStatefulSinkWriter<T, KafkaWriterState, KafkaCommittable> kafka, Admin admin) {
+      this.kafka = kafka;
+      this.admin = admin;
+    }
+
+    @Override
+    public void write(T row, Context context) throws IOException, InterruptedException {
+      if (startedAtMs == 0) {
+        startedAtMs = System.currentTimeMillis();
+      }
+      kafka.write(row, context);
+    }
+
+    @Override
+    public Collection<KafkaCommittable> prepareCommit() throws IOException, InterruptedException {
+      Collection<KafkaCommittable> transactions = kafka.prepareCommit();
+      for (KafkaCommittable transaction : transactions) {
+        var current = TransactionStatus.describe(admin, transaction);
+        // A coordinator that has just started has not yet aborted the expired transactions.
+        if (TransactionStatus.of(transaction, current) != TransactionStatus.OPEN
+            || System.currentTimeMillis() - startedAtMs > current.transactionTimeoutMs()) {
+          throw new IOException(
+              "the transaction %s timed out or was aborted before its checkpoint; its output will be written again"
+                  .formatted(transaction.getTransactionalId()));
+        }
+      }
+      startedAtMs = 0;
+      return transactions;
+    }
+
+    @Override
+    public void flush(boolean isEnd) throws IOException, InterruptedException {
+      kafka.flush(isEnd);
+    }
+
+    @Override
+    public List<KafkaWriterState> snapshotState(long checkpoint) throws IOException {
+      return kafka.snapshotState(checkpoint);
+    }
+
+    @Override
+    public void close() throws Exception {
+      try (kafka) {
+        admin.close(Duration.ZERO);
+      }
+    }
+  }
+}

@@ -1,0 +1,192 @@
+package dev.millrace.sql.plan;
+
+import dev.millrace.sql.UserError;
+import dev.millrace.sql.plan.GapProbe.Gap;
+import java.util.ArrayList;
+import java.util.Collection;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import org.apache.flink.api.connector.source.ReaderOutput;
+import org.apache.flink.api.connector.source.SourceReader;
+import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
+import org.apache.flink.core.io.InputStatus;
+import org.apache.flink.runtime.execution.SuppressRestartsException;
+import org.apache.flink.util.ExceptionUtils;
+import org.apache.kafka.clients.consumer.OffsetOutOfRangeException;
+import org.apache.kafka.common.TopicPartition;
+
+/**
+ * Wraps the reader of a Kafka source, so that it drops no record unnoticed. It marks a partition as
+ * idle only if the brokers confirm that nothing is left to read, and it fails the job if the next
+ * record of a partition has been deleted.
+ */
+final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
+  /** A checkpoint ID that Flink never uses. The connector discards what it stores under it. */
+  private static final long NO_CHECKPOINT = -1;
+
+  private final SourceReader<T, KafkaPartitionSplit> kafka;
+  private final GapProbe probe;
+  private final long idleTimeoutMs;
+  private final IdlePartitions idlePartitions;
+  private final long createdAtMs = System.currentTimeMillis();
+
+  /** For each partition, the offsets that are known to hold no record. */
+  private final Map<TopicPartition, Gap> gaps = new HashMap<>();
+
+  private CompletableFuture<GapProbe.Result> nextResult;
+  private boolean hasIdlePartitions;
+  private boolean hasNewSplits;
+
+  /** With an {@code idleTimeoutMs} of 0, no partition becomes idle. */
+  TopicReader(SourceReader<T, KafkaPartitionSplit> kafka, GapProbe probe, long idleTimeoutMs) {
+    this.kafka = kafka;
+    this.probe = probe;
+    this.idleTimeoutMs = idleTimeoutMs;
+    idlePartitions = new IdlePartitions(idleTimeoutMs);
+    nextResult = probe.extend(Map.of());
+  }
+
+  @Override
+  public InputStatus pollNext(ReaderOutput<T> output) throws Exception {
+    if (nextResult.isDone()) {
+      GapProbe.Result result = nextResult.get();
+      gaps.putAll(result.gaps());
+      idlePartitions.update(result);
+      markIdlePartitions(output);
+      nextResult = probe.extend(quietPartitions());
+    } else if (hasNewSplits
+        || (hasIdlePartitions && idlePartitions.isStale(System.currentTimeMillis()))) {
+      markIdlePartitions(output);
+    }
+    try {
+      return kafka.pollNext(output);
+    } catch (RuntimeException error) {
+      ExceptionUtils.findThrowable(error, OffsetOutOfRangeException.class)
+          .ifPresent(this::failIfRecordsAreMissing);
+      throw error;
+    }
+  }
+
+  private List<KafkaPartitionSplit> splits() {
+    return kafka.snapshotState(NO_CHECKPOINT);
+  }
+
+  /** Returns the gaps of the partitions that have delivered no record since the previous call. */
+  private Map<TopicPartition, Gap> quietPartitions() {
+    Map<TopicPartition, Gap> quiet = new HashMap<>();
+    for (KafkaPartitionSplit split : splits()) {
+      Gap gap = gapAfter(split);
+      long offset = split.getStartingOffset();
+      if (gap == null) {
+        gaps.put(split.getTopicPartition(), new Gap(offset, offset, false));
+      } else {
+        quiet.put(split.getTopicPartition(), gap);
+      }
+    }
+    return quiet;
+  }
+
+  /** Returns null if the split has advanced since its gap was recorded. */
+  private Gap gapAfter(KafkaPartitionSplit split) {
+    Gap gap = gaps.get(split.getTopicPartition());
+    return gap != null && gap.from() == split.getStartingOffset() ? gap : null;
+  }
+
+  private void markIdlePartitions(ReaderOutput<T> output) {
+    hasNewSplits = false;
+    hasIdlePartitions = false;
+    if (idleTimeoutMs == 0) {
+      return;
+    }
+    long nowMs = System.currentTimeMillis();
+    // A reader without splits is idle too, once it has had the time to receive some.
+    boolean isReaderIdle = nowMs - createdAtMs >= idleTimeoutMs;
+    // Active partitions go first, because marking one as idle may advance the watermark at once.
+    List<KafkaPartitionSplit> idle = new ArrayList<>();
+    for (KafkaPartitionSplit split : splits()) {
+      if (idlePartitions.isIdle(split.getTopicPartition(), split.getStartingOffset(), nowMs)) {
+        idle.add(split);
+      } else {
+        isReaderIdle = false;
+        output.createOutputForSplit(split.splitId()).markActive();
+      }
+    }
+    idle.forEach(split -> output.createOutputForSplit(split.splitId()).markIdle());
+    hasIdlePartitions = !idle.isEmpty();
+    if (isReaderIdle) {
+      output.markIdle();
+    } else {
+      output.markActive();
+    }
+  }
+
+  /** Returns normally for a partition that is yet to be read, whose start a restart looks up. */
+  private void failIfRecordsAreMissing(OffsetOutOfRangeException error) {
+    for (KafkaPartitionSplit split : splits()) {
+      Long offset = error.offsetOutOfRangePartitions().get(split.getTopicPartition());
+      if (offset != null && split.getStartingOffset() != KafkaPartitionSplit.EARLIEST_OFFSET) {
+        throw new SuppressRestartsException(
+            new UserError(
+                "topic %s, partition %d no longer has offset %d, which is the next to read: its "
+                    + "records were deleted, or the topic was created again. To continue with the "
+                    + "earliest record, give the table the option "
+                    + "'properties.auto.offset.reset' = 'earliest'.",
+                split.getTopic(), split.getPartition(), offset));
+      }
+    }
+  }
+
+  /**
+   * Stores the end of each gap. Otherwise a partition whose last transaction marker has been
+   * deleted by retention would seem to have lost a record.
+   */
+  @Override
+  public List<KafkaPartitionSplit> snapshotState(long checkpoint) {
+    return kafka.snapshotState(checkpoint).stream().map(this::skipGap).toList();
+  }
+
+  private KafkaPartitionSplit skipGap(KafkaPartitionSplit split) {
+    Gap gap = gapAfter(split);
+    long end = split.getStoppingOffset().orElse(KafkaPartitionSplit.NO_STOPPING_OFFSET);
+    return gap == null ? split : new KafkaPartitionSplit(split.getTopicPartition(), gap.to(), end);
+  }
+
+  @Override
+  public CompletableFuture<Void> isAvailable() {
+    return CompletableFuture.anyOf(kafka.isAvailable(), nextResult).thenApply(first -> null);
+  }
+
+  @Override
+  public void addSplits(List<KafkaPartitionSplit> splits) {
+    hasNewSplits = true;
+    kafka.addSplits(splits);
+  }
+
+  @Override
+  public void start() {
+    kafka.start();
+  }
+
+  @Override
+  public void notifyNoMoreSplits() {
+    kafka.notifyNoMoreSplits();
+  }
+
+  @Override
+  public void notifyCheckpointComplete(long checkpoint) throws Exception {
+    kafka.notifyCheckpointComplete(checkpoint);
+  }
+
+  @Override
+  public void pauseOrResumeSplits(Collection<String> toPause, Collection<String> toResume) {
+    kafka.pauseOrResumeSplits(toPause, toResume);
+  }
+
+  @Override
+  public void close() throws Exception {
+    probe.close();
+    kafka.close();
+  }
+}

@@ -1,0 +1,89 @@
+package dev.millrace.sql.plan;
+
+import java.time.Duration;
+import java.util.Properties;
+import org.apache.flink.api.common.eventtime.WatermarkStrategy;
+import org.apache.flink.api.connector.source.Boundedness;
+import org.apache.flink.api.connector.source.Source;
+import org.apache.flink.api.connector.source.SourceReader;
+import org.apache.flink.api.connector.source.SourceReaderContext;
+import org.apache.flink.api.connector.source.SplitEnumerator;
+import org.apache.flink.api.connector.source.SplitEnumeratorContext;
+import org.apache.flink.connector.kafka.source.KafkaSource;
+import org.apache.flink.connector.kafka.source.enumerator.KafkaSourceEnumState;
+import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
+import org.apache.flink.core.io.SimpleVersionedSerializer;
+import org.apache.flink.streaming.api.transformations.SourceTransformation;
+
+/**
+ * A Kafka source whose readers are {@link TopicReader}s.
+ *
+ * @param idleTimeoutMs the table's idle timeout, or 0 if it has none
+ */
+record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs)
+    implements Source<T, KafkaPartitionSplit, KafkaSourceEnumState> {
+  /**
+   * Replaces an operator's source, and takes over its idle timeout. Flink would mark any partition
+   * as idle that delivers no record, even if the reason is a backlog in others or an outage.
+   */
+  static void install(SourceTransformation<?, ?, ?> operator, KafkaSource<?> kafka) {
+    Object strategy = operator.getWatermarkStrategy();
+    long idleTimeoutMs = 0;
+    if (strategy.getClass().getSimpleName().equals("WatermarkStrategyWithIdleness")) {
+      idleTimeoutMs = ((Duration) Fields.get(strategy, "idlenessTimeout")).toMillis();
+      var base = (WatermarkStrategy<?>) Fields.get(strategy, "baseStrategy");
+      Fields.set(operator, "watermarkStrategy", new RecordWatermarks<>(base));
+    }
+    Fields.set(operator, "source", new TopicSource<>(kafka, idleTimeoutMs));
+  }
+
+  /** Returns the settings of a source's clients. Changes to them take effect. */
+  static Properties clientSettings(KafkaSource<?> kafka) {
+    return (Properties) Fields.get(kafka, "props");
+  }
+
+  /**
+   * Makes a bounded source end after a restore too. The connector tells its readers that no more
+   * partitions follow only when it finds new ones, which a restored source does not.
+   */
+  @Override
+  public SplitEnumerator<KafkaPartitionSplit, KafkaSourceEnumState> restoreEnumerator(
+      SplitEnumeratorContext<KafkaPartitionSplit> context, KafkaSourceEnumState state)
+      throws Exception {
+    var enumerator = kafka.restoreEnumerator(context, state);
+    if (getBoundedness() == Boundedness.BOUNDED
+        && state.initialDiscoveryFinished()
+        && state.unassignedSplits().isEmpty()) {
+      Fields.set(enumerator, "noMoreNewPartitionSplits", true);
+    }
+    return enumerator;
+  }
+
+  @Override
+  public SplitEnumerator<KafkaPartitionSplit, KafkaSourceEnumState> createEnumerator(
+      SplitEnumeratorContext<KafkaPartitionSplit> context) {
+    return kafka.createEnumerator(context);
+  }
+
+  @Override
+  public SourceReader<T, KafkaPartitionSplit> createReader(SourceReaderContext context)
+      throws Exception {
+    GapProbe probe = new GapProbe(clientSettings(kafka));
+    return new TopicReader<>(kafka.createReader(context), probe, idleTimeoutMs);
+  }
+
+  @Override
+  public Boundedness getBoundedness() {
+    return kafka.getBoundedness();
+  }
+
+  @Override
+  public SimpleVersionedSerializer<KafkaPartitionSplit> getSplitSerializer() {
+    return kafka.getSplitSerializer();
+  }
+
+  @Override
+  public SimpleVersionedSerializer<KafkaSourceEnumState> getEnumeratorCheckpointSerializer() {
+    return kafka.getEnumeratorCheckpointSerializer();
+  }
+}
