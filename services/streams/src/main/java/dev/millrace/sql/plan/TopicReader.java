@@ -10,6 +10,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import org.apache.flink.api.connector.source.ReaderOutput;
 import org.apache.flink.api.connector.source.SourceReader;
+import org.apache.flink.connector.kafka.source.reader.KafkaSourceReader;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
 import org.apache.flink.core.io.InputStatus;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
@@ -26,7 +27,7 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   /** A checkpoint ID that Flink never uses. The connector discards what it stores under it. */
   private static final long NO_CHECKPOINT = -1;
 
-  private final SourceReader<T, KafkaPartitionSplit> kafka;
+  private final KafkaSourceReader<T> kafka;
   private final GapProbe probe;
   private final long idleTimeoutMs;
   private final IdlePartitions idlePartitions;
@@ -40,7 +41,7 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   private boolean hasNewSplits;
 
   /** With an {@code idleTimeoutMs} of 0, no partition becomes idle. */
-  TopicReader(SourceReader<T, KafkaPartitionSplit> kafka, GapProbe probe, long idleTimeoutMs) {
+  TopicReader(KafkaSourceReader<T> kafka, GapProbe probe, long idleTimeoutMs) {
     this.kafka = kafka;
     this.probe = probe;
     this.idleTimeoutMs = idleTimeoutMs;
@@ -70,7 +71,9 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   }
 
   private List<KafkaPartitionSplit> splits() {
-    return kafka.snapshotState(NO_CHECKPOINT);
+    // After a snapshot without splits, the connector fails the next one with the same ID.
+    boolean hasSplits = kafka.getNumberOfCurrentlyAssignedSplits() > 0;
+    return hasSplits ? kafka.snapshotState(NO_CHECKPOINT) : List.of();
   }
 
   /** Returns the gaps of the partitions that have delivered no record since the previous call. */

@@ -11,6 +11,7 @@ import org.apache.flink.api.connector.source.SplitEnumerator;
 import org.apache.flink.api.connector.source.SplitEnumeratorContext;
 import org.apache.flink.connector.kafka.source.KafkaSource;
 import org.apache.flink.connector.kafka.source.enumerator.KafkaSourceEnumState;
+import org.apache.flink.connector.kafka.source.reader.KafkaSourceReader;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
 import org.apache.flink.core.io.SimpleVersionedSerializer;
 import org.apache.flink.streaming.api.transformations.SourceTransformation;
@@ -68,8 +69,8 @@ record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs)
   @Override
   public SourceReader<T, KafkaPartitionSplit> createReader(SourceReaderContext context)
       throws Exception {
-    GapProbe probe = new GapProbe(clientSettings(kafka));
-    return new TopicReader<>(kafka.createReader(context), probe, idleTimeoutMs);
+    var reader = (KafkaSourceReader<T>) kafka.createReader(context);
+    return new TopicReader<>(reader, new GapProbe(clientSettings(kafka)), idleTimeoutMs);
   }
 
   @Override
