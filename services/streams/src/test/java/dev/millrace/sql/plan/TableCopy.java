@@ -47,7 +47,7 @@ final class TableCopy
       if (operator instanceof SourceTransformation<?, ?, ?> source) {
         reader =
             (KafkaRecordDeserializationSchema<RowData>)
-                Fields.get(source.getSource(), "deserializationSchema");
+                Fields.get(((TopicSource<?>) source.getSource()).kafka(), "deserializationSchema");
       } else if (operator instanceof SinkTransformation<?, ?> sink) {
         writer =
             (KafkaRecordSerializationSchema<RowData>)
