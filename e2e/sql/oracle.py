@@ -57,15 +57,19 @@ class Workload:
             self._change_stock()
         self._flush()
 
-    def click(self):
-        """Writes to all partitions but the last, which stays idle."""
+    def click(self, partitions):
+        """Writes clicks, and returns a time that the watermarks of these partitions will pass."""
+        latest = dict.fromkeys(partitions, START)
         for _ in range(CHANGES):
             self.time += self.random.random() * SECOND
             time = self.time - timedelta(milliseconds=self.random.randrange(DISORDER_MS))
             time = self._or_null(time.replace(microsecond=time.microsecond // 1000 * 1000))
             row = {"id": self._id(), "page": self._or_null(self.random.choice("xyz")), "ts": time}
-            self._append("clicks", row, partition=self.random.randrange(PARTITIONS - 1))
+            partition = self.random.choice(partitions)
+            latest[partition] = max(latest[partition], time or START)
+            self._append("clicks", row, partition=partition)
         self._flush()
+        return min(latest.values()) - 6 * SECOND
 
     def close_windows(self):
         """Writes a click at END, whose own window stays open."""

@@ -3,16 +3,17 @@
 import json
 import os
 from collections import Counter
-from contextlib import suppress
+from contextlib import closing, suppress
 from typing import NamedTuple
 
 import pytest
+from confluent_kafka import Consumer, TopicPartition
 from harness import wait_until
-from harness.clients import create_topic
+from harness.clients import TIMEOUT_S, create_topic
 from harness.postgres import PostgresServer
 from harness.tables import decode
 
-from .batch import difference
+from .batch import SECOND, difference
 from .oracle import END, PARTITIONS, TOPIC_TABLES, Workload
 
 SEED = int(os.environ.get("MILLRACE_TEST_SEED", "1"))
@@ -114,6 +115,15 @@ def expected_rows(postgres, result):
     return [tuple(decode(json.dumps(row)).values()) for row in rows]
 
 
+def used_partitions(cluster, topic):
+    with closing(Consumer(cluster.client_config() | {"group.id": "unused"})) as consumer:
+        return [
+            partition
+            for partition in range(PARTITIONS)
+            if consumer.get_watermark_offsets(TopicPartition(topic, partition), TIMEOUT_S)[1]
+        ]
+
+
 @pytest.fixture
 def postgres(tmp_path):
     with PostgresServer(tmp_path / "postgres") as server:
@@ -126,16 +136,23 @@ def test_results_equal_those_of_postgresql_after_a_kill_and_a_stop(cluster, sql,
     for name in RESULTS:
         create_topic(cluster, name, PARTITIONS)
     readers = {name: sql.reader(name) for name in RESULTS}
-    script = TOPIC_TABLES + "".join(statements(*each) for each in RESULTS.items())
+    script = "SET 'table.exec.source.idle-timeout' = '2s';" + TOPIC_TABLES
+    script += "".join(statements(*each) for each in RESULTS.items())
+
+    def wait_for_windows(watermark):
+        windows = expected_rows(postgres, RESULTS["windows"])
+        readers["windows"].wait_for(sum(row[0] + 10 * SECOND <= watermark for row in windows))
 
     def start(parallelism):
-        # Clicks arrive only between runs. After 30 quiet seconds of a run, they could be late.
-        workload.click()
+        # Clicks go to several partitions only between runs. Otherwise one could overtake another.
+        # The last partition gets none, so windows close only once it is idle.
+        watermark = workload.click(partitions=range(PARTITIONS - 1))
         workload.change_tables()
         job = sql.start(script, "--on-malformed", "skip", "--parallelism", parallelism)
         readers["filtered_orders"].wait_for(
             len(expected_rows(postgres, RESULTS["filtered_orders"]))
         )
+        wait_for_windows(watermark)
         workload.change_tables()
         return job
 
@@ -147,8 +164,11 @@ def test_results_equal_those_of_postgresql_after_a_kill_and_a_stop(cluster, sql,
         return {name: text for name, text in found.items() if text}
 
     start(parallelism=2).kill()
-    start(parallelism=2).stop()
     job = start(parallelism=3)
+    # The idle partition wakes, and closes windows once the others are idle.
+    wait_for_windows(workload.click(partitions=[PARTITIONS - 1]))
+    assert job.stop().late == 0
+    job = start(parallelism=2)
     workload.close_windows()
     expected = {name: expected_rows(postgres, result) for name, result in RESULTS.items()}
     # The assertion below names the differences.
@@ -158,6 +178,8 @@ def test_results_equal_those_of_postgresql_after_a_kill_and_a_stop(cluster, sql,
 
     assert differences() == {}
     assert (summary.late, summary.restarts) == (0, 0)
+    # Changes without a key have an order only within one partition.
+    assert used_partitions(cluster, "regions") == [0]
 
 
 def test_integer_aggregates_differ_from_postgresql_as_documented(sql):
