@@ -50,6 +50,11 @@ def delete_records(cluster, topic, partition, offset=OFFSET_END):
     result.result(TIMEOUT_S)
 
 
+def delete_topic(cluster, topic):
+    admin = AdminClient(cluster.client_config())
+    admin.delete_topics([topic])[topic].result(TIMEOUT_S)
+
+
 def run_until(sql, reader, count, script, *options):
     job = sql.start(script, *options)
     reader.wait_for(count)
@@ -85,8 +90,7 @@ def test_deleted_input_stops_the_job_until_the_table_accepts_the_loss(cluster, s
 
 def test_recreated_topic_is_not_read_from_the_old_offsets(cluster, sql):
     copies = copy_one_number(cluster, sql)
-    admin = AdminClient(cluster.client_config())
-    admin.delete_topics(["numbers"])["numbers"].result(TIMEOUT_S)
+    delete_topic(cluster, "numbers")
     create_topic(cluster, "numbers")
     write(cluster, 2, 3)
 
@@ -98,12 +102,61 @@ def test_recreated_topic_is_not_read_from_the_old_offsets(cluster, sql):
     write(cluster, 4)
     job = sql.start(PLAIN_COPY)
     copies.wait_for(4)
+    admin = AdminClient(cluster.client_config())
     admin.create_partitions([NewPartitions("numbers", 2)])["numbers"].result(TIMEOUT_S)
     send(Producer(cluster.client_config()), "numbers", 1, [{"n": 5}])
     copies.wait_for(5)
     job.stop()
 
     assert copies.rows() == [(1,), (2,), (3,), (4,), (5,)]
+
+
+def test_only_the_recreated_topic_of_a_table_is_read_again(cluster, sql):
+    # Without discovery, the job does not restart while the topic is missing.
+    options = """WITH (
+        'topic' = 'numbers;others', 'properties.auto.offset.reset' = 'earliest',
+        'scan.topic-partition-discovery.interval' = '0s', 'scan.startup.mode' = '{}'
+    )"""
+    create_topic(cluster, "numbers", partitions=2)
+    create_topic(cluster, "others")
+    send(Producer(cluster.client_config()), "numbers", 0, [{"n": 1}, {"n": 2}])
+    write_rows(cluster, "others", [{"n": 100}])
+    job = sql.start(COPY.format(options=options.format("earliest-offset")))
+    copies = sql.reader("copies")
+    copies.wait_for(3)
+
+    job.must_succeed = False
+    delete_topic(cluster, "numbers")
+    create_topic(cluster, "numbers")
+    write(cluster, 3)
+    assert "topic numbers was deleted and created again" in job.fail()
+
+    write_rows(cluster, "others", [{"n": 200}])
+    script = COPY.format(options=options.format("latest-offset"))
+    run_until(sql, copies, 5, script, "--allow-state-loss")
+    assert sorted(copies.rows()) == [(1,), (2,), (3,), (100,), (200,)]
+
+
+def test_deleted_topic_of_a_pattern_does_not_hold_back_windows(cluster, sql):
+    producer = Producer(cluster.client_config())
+    for topic in ("clicks-old", "clicks-new"):
+        create_topic(cluster, topic, partitions=2)
+        send(producer, topic, 0, times(1, 30))
+    script = "SET 'table.exec.source.idle-timeout' = '2s';"
+    script += COUNTS.format("clicks").replace(";", " WITH ('topic-pattern' = 'clicks-.*');", 1)
+    job = sql.start(script)
+    counts = sql.reader("clicks_counts")
+    counts.wait_for(1)
+
+    delete_topic(cluster, "clicks-old")
+    # Each window needs the other partitions to be idle. The second follows a wake-up.
+    send(producer, "clicks-new", 1, times(50))
+    counts.wait_for(2)
+    send(producer, "clicks-new", 0, times(70))
+    counts.wait_for(3)
+    job.stop()
+
+    assert counts.rows() == [(2,), (2,), (1,)]
 
 
 def test_partition_is_idle_only_if_it_has_nothing_to_read(cluster, sql):

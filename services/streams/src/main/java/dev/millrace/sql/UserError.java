@@ -22,6 +22,14 @@ public class UserError extends RuntimeException {
     return isResource ? forResource : forCommandLine;
   }
 
+  public static UserError recreatedTopic(String topic) {
+    return new UserError(
+        "topic %s was deleted and created again, so the job's offsets do not apply to it. To read "
+            + "the new topic from its beginning and keep all other state, use --allow-state-loss, "
+            + "or spec.allowStateLoss: true in a KafkaStream.",
+        topic);
+  }
+
   /** Returns the most specific message in the chain of causes. */
   public static String describe(Throwable error) {
     String message = error.toString();

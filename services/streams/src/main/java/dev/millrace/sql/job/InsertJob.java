@@ -4,26 +4,22 @@ import dev.millrace.sql.Cluster;
 import dev.millrace.sql.Options;
 import dev.millrace.sql.UserError;
 import dev.millrace.sql.plan.CheckedSink;
-import dev.millrace.sql.plan.OperatorIds;
 import dev.millrace.sql.plan.Session;
 import dev.millrace.sql.plan.TopicTables;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
 import java.time.Duration;
 import java.util.List;
-import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.ExecutionException;
 import java.util.concurrent.TimeUnit;
 import java.util.concurrent.TimeoutException;
-import java.util.regex.Pattern;
 import org.apache.flink.api.common.JobID;
 import org.apache.flink.configuration.Configuration;
 import org.apache.flink.core.execution.RecoveryClaimMode;
 import org.apache.flink.core.execution.SavepointFormatType;
-import org.apache.flink.runtime.jobgraph.JobGraph;
 import org.apache.flink.runtime.jobgraph.SavepointRestoreSettings;
 import org.apache.flink.runtime.jobmaster.JobResult;
 import org.apache.flink.runtime.minicluster.MiniCluster;
@@ -53,16 +49,16 @@ public final class InsertJob {
     try {
       state.bindTo(cluster);
       Optional<JobState.Snapshot> snapshot = state.latest();
-      JobGraph graph = prepare(plan, cluster, state, snapshot, options).getJobGraph();
+      StreamGraph graph = prepare(plan, cluster, state, snapshot, options);
       prepareTopics(plan, cluster);
-      state.bindToTopics(plan.readTopics(), cluster);
+      state.bindToTopics(plan, cluster);
       if (snapshot.isPresent()) {
         String kind = snapshot.get().isSavepoint() ? "savepoint" : "checkpoint";
         long id = snapshot.get().metadata().getCheckpointId();
         System.err.printf("Job %s resumes from %s %d.%n", name, kind, id);
       }
       metrics = JobMetrics.register(name);
-      flink = LocalFlink.run(graph, plan.configuration());
+      flink = LocalFlink.run(graph.getJobGraph(), plan.configuration());
       result = flink.requestJobResult(JOB_ID);
     } catch (Exception error) {
       lock.close();
@@ -104,20 +100,20 @@ public final class InsertJob {
       settings.setString("restart-strategy.exponential-delay.attempts-before-reset-backoff", "5");
     }
     CheckedSink.install(plan, state.receipts());
-    Map<String, String> recreated = state.recreatedTopics(plan.readTopics(), cluster);
-    OperatorIds.renewSources(plan, recreated);
     StreamGraph graph = plan.graph();
     graph.setJobId(JOB_ID);
     plan.warnings().forEach(warning -> System.err.println("warning: " + warning));
     if (snapshot.isEmpty()) {
       return graph;
     }
+    if (!options.has("allow-state-loss")) {
+      state.checkTopicIds(plan.readTopics(), cluster);
+    }
     // A KafkaStream is validated while its previous job runs, which will stop with a savepoint.
     boolean isCommitted =
         snapshot.get().isSavepoint() || (UserError.isResource && options.has("validate"));
     List<String> lost = snapshot.get().unclaimedBy(plan.graph().getJobGraph(), isCommitted);
     if (!lost.isEmpty() && !options.has("allow-state-loss")) {
-      rejectRecreatedTopics(plan.name(), recreated.keySet(), lost);
       throw new UserError(
           "job %s has saved state that this SQL cannot use: %s%nRestore the SQL, %s.",
           plan.name(),
@@ -132,22 +128,6 @@ public final class InsertJob {
     graph.setSavepointRestoreSettings(
         SavepointRestoreSettings.forPath(path, true, RecoveryClaimMode.CLAIM));
     return graph;
-  }
-
-  /** Fails if a recreated topic is the reason why one of the {@code lost} operators is unused. */
-  private static void rejectRecreatedTopics(String job, Set<String> recreated, List<String> lost) {
-    for (String topic : recreated) {
-      String source = "(bounded )?source (.*,)?" + Pattern.quote(topic) + "([, ].*)?";
-      if (lost.stream().anyMatch(operator -> operator.matches(source))) {
-        throw new UserError(
-            "topic %s was deleted and created again, so job %s cannot use this saved state: %s%n"
-                + "To read the new topic with the remaining state, %s.",
-            topic,
-            job,
-            String.join(", ", lost),
-            UserError.remedy("use --allow-state-loss", "set spec.allowStateLoss: true"));
-      }
-    }
   }
 
   /** Checks that the topics to read exist, and returns all topics. */

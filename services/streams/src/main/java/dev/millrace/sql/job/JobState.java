@@ -5,6 +5,7 @@ import dev.millrace.sql.Options;
 import dev.millrace.sql.StateFiles;
 import dev.millrace.sql.UserError;
 import dev.millrace.sql.plan.OperatorIds;
+import dev.millrace.sql.plan.Session;
 import java.io.DataInputStream;
 import java.io.IOException;
 import java.nio.channels.FileChannel;
@@ -17,7 +18,6 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Set;
-import java.util.TreeMap;
 import org.apache.flink.core.fs.FileStatus;
 import org.apache.flink.core.fs.FileSystem;
 import org.apache.flink.core.fs.Path;
@@ -144,27 +144,28 @@ public final class JobState {
     checkCluster(cluster);
   }
 
-  /** Records the ID of each topic that the job reads for the first time. */
-  public void bindToTopics(Set<String> topics, Cluster cluster) throws IOException {
-    for (var topic : cluster.topicIds().entrySet()) {
+  /** Records the current ID of each topic that the job reads, and passes it to the sources. */
+  public void bindToTopics(Session.Plan plan, Cluster cluster) throws IOException {
+    Map<String, String> ids = cluster.topicIds();
+    ids.keySet().retainAll(plan.readTopics());
+    for (var topic : ids.entrySet()) {
       Path file = topicIdFile(topic.getKey());
-      if (topics.contains(topic.getKey()) && StateFiles.read(file).isEmpty()) {
+      if (!StateFiles.read(file).equals(topic.getValue())) {
         StateFiles.write(file, topic.getValue());
       }
     }
+    plan.setTopicIds(ids, cluster);
   }
 
-  /** Returns the current IDs of the topics that had another ID when the job first read them. */
-  Map<String, String> recreatedTopics(Set<String> topics, Cluster cluster) throws IOException {
-    Map<String, String> recreated = new TreeMap<>();
-    for (var topic : cluster.topicIds().entrySet()) {
-      String first =
-          topics.contains(topic.getKey()) ? StateFiles.read(topicIdFile(topic.getKey())) : "";
-      if (!first.isEmpty() && !first.equals(topic.getValue())) {
-        recreated.put(topic.getKey(), topic.getValue());
+  /** Fails if one of the topics had another ID when the job last started. */
+  void checkTopicIds(Set<String> topics, Cluster cluster) throws IOException {
+    Map<String, String> ids = cluster.topicIds();
+    for (String topic : topics) {
+      String stored = StateFiles.read(topicIdFile(topic));
+      if (!stored.isEmpty() && !stored.equals(ids.getOrDefault(topic, stored))) {
+        throw UserError.recreatedTopic(topic);
       }
     }
-    return recreated;
   }
 
   private Path topicIdFile(String topic) {

@@ -64,7 +64,7 @@ public final class KubernetesMain {
         state.bindTo(cluster);
         StreamGraph job = InsertJob.prepare(plan, cluster, state, state.latest(), options);
         InsertJob.prepareTopics(plan, cluster);
-        state.bindToTopics(plan.readTopics(), cluster);
+        state.bindToTopics(plan, cluster);
         new ApplicationCluster(settings, state).runJobManager(job);
       }
       case "taskmanager" -> new ApplicationCluster(settings, state).runTaskManager();

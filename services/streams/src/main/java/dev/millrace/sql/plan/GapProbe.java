@@ -1,12 +1,13 @@
 package dev.millrace.sql.plan;
 
+import dev.millrace.sql.UserError;
 import java.time.Duration;
 import java.util.HashMap;
 import java.util.Map;
 import java.util.Properties;
 import java.util.Set;
 import java.util.concurrent.CompletableFuture;
-import java.util.concurrent.ExecutionException;
+import java.util.concurrent.CompletionException;
 import java.util.concurrent.ExecutorService;
 import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
@@ -14,11 +15,17 @@ import java.util.stream.Collectors;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
 import org.apache.flink.util.concurrent.ExecutorThreadFactory;
 import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.DescribeTopicsOptions;
 import org.apache.kafka.clients.admin.ListOffsetsOptions;
 import org.apache.kafka.clients.admin.OffsetSpec;
+import org.apache.kafka.clients.admin.TopicDescription;
+import org.apache.kafka.clients.consumer.ConsumerRecords;
+import org.apache.kafka.clients.consumer.InvalidOffsetException;
 import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.common.KafkaException;
+import org.apache.kafka.common.KafkaFuture;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
 import org.slf4j.LoggerFactory;
 
 /**
@@ -30,6 +37,7 @@ import org.slf4j.LoggerFactory;
  */
 final class GapProbe {
   private static final long INTERVAL_MS = 1000;
+  private static final long WARNING_INTERVAL_MS = 60_000;
   private static final Duration LIST_TIMEOUT = Duration.ofSeconds(5);
   private static final Duration FETCH_TIMEOUT = Duration.ofMillis(500);
 
@@ -39,15 +47,21 @@ final class GapProbe {
    */
   record Gap(long from, long to, boolean reachesEnd) {}
 
-  /** The gaps that the brokers confirmed after {@code startedAtMs}. Empty during an outage. */
+  /**
+   * The gaps that the brokers confirmed after {@code startedAtMs}. It omits the partitions whose
+   * probe failed.
+   */
   record Result(Map<TopicPartition, Gap> gaps, long startedAtMs) {}
 
   private final Properties settings = new Properties();
   private final ExecutorService thread =
       Executors.newSingleThreadExecutor(new ExecutorThreadFactory("gap-probe"));
 
-  // Only the probe's thread uses these fields. It creates the clients when it needs them.
   private Admin admin;
+
+  // Only the probe's thread uses these fields. It creates the consumer when it needs it.
+  private Throwable lastError;
+  private long lastSuccessOrWarningMs = System.currentTimeMillis();
   private KafkaConsumer<byte[], byte[]> consumer;
   private boolean isClosed;
 
@@ -63,51 +77,149 @@ final class GapProbe {
     return CompletableFuture.supplyAsync(() -> run(gaps), later);
   }
 
+  /** Returns the current IDs of those topics that the brokers can describe. */
+  Map<String, String> topicIds(Set<String> topics) {
+    Map<String, String> ids = new HashMap<>();
+    describe(topics)
+        .forEach(
+            (topic, description) -> {
+              try {
+                ids.put(topic, await(description).topicId().toString());
+              } catch (CompletionException error) {
+                LoggerFactory.getLogger(GapProbe.class).info("cannot describe {}", topic, error);
+              }
+            });
+    return ids;
+  }
+
   private Result run(Map<TopicPartition, Gap> gaps) {
     long startedAtMs = System.currentTimeMillis();
-    try {
-      return new Result(gaps.isEmpty() || isClosed ? Map.of() : probe(gaps), startedAtMs);
-    } catch (KafkaException | ExecutionException | InterruptedException error) {
-      // The source's own consumer meets the same error, and reports it.
-      LoggerFactory.getLogger(GapProbe.class).info("cannot probe {}", gaps.keySet(), error);
+    if (isClosed) {
       return new Result(Map.of(), startedAtMs);
     }
+    Map<TopicPartition, Gap> extended = new HashMap<>();
+    try {
+      probe(gaps, extended);
+    } catch (KafkaException error) {
+      lastError = error;
+    }
+    if (extended.size() == gaps.size()) {
+      lastSuccessOrWarningMs = startedAtMs;
+    } else if (startedAtMs - lastSuccessOrWarningMs >= WARNING_INTERVAL_MS) {
+      lastSuccessOrWarningMs = startedAtMs;
+      System.err.printf(
+          "warning: cannot check the partitions %s for unread records, so they may hold back windows: %s%n",
+          gaps.keySet().stream().filter(partition -> !extended.containsKey(partition)).toList(),
+          UserError.describe(lastError));
+    }
+    return new Result(extended, startedAtMs);
   }
 
-  private Map<TopicPartition, Gap> probe(Map<TopicPartition, Gap> gaps)
-      throws ExecutionException, InterruptedException {
+  /** Adds the result for each partition to {@code extended}. An error omits only its partition. */
+  private void probe(Map<TopicPartition, Gap> gaps, Map<TopicPartition, Gap> extended) {
     Map<TopicPartition, Long> ends = highWatermarks(gaps.keySet());
     Map<TopicPartition, Long> positions = new HashMap<>();
-    gaps.forEach((partition, gap) -> positions.put(partition, gap.to()));
-    positions.entrySet().removeIf(position -> position.getValue() >= ends.get(position.getKey()));
-    if (!positions.isEmpty()) {
-      skipToNextRecords(positions);
-    }
-    Map<TopicPartition, Gap> extended = new HashMap<>();
-    gaps.forEach(
-        (partition, gap) -> {
-          long to = positions.getOrDefault(partition, gap.to());
-          extended.put(partition, new Gap(gap.from(), to, to >= ends.get(partition)));
+    ends.forEach(
+        (partition, end) -> {
+          Gap gap = gaps.get(partition);
+          if (gap.to() >= end) {
+            extended.put(partition, new Gap(gap.from(), gap.to(), true));
+          } else {
+            positions.put(partition, gap.to());
+          }
         });
-    return extended;
+    nextRecords(positions)
+        .forEach(
+            (partition, to) ->
+                extended.put(
+                    partition, new Gap(gaps.get(partition).from(), to, to >= ends.get(partition))));
   }
 
-  /** Unlike the last stable offset, a high watermark includes the records of open transactions. */
-  private Map<TopicPartition, Long> highWatermarks(Set<TopicPartition> partitions)
-      throws ExecutionException, InterruptedException {
+  /**
+   * Unlike the last stable offset, a high watermark includes the records of open transactions. A
+   * partition of a deleted topic has nothing to read, so its result is below every offset.
+   */
+  private Map<TopicPartition, Long> highWatermarks(Set<TopicPartition> partitions) {
+    Map<TopicPartition, Long> ends = new HashMap<>();
+    Map<TopicPartition, OffsetSpec> request = new HashMap<>();
+    // For a deleted topic, a request for offsets would only time out.
+    var topics =
+        describe(partitions.stream().map(TopicPartition::topic).collect(Collectors.toSet()));
+    for (TopicPartition partition : partitions) {
+      try {
+        if (partition.partition() < countPartitions(topics.get(partition.topic()))) {
+          request.put(partition, OffsetSpec.latest());
+        } else {
+          ends.put(partition, Long.MIN_VALUE);
+        }
+      } catch (CompletionException error) {
+        lastError = error;
+      }
+    }
+    if (request.isEmpty()) {
+      return ends;
+    }
+    var options = new ListOffsetsOptions().timeoutMs((int) LIST_TIMEOUT.toMillis());
+    var offsets = admin().listOffsets(request, options);
+    for (TopicPartition partition : request.keySet()) {
+      try {
+        ends.put(partition, await(offsets.partitionResult(partition)).offset());
+      } catch (CompletionException error) {
+        lastError = error;
+      }
+    }
+    return ends;
+  }
+
+  private static int countPartitions(KafkaFuture<TopicDescription> topic) {
+    try {
+      return await(topic).partitions().size();
+    } catch (CompletionException error) {
+      if (error.getCause() instanceof UnknownTopicOrPartitionException) {
+        return 0;
+      }
+      throw error;
+    }
+  }
+
+  private Map<String, KafkaFuture<TopicDescription>> describe(Set<String> topics) {
+    var options = new DescribeTopicsOptions().timeoutMs((int) LIST_TIMEOUT.toMillis());
+    return topics.isEmpty() ? Map.of() : admin().describeTopics(topics, options).topicNameValues();
+  }
+
+  private static <T> T await(KafkaFuture<T> result) {
+    return result.toCompletionStage().toCompletableFuture().join();
+  }
+
+  private synchronized Admin admin() {
     if (admin == null) {
       admin = Admin.create(settings);
     }
-    var request =
-        partitions.stream()
-            .collect(Collectors.toMap(partition -> partition, partition -> OffsetSpec.latest()));
-    var options = new ListOffsetsOptions().timeoutMs((int) LIST_TIMEOUT.toMillis());
-    return admin.listOffsets(request, options).all().get().entrySet().stream()
-        .collect(Collectors.toMap(Map.Entry::getKey, end -> end.getValue().offset()));
+    return admin;
   }
 
-  /** Fetches once, and advances the positions of the partitions that return no record. */
-  private void skipToNextRecords(Map<TopicPartition, Long> positions) {
+  /** Returns the offset of each partition's next record, or else how far one fetch has come. */
+  private Map<TopicPartition, Long> nextRecords(Map<TopicPartition, Long> positions) {
+    Map<TopicPartition, Long> next = new HashMap<>();
+    var records = fetch(positions);
+    for (TopicPartition partition : positions.keySet()) {
+      var found = records.records(partition);
+      try {
+        next.put(
+            partition,
+            found.isEmpty() ? consumer.position(partition, LIST_TIMEOUT) : found.get(0).offset());
+      } catch (KafkaException error) {
+        lastError = error;
+      }
+    }
+    return next;
+  }
+
+  /** Fetches once, and removes the positions that the brokers reject. */
+  private ConsumerRecords<byte[], byte[]> fetch(Map<TopicPartition, Long> positions) {
+    if (positions.isEmpty()) {
+      return ConsumerRecords.empty();
+    }
     if (consumer == null) {
       consumer = new KafkaConsumer<>(settings);
     }
@@ -120,12 +232,15 @@ final class GapProbe {
             consumer.seekToBeginning(Set.of(partition));
           }
         });
-    var records = consumer.poll(FETCH_TIMEOUT);
-    positions.replaceAll(
-        (partition, position) ->
-            records.records(partition).isEmpty()
-                ? consumer.position(partition, LIST_TIMEOUT)
-                : records.records(partition).get(0).offset());
+    try {
+      return consumer.poll(FETCH_TIMEOUT);
+    } catch (InvalidOffsetException error) {
+      lastError = error;
+      if (!positions.keySet().removeAll(error.partitions())) {
+        throw error;
+      }
+      return fetch(positions);
+    }
   }
 
   /** Closes the clients in the background, once a running probe has ended. */
@@ -133,8 +248,10 @@ final class GapProbe {
     thread.execute(
         () -> {
           isClosed = true;
-          if (admin != null) {
-            admin.close(Duration.ZERO);
+          synchronized (this) {
+            if (admin != null) {
+              admin.close(Duration.ZERO);
+            }
           }
           if (consumer != null) {
             consumer.close();

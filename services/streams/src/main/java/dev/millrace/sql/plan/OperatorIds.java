@@ -68,23 +68,6 @@ public final class OperatorIds {
         });
   }
 
-  /**
-   * Adds the IDs of recreated topics to the IDs of their sources. The saved offsets then belong to
-   * no operator, so they cannot be applied to the new topics.
-   */
-  public static void renewSources(Session.Plan plan, Map<String, String> recreatedTopicIds) {
-    for (Transformation<?> operator : plan.operators()) {
-      if (operator instanceof SourceTransformation<?, ?, ?> source
-          && source.getSource() instanceof TopicSource<?> topicSource) {
-        for (String topic : topics(topicSource.kafka()).orElse("").split(",")) {
-          if (recreatedTopicIds.containsKey(topic)) {
-            source.setUid(source.getUid() + " " + digest(recreatedTopicIds.get(topic)));
-          }
-        }
-      }
-    }
-  }
-
   /** Returns what the operator computes, such as {@code GroupAggregate(groupBy=[id], ...)}. */
   static String describe(Transformation<?> operator) {
     String text = Optional.ofNullable(operator.getDescription()).orElse(operator.getName());

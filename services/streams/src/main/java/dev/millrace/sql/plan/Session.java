@@ -76,6 +76,17 @@ public final class Session {
       return graph;
     }
 
+    /** Gives the sources that read from {@code cluster} the IDs of their topics, by name. */
+    public void setTopicIds(Map<String, String> ids, Cluster cluster) {
+      for (Transformation<?> operator : operators()) {
+        if (operator instanceof SourceTransformation<?, ?, ?> source
+            && source.getSource() instanceof TopicSource<?> topics
+            && topics.readsFrom(cluster)) {
+          topics.topicIds().putAll(ids);
+        }
+      }
+    }
+
     Set<Transformation<?>> operators() {
       return Session.operators(sinks);
     }
@@ -197,6 +208,7 @@ public final class Session {
     Set<String> read = new TreeSet<>();
     Map<String, Boolean> written = new TreeMap<>();
     for (Transformation<?> operator : operators) {
+      CheckedConstraint.install(operator);
       if (operator instanceof SourceTransformation<?, ?, ?> source) {
         isBounded &= source.getBoundedness() == Boundedness.BOUNDED;
         read.addAll(prepare(source));

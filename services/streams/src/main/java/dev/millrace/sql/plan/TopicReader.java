@@ -5,8 +5,10 @@ import dev.millrace.sql.plan.GapProbe.Gap;
 import java.util.ArrayList;
 import java.util.Collection;
 import java.util.HashMap;
+import java.util.HashSet;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.CompletableFuture;
 import org.apache.flink.api.connector.source.ReaderOutput;
 import org.apache.flink.api.connector.source.SourceReader;
@@ -27,6 +29,9 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   /** A checkpoint ID that Flink never uses. The connector discards what it stores under it. */
   private static final long NO_CHECKPOINT = -1;
 
+  /** The time that the enumerator gets to assign the partitions of a recreated topic. */
+  private static final long REASSIGNMENT_MS = 10_000;
+
   private final KafkaSourceReader<T> kafka;
   private final GapProbe probe;
   private final long idleTimeoutMs;
@@ -36,12 +41,23 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   /** For each partition, the offsets that are known to hold no record. */
   private final Map<TopicPartition, Gap> gaps = new HashMap<>();
 
+  /** The topics that the consumer would follow if they were created again, with their IDs. */
+  private final Map<String, String> watchedTopicIds;
+
+  /** The IDs of restored splits that are not read. Flink keeps a watermark for each of them. */
+  private final Set<String> obsoleteSplits = new HashSet<>();
+
   private CompletableFuture<GapProbe.Result> nextResult;
   private boolean hasIdlePartitions;
   private boolean hasNewSplits;
 
   /** With an {@code idleTimeoutMs} of 0, no partition becomes idle. */
-  TopicReader(KafkaSourceReader<T> kafka, GapProbe probe, long idleTimeoutMs) {
+  TopicReader(
+      KafkaSourceReader<T> kafka,
+      GapProbe probe,
+      long idleTimeoutMs,
+      Map<String, String> watchedTopicIds) {
+    this.watchedTopicIds = watchedTopicIds;
     this.kafka = kafka;
     this.probe = probe;
     this.idleTimeoutMs = idleTimeoutMs;
@@ -55,6 +71,10 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
       GapProbe.Result result = nextResult.get();
       gaps.putAll(result.gaps());
       idlePartitions.update(result);
+      if (result.startedAtMs() - createdAtMs > REASSIGNMENT_MS) {
+        obsoleteSplits.forEach(output::releaseOutputForSplit);
+        obsoleteSplits.clear();
+      }
       markIdlePartitions(output);
       nextResult = probe.extend(quietPartitions());
     } else if (hasNewSplits
@@ -141,12 +161,28 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
     }
   }
 
+  /** Keeps the offsets of a recreated topic from being saved with the ID of the old one. */
+  private void failIfTopicIsRecreated() {
+    Set<String> topics = new HashSet<>();
+    splits().forEach(split -> topics.add(split.getTopic()));
+    topics.retainAll(watchedTopicIds.keySet());
+    probe
+        .topicIds(topics)
+        .forEach(
+            (topic, id) -> {
+              if (!id.equals(watchedTopicIds.get(topic))) {
+                throw new SuppressRestartsException(UserError.recreatedTopic(topic));
+              }
+            });
+  }
+
   /**
    * Stores the end of each gap. Otherwise a partition whose last transaction marker has been
    * deleted by retention would seem to have lost a record.
    */
   @Override
   public List<KafkaPartitionSplit> snapshotState(long checkpoint) {
+    failIfTopicIsRecreated();
     return kafka.snapshotState(checkpoint).stream().map(this::skipGap).toList();
   }
 
@@ -164,11 +200,18 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   @Override
   public void addSplits(List<KafkaPartitionSplit> splits) {
     hasNewSplits = true;
-    kafka.addSplits(splits);
+    List<KafkaPartitionSplit> current = TopicIdSerializer.withoutObsolete(splits);
+    splits.forEach(split -> obsoleteSplits.add(split.splitId()));
+    current.forEach(split -> obsoleteSplits.remove(split.splitId()));
+    if (!current.isEmpty()) {
+      kafka.addSplits(current);
+    }
   }
 
   @Override
   public void start() {
+    // Flink restarts a job after any failure in a checkpoint. This check then ends it.
+    failIfTopicIsRecreated();
     kafka.start();
   }
 

@@ -1,6 +1,9 @@
 package dev.millrace.sql.plan;
 
+import dev.millrace.sql.Cluster;
 import java.time.Duration;
+import java.util.HashMap;
+import java.util.Map;
 import java.util.Properties;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 import org.apache.flink.api.connector.source.Boundedness;
@@ -20,8 +23,9 @@ import org.apache.flink.streaming.api.transformations.SourceTransformation;
  * A Kafka source whose readers are {@link TopicReader}s.
  *
  * @param idleTimeoutMs the table's idle timeout, or 0 if it has none
+ * @param topicIds the IDs of the job's input topics, which are filled in when the job starts
  */
-record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs)
+record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs, Map<String, String> topicIds)
     implements Source<T, KafkaPartitionSplit, KafkaSourceEnumState> {
   /**
    * Replaces an operator's source, and takes over its idle timeout. Flink would mark any partition
@@ -35,7 +39,7 @@ record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs)
       var base = (WatermarkStrategy<?>) Fields.get(strategy, "baseStrategy");
       Fields.set(operator, "watermarkStrategy", new RecordWatermarks<>(base));
     }
-    Fields.set(operator, "source", new TopicSource<>(kafka, idleTimeoutMs));
+    Fields.set(operator, "source", new TopicSource<>(kafka, idleTimeoutMs, new HashMap<>()));
   }
 
   /** Returns the settings of a source's clients. Changes to them take effect. */
@@ -43,17 +47,31 @@ record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs)
     return (Properties) Fields.get(kafka, "props");
   }
 
+  boolean readsFrom(Cluster cluster) {
+    String setting = "bootstrap.servers";
+    return cluster.settings().get(setting).equals(clientSettings(kafka).get(setting));
+  }
+
   /**
-   * Makes a bounded source end after a restore too. The connector tells its readers that no more
+   * Forgets the partitions of recreated topics. The connector then finds them as new partitions,
+   * which it reads from their beginning.
+   *
+   * <p>Makes a bounded source end after a restore too. The connector tells its readers that no more
    * partitions follow only when it finds new ones, which a restored source does not.
    */
   @Override
   public SplitEnumerator<KafkaPartitionSplit, KafkaSourceEnumState> restoreEnumerator(
-      SplitEnumeratorContext<KafkaPartitionSplit> context, KafkaSourceEnumState state)
+      SplitEnumeratorContext<KafkaPartitionSplit> context, KafkaSourceEnumState saved)
       throws Exception {
+    var state =
+        new KafkaSourceEnumState(
+            TopicIdSerializer.withoutObsolete(saved.assignedSplits()),
+            TopicIdSerializer.withoutObsolete(saved.unassignedSplits()),
+            saved.initialDiscoveryFinished());
     var enumerator = kafka.restoreEnumerator(context, state);
     if (getBoundedness() == Boundedness.BOUNDED
         && state.initialDiscoveryFinished()
+        && state.splits().size() == saved.splits().size()
         && state.unassignedSplits().isEmpty()) {
       Fields.set(enumerator, "noMoreNewPartitionSplits", true);
     }
@@ -70,7 +88,11 @@ record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs)
   public SourceReader<T, KafkaPartitionSplit> createReader(SourceReaderContext context)
       throws Exception {
     var reader = (KafkaSourceReader<T>) kafka.createReader(context);
-    return new TopicReader<>(reader, new GapProbe(clientSettings(kafka)), idleTimeoutMs);
+    Properties settings = clientSettings(kafka);
+    // Without this setting, the consumer fails on a recreated topic instead of following it.
+    boolean resetsOffsets = !"none".equals(settings.get("auto.offset.reset"));
+    return new TopicReader<>(
+        reader, new GapProbe(settings), idleTimeoutMs, resetsOffsets ? topicIds : Map.of());
   }
 
   @Override
@@ -80,11 +102,11 @@ record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs)
 
   @Override
   public SimpleVersionedSerializer<KafkaPartitionSplit> getSplitSerializer() {
-    return kafka.getSplitSerializer();
+    return TopicIdSerializer.forSplits(kafka.getSplitSerializer(), topicIds);
   }
 
   @Override
   public SimpleVersionedSerializer<KafkaSourceEnumState> getEnumeratorCheckpointSerializer() {
-    return kafka.getEnumeratorCheckpointSerializer();
+    return TopicIdSerializer.forEnumerator(kafka.getEnumeratorCheckpointSerializer(), topicIds);
   }
 }

@@ -168,7 +168,7 @@ public final class TopicTables
         .getResolvedSchema()
         .getPrimaryKey()
         .map(key -> Map.of("key.fields", String.join(";", key.getColumns())))
-        .orElse(Map.of("sink.partitioner", "fixed"));
+        .orElse(Map.of("sink.partitioner", FirstPartition.class.getName()));
   }
 
   private Map<String, String> commonOptions(Context context, Map<String, String> defaults) {

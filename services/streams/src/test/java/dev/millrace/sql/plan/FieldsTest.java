@@ -2,7 +2,10 @@ package dev.millrace.sql.plan;
 
 import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertInstanceOf;
+import static org.junit.jupiter.api.Assertions.assertThrows;
+import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import dev.millrace.sql.UserError;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Proxy;
 import java.util.ArrayList;
@@ -16,8 +19,12 @@ import org.apache.flink.connector.base.DeliveryGuarantee;
 import org.apache.flink.connector.kafka.source.enumerator.KafkaSourceEnumState;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
 import org.apache.flink.core.fs.Path;
+import org.apache.flink.runtime.execution.SuppressRestartsException;
+import org.apache.flink.streaming.api.transformations.OneInputTransformation;
 import org.apache.flink.streaming.api.transformations.SinkTransformation;
 import org.apache.flink.streaming.api.transformations.SourceTransformation;
+import org.apache.flink.table.data.GenericRowData;
+import org.apache.flink.table.runtime.operators.sink.constraint.ConstraintEnforcerExecutor;
 import org.junit.jupiter.api.Test;
 
 /** Has one test for each private field of Flink that the runner accesses through {@link Fields}. */
@@ -65,6 +72,22 @@ class FieldsTest {
             INSERT INTO totals SELECT id, amount FROM limits
             """);
     assertInstanceOf(CheckedSink.class, Fields.get(sink, "wrappedSink"));
+  }
+
+  @Test
+  void executorOfConstraintEnforcerEndsTheJobOnANullKey() {
+    var step =
+        (OneInputTransformation<?, ?>)
+            Plans.operators(
+                    "INSERT INTO totals SELECT amount, COUNT(*) FROM orders GROUP BY amount")
+                .filter(operator -> OperatorIds.kind(operator).equals("ConstraintEnforcer"))
+                .findFirst()
+                .orElseThrow();
+    var executor = (ConstraintEnforcerExecutor) Fields.get(step.getOperator(), "executor");
+    var error =
+        assertThrows(
+            SuppressRestartsException.class, () -> executor.enforce(GenericRowData.of(null, 1L)));
+    assertTrue(UserError.describe(error).contains("Column 'id' is NOT NULL"));
   }
 
   private static Object checkedSink(String script) {
