@@ -2,6 +2,7 @@
 
 import re
 import shutil
+import time
 
 import pytest
 from harness import wait_until
@@ -18,6 +19,7 @@ COPY = """
     INSERT INTO copies SELECT n FROM numbers;
 """
 PLAIN_COPY = COPY.format(options="")
+LOSS = r"the output of checkpoint (\d+) to topic copies is lost: the brokers aborted"
 EXPIRING_IDS = {
     "transaction.remove.expired.transaction.cleanup.interval.ms": 200,
     "transactional.id.expiration.ms": 20_000,
@@ -65,12 +67,46 @@ def test_output_that_times_out_before_its_checkpoint_is_written_again(cluster, s
     assert copies.rows() == [(1,), (2,)]
 
 
-def test_output_that_times_out_after_its_checkpoint_stops_the_job(cluster, start_cluster, sql):
-    # While the second cluster hangs, this sink keeps a checkpoint from completing. Its parallelism
-    # gives it its own threads, so the first sink does its part of the checkpoint.
-    second = start_cluster()
+def test_outage_of_the_broker_leaves_exact_output_or_stops_the_job(cluster, sql):
+    rows = []
+
+    def write_next():
+        rows.append((len(rows),))
+        write(cluster, *rows[-1])
+
+    def write_until_open():
+        write_next()
+        return open_transactions(cluster)
+
+    write_next()
+    job = sql.start(COPY.format(options=TIMEOUT.format(10_000)))
+    copies = sql.reader("copies")
+    copies.wait_for(1)
+    wait_until("a transaction is open", write_until_open, 60, 0.2)
+    job.must_succeed = False
+    with cluster.nodes[1].hanging():
+        time.sleep(12)
+    write_next()
+
+    def has_ended():
+        return job.process.poll() is not None or (copies.count() and rows[-1] in copies.rows())
+
+    wait_until("the last row is copied, or the job has failed", has_ended, 120)
+    if job.process.poll() is None:
+        job.stop()
+        assert sorted(copies.rows()) == rows
+    else:
+        # The outage began between a checkpoint and its commit.
+        assert re.search(LOSS, job.fail())
+
+
+def copy_with_slow_sink(second):
+    """While the cluster `second` hangs, its sink keeps a checkpoint from completing.
+
+    Its parallelism gives it its own threads, so the first sink does its part of the checkpoint.
+    """
     create_topic(second, "slow")
-    script = f"""
+    return f"""
         {COPY.format(options=TIMEOUT.format(10_000))}
         CREATE TABLE slow (n INT) WITH (
           'properties.bootstrap.servers' = '{second.bootstrap}',
@@ -79,6 +115,26 @@ def test_output_that_times_out_after_its_checkpoint_stops_the_job(cluster, start
         );
         INSERT INTO slow SELECT n FROM numbers;
     """
+
+
+def test_stalled_checkpoint_expires_before_its_output(cluster, start_cluster, sql):
+    second = start_cluster()
+    write(cluster, 1)
+    job = sql.start(copy_with_slow_sink(second))
+    copies = sql.reader("copies")
+    copies.wait_for(1)
+    with second.nodes[1].hanging():
+        write(cluster, 2)
+        wait_until("the job restarts", lambda: "is restarting" in job.log(), 30)
+    copies.wait_for(2)
+    job.stop()
+
+    assert copies.rows() == [(1,), (2,)]
+
+
+def test_output_that_times_out_after_its_checkpoint_stops_the_job(cluster, start_cluster, sql):
+    second = start_cluster()
+    script = "SET 'execution.checkpointing.timeout' = '10min';" + copy_with_slow_sink(second)
     write(cluster, 1)
     job = sql.start(script)
     copies = sql.reader("copies")
@@ -87,8 +143,7 @@ def test_output_that_times_out_after_its_checkpoint_stops_the_job(cluster, start
         write(cluster, 2)
         wait_for_state(cluster, sql, "CompleteAbort")
 
-    loss = r"the output of checkpoint (\d+) to topic copies is lost: the brokers aborted"
-    checkpoint = int(re.search(loss, job.fail())[1])
+    checkpoint = int(re.search(LOSS, job.fail())[1])
     accept = "SET 'millrace.accept-lost-checkpoint' = '{}';"
     assert accept.format(checkpoint) in job.log()
     assert accept.format(checkpoint) in sql.start(accept.format(checkpoint - 1) + script).fail()

@@ -32,6 +32,9 @@ final class CheckedCommitter implements Committer<KafkaCommittable> {
   /** The setting that names a checkpoint whose output may be missing. It covers no later loss. */
   static final String ACCEPT_LOSS = "millrace.accept-lost-checkpoint";
 
+  /** The most receipts of one subtask. It far exceeds the transactions in one checkpoint. */
+  private static final int MAX_RECEIPTS = 100;
+
   private final CheckedSink<?> sink;
   private final KafkaCommitter kafka;
   private final OptionalLong restoredCheckpoint;
@@ -48,9 +51,7 @@ final class CheckedCommitter implements Committer<KafkaCommittable> {
     for (var request : requests) {
       KafkaCommittable transaction = request.getCommittable();
       String id = transaction.getTransactionalId();
-      // The ID contains a table's name, which need not be a valid file name.
-      String name = UUID.nameUUIDFromBytes(id.getBytes(StandardCharsets.UTF_8)).toString();
-      Path file = new Path(sink.receipts(), name);
+      Path file = new Path(sink.receipts(), receiptName(id));
       String receipt = transaction.getProducerId() + " " + transaction.getEpoch() + " " + id;
       if (isRestored(transaction) && StateFiles.read(file).equals(receipt)) {
         // This lets the writer reuse the ID.
@@ -60,6 +61,17 @@ final class CheckedCommitter implements Committer<KafkaCommittable> {
         StateFiles.write(file, receipt);
       }
     }
+  }
+
+  /**
+   * Returns the file name for an ID, which has the form PREFIX-SUBTASK-NUMBER. With the naming
+   * strategy INCREMENTING, the number is the checkpoint's, so new receipts overwrite old ones.
+   */
+  static String receiptName(String id) {
+    int start = id.lastIndexOf('-') + 1;
+    String slot = id.substring(0, start) + Long.parseLong(id.substring(start)) % MAX_RECEIPTS;
+    // The prefix contains a table's name, which need not be a valid file name.
+    return UUID.nameUUIDFromBytes(slot.getBytes(StandardCharsets.UTF_8)).toString();
   }
 
   /** Returns false if the transaction is lost, and the user has accepted that. */

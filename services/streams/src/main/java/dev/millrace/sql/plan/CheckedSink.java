@@ -1,5 +1,7 @@
 package dev.millrace.sql.plan;
 
+import static org.apache.flink.configuration.CheckpointingOptions.CHECKPOINTING_TIMEOUT;
+
 import java.io.IOException;
 import java.time.Duration;
 import java.util.Collection;
@@ -8,6 +10,7 @@ import java.util.Properties;
 import org.apache.flink.api.connector.sink2.Committer;
 import org.apache.flink.api.connector.sink2.CommitterInitContext;
 import org.apache.flink.api.connector.sink2.WriterInitContext;
+import org.apache.flink.configuration.Configuration;
 import org.apache.flink.connector.base.DeliveryGuarantee;
 import org.apache.flink.connector.kafka.sink.KafkaCommittable;
 import org.apache.flink.connector.kafka.sink.KafkaSink;
@@ -32,24 +35,50 @@ import org.apache.kafka.clients.admin.Admin;
 public record CheckedSink<T>(KafkaSink<T> kafka, Path receipts, String acceptedCheckpoint)
     implements TwoPhaseCommittingStatefulSink<T, KafkaWriterState, KafkaCommittable>,
         SupportsPostCommitTopology<KafkaCommittable> {
-  /** Wraps each exactly-once Kafka sink of a job. */
+  /**
+   * Wraps each exactly-once Kafka sink of a job. Also lowers the default checkpoint timeout, so
+   * that a stalled checkpoint expires before its transactions do.
+   */
   public static void install(Session.Plan plan, Path receipts) {
-    String accepted = plan.configuration().getString(CheckedCommitter.ACCEPT_LOSS, "");
+    Configuration settings = plan.configuration();
+    boolean hasOwnTimeout = settings.contains(CHECKPOINTING_TIMEOUT);
+    String accepted = settings.getString(CheckedCommitter.ACCEPT_LOSS, "");
     for (var operator : plan.operators()) {
       if (operator instanceof SinkTransformation<?, ?> sink) {
-        // With the options sink.buffer-flush.*, the Kafka sink is inside another sink.
-        boolean isBuffered = sink.getSink().getClass().getSimpleName().equals("ReducingUpsertSink");
-        Object owner = isBuffered ? sink.getSink() : sink;
-        String field = isBuffered ? "wrappedSink" : "sink";
-        if (Fields.get(owner, field) instanceof KafkaSink<?> kafka && isTransactional(kafka)) {
-          Fields.set(owner, field, new CheckedSink<>(kafka, receipts, accepted));
+        if (unwrap(sink) instanceof KafkaSink<?> kafka && isTransactional(kafka)) {
+          var checked = new CheckedSink<>(kafka, receipts, accepted);
+          if (isBuffered(sink)) {
+            Fields.set(sink.getSink(), "wrappedSink", checked);
+          } else {
+            Fields.set(sink, "sink", checked);
+          }
+          // The last third is for the checkpoint interval, in which the transaction is open too.
+          Duration limit = checked.transactionTimeout().multipliedBy(2).dividedBy(3);
+          if (!hasOwnTimeout && limit.compareTo(settings.get(CHECKPOINTING_TIMEOUT)) < 0) {
+            settings.set(CHECKPOINTING_TIMEOUT, limit);
+          }
         }
       }
     }
   }
 
+  /** Returns the connector's sink. With the options sink.buffer-flush.*, it is inside another. */
+  static Object unwrap(SinkTransformation<?, ?> sink) {
+    return isBuffered(sink) ? Fields.get(sink.getSink(), "wrappedSink") : sink.getSink();
+  }
+
+  private static boolean isBuffered(SinkTransformation<?, ?> sink) {
+    return sink.getSink().getClass().getSimpleName().equals("ReducingUpsertSink");
+  }
+
   static boolean isTransactional(KafkaSink<?> kafka) {
     return Fields.get(kafka, "deliveryGuarantee") == DeliveryGuarantee.EXACTLY_ONCE;
+  }
+
+  /** Flink's builder always sets this property, as a number or as text. */
+  private Duration transactionTimeout() {
+    Object millis = clientSettings().get("transaction.timeout.ms");
+    return Duration.ofMillis(Long.parseLong(millis.toString().strip()));
   }
 
   Properties clientSettings() {
@@ -91,13 +120,14 @@ public record CheckedSink<T>(KafkaSink<T> kafka, Path receipts, String acceptedC
   }
 
   /**
-   * Fails a checkpoint whose transaction can no longer be committed. The job then restarts from the
-   * previous checkpoint, and writes the same output again.
+   * Fails a checkpoint whose transactions can no longer be committed. The job then restarts from
+   * the previous checkpoint, and writes the same output again.
    */
   private static final class Writer<T>
       implements PrecommittingStatefulSinkWriter<T, KafkaWriterState, KafkaCommittable> {
     private final PrecommittingStatefulSinkWriter<T, KafkaWriterState, KafkaCommittable> kafka;
     private final Admin admin;
+    private final PreparedTransactions prepared;
 
     /** The time of the current transaction's first record, or 0. It includes a laptop's sleep. */
     private long startedAtMs;
@@ -106,6 +136,8 @@ public record CheckedSink<T>(KafkaSink<T> kafka, Path receipts, String acceptedC
         PrecommittingStatefulSinkWriter<T, KafkaWriterState, KafkaCommittable> kafka, Admin admin) {
       this.kafka = kafka;
       this.admin = admin;
+      prepared =
+          new PreparedTransactions(transaction -> TransactionStatus.describe(admin, transaction));
     }
 
     @Override
@@ -119,16 +151,7 @@ public record CheckedSink<T>(KafkaSink<T> kafka, Path receipts, String acceptedC
     @Override
     public Collection<KafkaCommittable> prepareCommit() throws IOException, InterruptedException {
       Collection<KafkaCommittable> transactions = kafka.prepareCommit();
-      for (KafkaCommittable transaction : transactions) {
-        var current = TransactionStatus.describe(admin, transaction);
-        // A coordinator that has just started has not yet aborted the expired transactions.
-        if (TransactionStatus.of(transaction, current) != TransactionStatus.OPEN
-            || System.currentTimeMillis() - startedAtMs > current.transactionTimeoutMs()) {
-          throw new IOException(
-              "the transaction %s timed out or was aborted before its checkpoint; its output will be written again"
-                  .formatted(transaction.getTransactionalId()));
-        }
-      }
+      prepared.check(transactions, startedAtMs);
       startedAtMs = 0;
       return transactions;
     }

@@ -130,12 +130,13 @@ public final class OperatorIds {
       String kind = source.getBoundedness() == Boundedness.BOUNDED ? "bounded source " : "source ";
       return kind + topics(source.getSource()).orElse(describe(source));
     } else if (operator instanceof SinkTransformation<?, ?> sink) {
+      Object connector = CheckedSink.unwrap(sink);
       // Only an exactly-once sink commits the transactions in its state.
       boolean isTransactional =
-          sink.getSink() instanceof KafkaSink<?> kafka && CheckedSink.isTransactional(kafka);
+          connector instanceof KafkaSink<?> kafka && CheckedSink.isTransactional(kafka);
       return (isTransactional ? "exactly-once " : "")
           + SINK
-          + topics(sink.getSink()).orElse(describe(sink));
+          + topics(connector).orElse(describe(sink));
     }
     var columns = operator.getInputs().stream().map(Transformation::getOutputType).toList();
     return kind(operator) + " " + digest(describe(operator) + columns + input);

@@ -43,6 +43,8 @@ public final class Session {
   private static final Map<String, String> DEFAULTS =
       Map.ofEntries(
           Map.entry("execution.checkpointing.incremental", "true"),
+          // A task that is not restarted keeps the transaction of the aborted checkpoint open.
+          Map.entry("jobmanager.execution.failover-strategy", "full"),
           Map.entry("pipeline.max-parallelism", "" + Options.MAX_PARALLELISM),
           Map.entry("pipeline.object-reuse", "true"),
           Map.entry("restart-strategy.type", "exponential-delay"),
@@ -201,7 +203,7 @@ public final class Session {
         isBounded &= source.getBoundedness() == Boundedness.BOUNDED;
         read.addAll(prepare(source));
       } else if (operator instanceof SinkTransformation<?, ?> sink) {
-        OperatorIds.topics(sink.getSink())
+        OperatorIds.topics(CheckedSink.unwrap(sink))
             .filter(topicTables.written::containsKey)
             .ifPresent(topic -> written.put(topic, topicTables.written.get(topic)));
       }
