@@ -3,10 +3,12 @@
 import re
 
 import pytest
+from harness.clients import create_topic
 from harness.connect import STRING_CONVERTER
 
 from .outages import OUTAGE_WARNINGS
-from .records import read_messages
+from .records import read_messages, send, wait_for_commit
+from .task_warnings import task_failed
 
 
 @pytest.mark.expect_warnings(*OUTAGE_WARNINGS, "ends with a partial line")
@@ -82,3 +84,56 @@ def test_source_follows_truncation_and_rotation(start_cluster, connect_worker, t
         worker.call("PUT", "/connectors/source/resume")
     messages = read_messages(cluster, "lines", len(expected))
     assert [message.value().decode() for message in messages] == expected
+
+
+@pytest.mark.expect_warnings(task_failed("not UTF-8"))
+def test_source_stops_at_a_bad_line_that_a_position_can_skip(
+    start_cluster, connect_worker, tmp_path
+):
+    cluster, path, secret = start_cluster(), tmp_path / "app.log", tmp_path / "app.log.1"
+    path.write_bytes(b"a\nb\n\xff\nc\n")
+    secret.write_text("a\nb\n#\nsecret\n")
+    source = {"name": "source", "connector.class": "FileStreamSource", "topic": "lines"}
+    worker = connect_worker(cluster, [source | {"file": path, "value.converter": STRING_CONVERTER}])
+    assert "bad record at byte 4 of" in worker.wait_for_failure("source")
+    body = worker.call("GET", "/connectors/source/offsets")
+    offset = body["offsets"][0]["offset"]
+    assert offset["position"] == 4
+
+    offset.update(position=6, inode=secret.stat().st_ino)
+    worker.call("PUT", "/connectors/source/stop")
+    worker.call("PATCH", "/connectors/source/offsets", body)
+    (stored,) = worker.call("GET", "/connectors/source/offsets")["offsets"]
+    assert stored["offset"] == {"position": 6}
+    worker.call("PUT", "/connectors/source/resume")
+    assert [message.value() for message in read_messages(cluster, "lines", 3)] == [b"a", b"b", b"c"]
+
+
+def test_source_keeps_the_order_in_a_topic_with_a_low_size_limit(
+    start_cluster, connect_worker, tmp_path
+):
+    cluster, path = start_cluster(), tmp_path / "lines"
+    lines = [b"%0100d" % number for number in range(1400)]
+    path.write_bytes(b"\n".join(lines) + b"\n")
+    source = {
+        "name": "source",
+        "connector.class": "FileStreamSource",
+        "topic": "lines",
+        "file": path,
+        "value.converter": STRING_CONVERTER,
+        "topic.creation.default.max.message.bytes": 100_000,
+    }
+    connect_worker(cluster, [source])
+    assert [message.value() for message in read_messages(cluster, "lines", len(lines))] == lines
+
+
+def test_sink_follows_rotation_and_deletion(start_cluster, connect_worker, tmp_path):
+    cluster, path = start_cluster(), tmp_path / "copy"
+    create_topic(cluster, "a")
+    sink = {"name": "sink", "connector.class": "FileStreamSink", "topics": "a", "file": path}
+    worker = connect_worker(cluster, [sink])
+    for number, remove in enumerate([lambda: path.rename(tmp_path / "old"), *[path.unlink] * 2]):
+        send(cluster, "a", [str(number)])
+        wait_for_commit(worker, "sink", number + 1)
+        assert path.read_text() == f"{number}\n"
+        remove()

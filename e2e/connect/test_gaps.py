@@ -1,5 +1,7 @@
 """Records that the runtime cannot deliver: it stops, unless a setting accepts the loss."""
 
+import threading
+
 import pytest
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient
@@ -69,6 +71,40 @@ def test_deleted_transaction_marker_is_no_loss(start_cluster, connect_worker, po
     wait_for_commit(worker, "sink", 3)
 
 
+def test_busy_sink_commits_past_the_marker_of_a_quiet_partition(
+    start_cluster, connect_worker, tmp_path
+):
+    """Otherwise, the deletion of the marker would look like a loss."""
+    cluster = start_cluster()
+    create_topic(cluster, "a")
+    create_topic(cluster, "busy")
+    producer = Producer(cluster.client_config() | {"transactional.id": "writer"})
+    producer.init_transactions(TIMEOUT_S)
+    producer.begin_transaction()
+    producer.produce("a", "1")
+    producer.commit_transaction(TIMEOUT_S)
+    busy, stop = Producer(cluster.client_config()), threading.Event()
+
+    def trickle():
+        while not stop.wait(0.01):
+            busy.produce("busy", "1")
+        busy.flush(TIMEOUT_S)
+
+    def has_passed_marker():
+        offsets = worker.call("GET", "/connectors/sink/offsets")["offsets"]
+        partition = {"kafka_topic": "a", "kafka_partition": 0}
+        return {"partition": partition, "offset": {"kafka_offset": 2}} in offsets
+
+    thread = threading.Thread(target=trickle)
+    thread.start()
+    try:
+        worker = connect_worker(cluster, [file_sink(tmp_path / "copy") | {"topics": "a,busy"}])
+        worker.wait_until("the offset is past the marker", has_passed_marker, 20)
+    finally:
+        stop.set()
+        thread.join()
+
+
 @pytest.mark.expect_warnings(task_failed("bad record"))
 def test_error_for_a_bad_record_says_what_skipping_costs(start_cluster, connect_worker, tmp_path):
     cluster = start_cluster()
@@ -77,6 +113,7 @@ def test_error_for_a_bad_record_says_what_skipping_costs(start_cluster, connect_
     trace = connect_worker(cluster, [file_sink(tmp_path / "copy")]).wait_for_failure("sink")
     assert trace.startswith("bad record in topic a, partition 0, offset 0: value.converter")
     assert "errors.deadletterqueue.topic.name" in trace and "missing from the target" in trace
+    assert "records before it may not be written yet" in trace
 
 
 @pytest.mark.expect_warnings(task_failed("max.message.bytes"), RECORD_SKIPPED)
@@ -95,5 +132,8 @@ def test_only_the_record_that_the_broker_finds_too_large_is_bad(
     worker = connect_worker(cluster, [tolerant, source | {"name": "strict", "topic": "strict"}])
     trace = worker.wait_for_failure("strict")
     assert "bad record at byte 2 of" in trace and "errors.tolerance" not in trace
+    (stored,) = worker.call("GET", "/connectors/strict/offsets")["offsets"]
+    assert stored["offset"]["position"] == 2
+    assert [message.value() for message in read_messages(cluster, "strict", 1)] == [b"a"]
     assert [message.value() for message in read_messages(cluster, "tolerant", 2)] == [b"a", b"b"]
     assert worker.metric("records_rejected_total", "tolerant") == 1

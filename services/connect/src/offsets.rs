@@ -161,16 +161,16 @@ pub async fn list(definition: &ConnectorDefinition) -> Result<Vec<SourceOffset>>
 /// inner error means that the request is invalid.
 pub async fn alter(
     definition: &ConnectorDefinition,
-    changes: Option<Vec<SourceOffset>>,
+    mut changes: Option<Vec<SourceOffset>>,
 ) -> Result<Result<(), String>> {
     let client = worker_config::client(&definition.admin, "connect-offsets")?;
     match definition.plugin.kind {
         PluginKind::Source(new) => {
             let source = new(&definition.config).map_err(Error::fatal)?;
             if let Err(problem) = changes
-                .iter()
+                .iter_mut()
                 .flatten()
-                .try_for_each(|change| source.check_offset(change))
+                .try_for_each(|change| source.accept_offset(change))
             {
                 return Ok(Err(problem));
             }

@@ -175,7 +175,8 @@ impl TaskContext {
             let alternative = match self.definition.plugin.kind {
                 PluginKind::Sink(_) => {
                     ". With errors.tolerance=all and errors.deadletterqueue.topic.name, the record \
-                     would go to a dead letter queue, and would be missing from the target"
+                     would go to a dead letter queue, and would be missing from the target. Do \
+                     not move the offset past it: records before it may not be written yet"
                 }
                 // A source has no dead letter queue, so skipping would lose the record.
                 PluginKind::Source(_) => "",

@@ -2,6 +2,7 @@
 //!
 //! Each batch is written and synced before its offsets are committed. Delivery is at least once:
 //! after a crash, the file can have repeated lines. The sink never removes anything from the file.
+//! If the file is renamed or deleted, the sink opens its path again.
 
 use super::PluginDescription;
 use super::render::{self, ON_EMBEDDED_SEPARATOR};
@@ -11,9 +12,9 @@ use crate::file_access::FileAccess;
 use crate::settings::{Config, Kind, Setting, SettingError};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
 use async_trait::async_trait;
-use std::fs::File;
+use std::fs::{self, File};
 use std::io::{self, Write as _};
-use std::os::unix::fs::FileExt as _;
+use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 
 const SETTINGS: &[Setting] = &[
     Setting::optional(
@@ -73,20 +74,7 @@ impl Sink for FileSink {
     }
 
     async fn open(&mut self, _: &Partitions) -> Result<Offsets> {
-        if let (Some(path), None) = (&self.path, &self.file) {
-            self.file = Some(
-                self.files
-                    .resolve(path)
-                    .and_then(|path| {
-                        File::options()
-                            .read(true)
-                            .append(true)
-                            .create(true)
-                            .open(path)
-                    })
-                    .map_err(|error| Error::fatal(format!("cannot open {path}: {error}")))?,
-            );
-        }
+        self.follow_path()?;
         Ok(Offsets::new())
     }
 
@@ -98,16 +86,34 @@ impl Sink for FileSink {
                 batch.reject(origin, &reason)?;
             }
         }
+        self.follow_path()?;
         // One write keeps the lines of several tasks apart.
-        let written = match &mut self.file {
-            Some(file) => append(file, &lines),
-            None => io::stdout().write_all(&lines),
+        let written = match (&self.file, &self.path) {
+            (Some(file), Some(path)) => {
+                append(file, &lines).and_then(|()| check_exists(file, path))
+            }
+            _ => io::stdout().write_all(&lines),
         };
         written.map_err(|error| Error::retriable(format!("cannot write the file: {error}")))
     }
 }
 
 impl FileSink {
+    /// Opens the file that the path names, unless it is open already.
+    fn follow_path(&mut self) -> Result<()> {
+        if let Some(path) = &self.path
+            && !self.file.as_ref().is_some_and(|file| has_path(file, path))
+        {
+            let mut options = File::options();
+            options.read(true).append(true).create(true);
+            let file = self.files.resolve(path).and_then(|path| options.open(path));
+            let file =
+                file.map_err(|error| Error::fatal(format!("cannot open {path}: {error}")))?;
+            self.file = Some(file);
+        }
+        Ok(())
+    }
+
     fn append_line(&self, lines: &mut Vec<u8>, data: Data) -> Result<(), String> {
         let value = render::decode(data)?;
         if self.is_json {
@@ -124,6 +130,21 @@ impl FileSink {
         lines.push(b'\n');
         Ok(())
     }
+}
+
+fn has_path(file: &File, path: &str) -> bool {
+    matches!(
+        (file.metadata(), fs::metadata(path)),
+        (Ok(open), Ok(named)) if (open.dev(), open.ino()) == (named.dev(), named.ino())
+    )
+}
+
+/// Fails if the file has been deleted. A path such as `/dev/stdout` can name a file without links.
+fn check_exists(file: &File, path: &str) -> io::Result<()> {
+    if file.metadata()?.nlink() == 0 && !has_path(file, path) {
+        return Err(io::Error::other("it was deleted during the write"));
+    }
+    Ok(())
 }
 
 /// Appends whole lines, and syncs them unless the file is a device or a pipe.
@@ -172,6 +193,17 @@ fn read_end(file: &File, limit: usize) -> io::Result<Vec<u8>> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn write_counts_after_a_rename_but_not_after_a_deletion() -> io::Result<()> {
+        let (file, path) = tempfile::NamedTempFile::new()?.into_parts();
+        let (name, renamed) = (path.to_str().expect("UTF-8"), path.with_extension("1"));
+        fs::rename(name, &renamed)?;
+        check_exists(&file, name)?;
+        fs::remove_file(renamed)?;
+        assert!(check_exists(&file, name).is_err());
+        Ok(())
+    }
 
     #[test]
     fn partial_line_is_completed_by_its_record_and_other_text_is_kept() {

@@ -56,9 +56,9 @@ pub struct FileSource {
     batch_size: usize,
     line_type: Type,
     input: Option<Input>,
-    /// The bytes after `position` that have been read, but not yet returned as lines.
+    /// The bytes after `position` that have been read, but not yet acknowledged as lines.
     pending: Vec<u8>,
-    /// The end of the last line that was returned.
+    /// The end of the last line that was acknowledged.
     position: u64,
     /// The offset that was last stored.
     stored: serde_json::Value,
@@ -129,7 +129,7 @@ impl Source for FileSource {
             .pending
             .split_inclusive(|byte| *byte == b'\n')
             .filter(|line| line.ends_with(b"\n"));
-        let (start, mut records) = (self.position, Vec::new());
+        let (mut position, mut records) = (self.position, Vec::new());
         for line in lines.take(self.batch_size) {
             let record = line_value(line, self.line_type).map(|value| Record {
                 topic: self.topic.clone(),
@@ -141,21 +141,22 @@ impl Source for FileSource {
             });
             records.push(SourceRecord {
                 record,
-                origin: format!("at byte {} of {name}", self.position),
+                origin: format!("at byte {position} of {name}"),
             });
-            self.position += line.len() as u64;
-        }
-        let consumed = self.pending.drain(..(self.position - start) as usize);
-        if let Some(Input::File(file)) = &mut self.input {
-            file.consume(consumed.as_slice());
+            position += line.len() as u64;
         }
         Ok(records)
     }
 
-    async fn acknowledge(&mut self) -> Result<Vec<SourceOffset>> {
-        let Some(Input::File(file)) = &self.input else {
+    async fn acknowledge(&mut self, count: usize) -> Result<Vec<SourceOffset>> {
+        let lines = self.pending.split_inclusive(|byte| *byte == b'\n');
+        let length: usize = lines.take(count).map(<[u8]>::len).sum();
+        self.position += length as u64;
+        let consumed = self.pending.drain(..length);
+        let Some(Input::File(file)) = &mut self.input else {
             return Ok(Vec::new());
         };
+        file.consume(consumed.as_slice());
         let offset = file.offset();
         if offset == self.stored {
             return Ok(Vec::new());
@@ -165,14 +166,16 @@ impl Source for FileSource {
         Ok(vec![SourceOffset { partition, offset }])
     }
 
-    fn check_offset(&self, entry: &SourceOffset) -> Result<(), String> {
-        if entry.offset.is_null()
-            || (entry.partition["filename"].is_string() && entry.offset["position"].is_u64())
-        {
-            Ok(())
-        } else {
-            Err("each entry needs a filename, and a position that is not negative".to_owned())
+    fn accept_offset(&self, entry: &mut SourceOffset) -> Result<(), String> {
+        if entry.offset.is_null() {
+            return Ok(());
         }
+        if !entry.partition["filename"].is_string() || !entry.offset["position"].is_u64() {
+            return Err("each entry needs a filename, and a position that is not negative".into());
+        }
+        // An inode would select another file, and the checksum belongs to the old position.
+        entry.offset = json!({ "position": entry.offset["position"] });
+        Ok(())
     }
 }
 
@@ -200,8 +203,9 @@ impl FileSource {
             Input::File(file) => {
                 // An unfinished line is read again, because the file may have been refilled.
                 self.pending = file.read().map_err(|error| read_error(name, &error))?;
+                let has_moved = self.position != file.position();
                 self.position = file.position();
-                !self.pending.contains(&b'\n')
+                !has_moved && !self.pending.contains(&b'\n')
             }
             Input::Standard(input) => {
                 self.pending.reserve(READ_BYTES);

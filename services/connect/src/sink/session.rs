@@ -24,6 +24,8 @@ use std::time::{Duration, Instant};
 
 const POLL_TIMEOUT: Duration = Duration::from_millis(200);
 const TOPIC_CHECK_INTERVAL: Duration = Duration::from_secs(30);
+/// How often a busy task commits past the transaction markers of its quiet partitions.
+const MARKER_INTERVAL: Duration = Duration::from_secs(1);
 /// After a write that took this long, a topic may have been recreated since it was last checked.
 const SLOW_WRITE: Duration = Duration::from_millis(250);
 /// A sink that has written nothing for this long checks its connection.
@@ -123,7 +125,7 @@ impl Session<'_> {
             self.sink.check().await
         };
         self.context.connect(open).await?;
-        let mut reached_at = Instant::now();
+        let (mut reached_at, mut skipped_at) = (Instant::now(), Instant::now());
         let (mut generation, mut checked_at) = (None, Instant::now());
         while !self.context.stop.is_cancelled() {
             let mut records = self.consumer.poll(POLL_TIMEOUT).await?;
@@ -161,8 +163,9 @@ impl Session<'_> {
                 self.check_topics(self.partitions.keys()).await?;
                 checked_at = Instant::now();
             }
-            if is_idle && generation.is_some() {
+            if (is_idle || skipped_at.elapsed() > MARKER_INTERVAL) && generation.is_some() {
                 self.skip_markers(positions).await?;
+                skipped_at = Instant::now();
             }
         }
         Ok(())
@@ -308,7 +311,8 @@ impl Session<'_> {
         .await
     }
 
-    /// Commits past transaction markers and aborted records, so that an idle sink shows no lag.
+    /// Commits past transaction markers and aborted records, so that a sink shows no lag, and does
+    /// not take their deletion for a loss.
     async fn skip_markers(&mut self, mut positions: Offsets) -> Result<()> {
         let is_caught_up = positions.len() == self.consumer.assignment().count()
             && positions

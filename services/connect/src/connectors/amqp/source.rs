@@ -155,10 +155,10 @@ impl Source for AmqpSource {
         Ok(records)
     }
 
-    async fn acknowledge(&mut self) -> Result<Vec<SourceOffset>> {
+    async fn acknowledge(&mut self, count: usize) -> Result<Vec<SourceOffset>> {
         let (receiver, _) = self.link.as_ref().expect("the source is open");
         receiver
-            .accept_all(self.unsettled.drain(..))
+            .accept_all(self.unsettled.drain(..count))
             .await
             .map_err(link_error)?;
         Ok(Vec::new())
