@@ -287,3 +287,17 @@ def test_value_that_would_be_rounded_is_a_bad_record(sinks):
         wait_for_commit(sinks.worker, name, len(records))
         assert sorted(sinks.column(name, "id")) == list(range(0, len(records), step))
     assert "allow.rounding=true" in sinks.worker.log()
+
+
+@pytest.mark.expect_warnings(RECORD_SKIPPED)
+def test_time_outside_a_day_fits_only_an_interval(sinks):
+    sinks.postgres.execute("CREATE TABLE spans (id integer PRIMARY KEY, t interval)")
+    table = Table(field("t", "int64", logical="time.MicroTime"))
+    seconds = [86_400, -1, -3600, 86_401, 3_020_399, -3_020_399]
+    records = [table.create(number, t=count * 10**6) for number, count in enumerate(seconds)]
+    for name in ("times", "spans"):
+        sinks.add(name, records)
+        wait_for_commit(sinks.worker, name, len(records))
+    assert sinks.column("times", "t") == {0: "24:00:00"}
+    stored = sinks.postgres.execute("SELECT extract(epoch FROM t)::int FROM spans ORDER BY id")
+    assert list(map(int, stored.split())) == seconds

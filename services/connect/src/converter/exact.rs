@@ -105,7 +105,8 @@ impl DataRef<'_> {
         let is_part = |name: &str| ["value", "scale", "precision"].contains(&name);
         match self.value {
             _ if self.schema.is_some() && self.untyped().is_none() => self.number(),
-            Value::Text(text) => Some(text.clone()),
+            // `parse_bytes` would take hexadecimal digits as the unscaled bytes.
+            Value::Text(text) => (!text.starts_with("0x")).then(|| text.clone()),
             Value::Object(fields) if fields.iter().all(|(name, _)| is_part(name)) => {
                 decoded(&mapping::variable_decimal(), self.value).ok()
             }

@@ -47,11 +47,15 @@ impl<K: PartialEq> ExpansionBudget<K> {
         }
     }
 
+    pub fn allows(&self, key: &K) -> bool {
+        self.bytes < MAX_SCHEMA_BYTES
+            && self.enclosing.len() < MAX_NESTING
+            && !self.enclosing.contains(key)
+    }
+
     /// Returns whether a type with these fields may be expanded. If so, `leave` must follow.
     pub fn enter(&mut self, key: K, fields: impl Iterator<Item = impl AsRef<str>>) -> bool {
-        let is_allowed = self.bytes < MAX_SCHEMA_BYTES
-            && self.enclosing.len() < MAX_NESTING
-            && !self.enclosing.contains(&key);
+        let is_allowed = self.allows(&key);
         if is_allowed {
             let sizes = fields.map(|name| BYTES_PER_FIELD + name.as_ref().len());
             self.bytes += BYTES_PER_FIELD + sizes.sum::<usize>();

@@ -29,6 +29,7 @@ pub struct JsonReader<'a> {
     text: &'a str,
     position: usize,
     depth: usize,
+    keeps_last: bool,
 }
 
 impl<'a> JsonReader<'a> {
@@ -37,6 +38,15 @@ impl<'a> JsonReader<'a> {
             text: json.get(),
             position: 0,
             depth: 0,
+            keeps_last: false,
+        }
+    }
+
+    /// Lets the last value of a repeated name win, as `serde_json` does, instead of failing.
+    pub fn keeping_last(self) -> JsonReader<'a> {
+        JsonReader {
+            keeps_last: true,
+            ..self
         }
     }
 
@@ -64,6 +74,12 @@ impl<'a> JsonReader<'a> {
                 let mut fields = Vec::new();
                 while let Some(name) = self.next_name()? {
                     fields.push((name.into_owned(), self.value()?));
+                }
+                if self.keeps_last {
+                    let mut seen = HashSet::new();
+                    fields.reverse();
+                    fields.retain(|(name, _)| seen.insert(name.clone()));
+                    fields.reverse();
                 }
                 check_unique(&fields)?;
                 Value::Object(fields)

@@ -14,6 +14,10 @@ use bytes::Bytes;
 pub const TIMESTAMP_NAME: &str = "org.apache.kafka.connect.data.Timestamp";
 const MICROSECOND: i128 = 1000;
 const MILLISECOND: i128 = 1_000_000;
+/// A number of up to this many characters is ordinary, and a record may have any number of them.
+const FREE_DIGITS: usize = 80;
+/// Bounds the further digits of one record. It holds seven of PostgreSQL's largest numbers.
+const MAX_EXTRA_DIGITS: usize = 1 << 20;
 
 /// A logical type that is recognized by its schema's name. `Time`, `Timestamp` and `Duration` hold
 /// the length of their unit in nanoseconds. With the type `string`, a `Date`, a `Time` or a
@@ -67,14 +71,45 @@ impl Logical {
     }
 }
 
+/// Counts the digits of one record's long numbers. A scale can turn one byte into a thousand
+/// digits, and converting a decimal from bytes takes quadratic time.
+#[derive(Default)]
+pub struct DigitBudget {
+    spent: usize,
+}
+
+impl DigitBudget {
+    /// Counts one number.
+    pub fn spend(&mut self, digits: usize) -> Result<(), String> {
+        self.spent += digits.saturating_sub(FREE_DIGITS);
+        if self.spent > MAX_EXTRA_DIGITS {
+            return Err(format!(
+                "the record's long numbers expand to over {MAX_EXTRA_DIGITS} digits"
+            ));
+        }
+        Ok(())
+    }
+}
+
 /// Replaces encoded decimals, dates and times with their standard text, and base64 with bytes.
 pub fn decode(schema: &Schema, value: &mut Value) -> Result<(), String> {
+    decode_part(schema, value, &mut DigitBudget::default())
+}
+
+/// Like [`decode`], for one of several values that share the budget of their record.
+pub fn decode_part(
+    schema: &Schema,
+    value: &mut Value,
+    budget: &mut DigitBudget,
+) -> Result<(), String> {
     match (Logical::of(schema), &mut *value) {
         (_, Value::Null) => {}
-        (Some(Logical::Decimal), _) => *value = Value::Text(decimal(schema, value)?.to_string()),
-        (Some(logical), Value::Integer(count)) => {
-            *value = Value::Text(count_text(logical, *count)?)
+        (Some(Logical::Decimal), _) => {
+            let text = decimal(schema, value)?.to_string();
+            budget.spend(text.len())?;
+            *value = Value::Text(text);
         }
+        (Some(logical), Value::Integer(count)) => *value = Value::Text(count_text(logical, *count)),
         // Old versions of Debezium write a duration as a double.
         (Some(Logical::Duration(MICROSECOND)), Value::Float(count)) => {
             *value = Value::Text(format!("{count} microseconds"));
@@ -88,7 +123,9 @@ pub fn decode(schema: &Schema, value: &mut Value) -> Result<(), String> {
         (_, Value::Text(encoded)) if schema.kind == Type::Bytes => {
             *value = Value::Bytes(from_base64(encoded)?)
         }
-        _ => for_each_member(schema, value, decode)?,
+        _ => for_each_member(schema, value, |schema, value| {
+            decode_part(schema, value, budget)
+        })?,
     }
     Ok(())
 }
@@ -114,7 +151,7 @@ pub fn from_base64(text: &str) -> Result<Bytes, String> {
 pub fn for_each_member(
     schema: &Schema,
     value: &mut Value,
-    visit: fn(&Schema, &mut Value) -> Result<(), String>,
+    mut visit: impl FnMut(&Schema, &mut Value) -> Result<(), String>,
 ) -> Result<(), String> {
     match value {
         Value::Array(items) => {
@@ -145,14 +182,14 @@ pub fn for_each_member(
     Ok(())
 }
 
-fn count_text(logical: Logical, count: i64) -> Result<String, String> {
-    Ok(match logical {
+fn count_text(logical: Logical, count: i64) -> String {
+    match logical {
         Logical::Date => temporal::date(count),
-        Logical::Time(unit) => temporal::time(count, unit)?,
+        Logical::Time(unit) => temporal::time(count, unit),
         Logical::Timestamp(unit) => temporal::timestamp(count, unit),
         Logical::Duration(unit) => temporal::duration(count, unit),
         _ => count.to_string(),
-    })
+    }
 }
 
 /// Reads a decimal from bytes, base64, a number, or a struct with its own scale. A number gets the
@@ -192,9 +229,10 @@ fn decimal(schema: &Schema, value: &Value) -> Result<Decimal, String> {
 fn scale(schema: &Schema) -> Result<Option<i64>, String> {
     let text = (schema.parameters.as_ref()).and_then(|parameters| parameters.get("scale"));
     let parse = |text: &String| match text.parse::<i32>() {
-        Ok(scale) => Ok(scale.into()),
-        Err(_) => Err(format!(
-            "the scale \"{text}\" of a decimal is not a 32-bit integer"
+        // Any number of leading zeros would be parsed again for each value.
+        Ok(scale) if text.len() <= "-2147483648".len() => Ok(scale.into()),
+        _ => Err(format!(
+            "the scale \"{text:.20}\" of a decimal is not a 32-bit integer"
         )),
     };
     text.map(parse).transpose()

@@ -65,7 +65,8 @@ impl Data {
         })
     }
 
-    /// Splits an object into its fields. Any other data is returned unchanged as the error.
+    /// Splits an object into its fields, including those of its schema that the value omits. An
+    /// upsert would otherwise keep their old values. Any other data is returned as the error.
     pub fn into_fields(self) -> Result<Vec<(String, Data)>, Data> {
         let Value::Object(fields) = self.value else {
             return Err(self);
@@ -81,21 +82,44 @@ impl Data {
                     .cloned();
                 (name, Data { schema, value })
             });
-        Ok(fields.collect())
+        let mut fields = Vec::from_iter(fields);
+        let declared = self
+            .schema
+            .iter()
+            .flat_map(|schema| &schema.fields)
+            .flatten();
+        for (index, schema) in declared.enumerate() {
+            let name = schema.field.as_deref().unwrap_or_default();
+            let mut candidates = fields.get(index).into_iter().chain(&fields);
+            if !candidates.any(|(other, _)| other == name) {
+                let value = schema.default.clone().unwrap_or_default();
+                let schema = Some(schema.clone());
+                fields.push((name.to_owned(), Data { schema, value }));
+            }
+        }
+        Ok(fields)
     }
 
-    /// Builds an object. If `like` is given and every field has a schema, the object's schema is a
-    /// copy of `like` with those fields and without its default. Otherwise it has none.
+    /// Builds an object whose schema is a copy of `like`, without its default, in which each field
+    /// keeps the schema that it has. A map that has gained a value of another type becomes a
+    /// struct. Without `like`, or if the fields all lack a schema, the object has none.
     pub fn from_fields(like: Option<&Schema>, fields: Vec<(String, Data)>) -> Data {
-        let schema = like.and_then(|like| {
-            let schemas = fields
-                .iter()
-                .map(|(name, data)| Some(Schema::named(data.schema.as_ref()?, name)));
-            Some(Arc::new(Schema {
-                fields: Some(schemas.collect::<Option<_>>()?),
+        let is_typed = fields.is_empty() || fields.iter().any(|(_, data)| data.schema.is_some());
+        let schema = like.filter(|_| is_typed).map(|like| {
+            // The entries of a map go on sharing one schema, however many they are.
+            let is_entry =
+                |own| (like.values.iter()).any(|all| Arc::ptr_eq(all, own) || all == own);
+            let declared = Vec::from_iter(fields.iter().filter_map(|(name, data)| {
+                let own = data.schema.as_ref().filter(|own| !is_entry(*own))?;
+                Some(Schema::named(own, name))
+            }));
+            let is_map = like.kind == Type::Map && declared.is_empty();
+            Arc::new(Schema {
+                kind: if is_map { Type::Map } else { Type::Struct },
+                fields: (!is_map).then_some(declared),
                 default: None,
                 ..like.clone()
-            }))
+            })
         });
         let value = Value::Object(
             fields

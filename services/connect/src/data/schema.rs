@@ -50,7 +50,7 @@ impl fmt::Display for Type {
 }
 
 /// The description of a value. A struct has `fields`, an array has `items`, and a map has `keys`
-/// and `values`.
+/// and `values`. A struct that a transform has made from a map keeps `values` for the entries.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct Schema {
     #[serde(rename = "type")]
@@ -89,14 +89,13 @@ impl Schema {
 
     /// Returns the schema of a struct's field or a map's entry. `index` is its likely position.
     pub fn field(&self, name: &str, index: usize) -> Option<&Arc<Schema>> {
-        let Some(fields) = &self.fields else {
-            return self.values.as_ref();
-        };
+        let fields = self.fields.as_deref().unwrap_or_default();
         fields
             .get(index)
             .into_iter()
             .chain(fields)
             .find(|schema| schema.field.as_deref() == Some(name))
+            .or(self.values.as_ref())
     }
 
     pub(super) fn named(schema: &Arc<Schema>, field: &str) -> Arc<Schema> {

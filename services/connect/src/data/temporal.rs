@@ -49,15 +49,11 @@ pub fn date(days: i64) -> String {
     text
 }
 
-/// Formats a time of day. PostgreSQL's times include 24:00:00.
-pub fn time(count: i64, unit: i128) -> Result<String, String> {
-    let nanoseconds = i128::from(count) * unit;
-    if !(0..=DAY).contains(&nanoseconds) {
-        return Err(format!("the time {count} is outside 00:00:00 to 24:00:00"));
-    }
-    let mut text = String::new();
-    write_time(&mut text, nanoseconds as i64);
-    Ok(text)
+/// Formats a time. It need not be a time of day: MySQL's range is -838:59:59 to 838:59:59.
+pub fn time(count: i64, unit: i128) -> String {
+    let mut text = String::from(if count < 0 { "-" } else { "" });
+    write_time(&mut text, (i128::from(count) * unit).abs());
+    text
 }
 
 pub fn timestamp(count: i64, unit: i128) -> String {
@@ -71,7 +67,7 @@ pub fn timestamp(count: i64, unit: i128) -> String {
     let mut text = String::with_capacity(32);
     write_date(&mut text, nanoseconds.div_euclid(DAY) as i64);
     text.push('T');
-    write_time(&mut text, nanoseconds.rem_euclid(DAY) as i64);
+    write_time(&mut text, nanoseconds.rem_euclid(DAY));
     text.push('Z');
     text
 }
@@ -105,11 +101,11 @@ fn write_date(text: &mut String, days: i64) {
     write!(text, "{sign}{year:04}-{month:02}-{day:02}").expect("a string grows");
 }
 
-fn write_time(text: &mut String, nanoseconds: i64) {
-    let seconds = nanoseconds / SECOND as i64;
+fn write_time(text: &mut String, nanoseconds: i128) {
+    let seconds = (nanoseconds / SECOND) as i64;
     let (hour, minute, second) = (seconds / 3600, seconds / 60 % 60, seconds % 60);
     write!(text, "{hour:02}:{minute:02}:{second:02}").expect("a string grows");
-    write_fraction(text, nanoseconds % SECOND as i64, 9);
+    write_fraction(text, (nanoseconds % SECOND) as i64, 9);
 }
 
 /// Appends a fraction of `width` digits, without its trailing zeros.

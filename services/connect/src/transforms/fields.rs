@@ -33,28 +33,10 @@ impl RecordPart {
                 let schema = data.schema.clone();
                 let mut fields = data.into_fields().map_err(|data| not_an_object(&data))?;
                 edit(&mut fields, record)?;
-                *self.of(record) = rebuild(schema, fields);
+                *self.of(record) = Data::from_fields(schema.as_deref(), fields);
             }
             Ok(true)
         })
-    }
-}
-
-/// Builds an object whose fields keep their schemas. A map that has gained a value of another type
-/// becomes a struct.
-fn rebuild(original: Option<Arc<Schema>>, fields: Fields) -> Data {
-    match original {
-        Some(map) if map.kind == Type::Map => {
-            if fields.iter().all(|(_, data)| data.schema == map.values) {
-                Data {
-                    schema: Some(map),
-                    ..Data::from_fields(None, fields)
-                }
-            } else {
-                Data::from_fields(Some(&Schema::new(Type::Struct)), fields)
-            }
-        }
-        other => Data::from_fields(other.as_deref(), fields),
     }
 }
 

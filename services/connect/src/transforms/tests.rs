@@ -3,6 +3,7 @@
 use super::TransformChain;
 use crate::data::{Data, Record, logical};
 use crate::settings::RawConfig;
+use std::sync::Arc;
 
 /// Applies one transform, given as `name=value` pairs, to a record with this value.
 fn transform(settings: &str, value: Data) -> Result<Option<Record>, String> {
@@ -230,4 +231,40 @@ fn masked_value_has_the_type_of_its_schema() {
         r#"{"a":1.5}"#,
     );
     assert_eq!(masked, format!(r#"shop.orders null {{"a":{long}}}"#));
+}
+
+#[test]
+fn declared_fields_keep_their_schemas_beside_an_undeclared_one() {
+    let schema = r#"{"type":"struct","fields":[{"field":"b","type":"int8","optional":true},
+        {"field":"a","type":"int32","name":"io.debezium.time.Date"}]}"#;
+    let result = apply_typed(
+        "type=ReplaceField$Value renames=b:c",
+        schema,
+        r#"{"x":1,"a":1}"#,
+    );
+    assert_eq!(
+        result.as_deref(),
+        Ok(r#"{"x":1,"a":"1970-01-02","c":null}"#)
+    );
+}
+
+#[test]
+fn entries_of_a_map_share_their_schema_after_transforms() {
+    let map = format!(r#"{{"type":"map","keys":{{"type":"string"}},"values":{DATE}}}"#);
+    let mut data = Data {
+        schema: Some(serde_json::from_str(&map).expect("a schema")),
+        value: serde_json::from_str(r#"{"a":1,"b":2}"#).expect("JSON"),
+    };
+    for settings in [
+        "type=InsertField$Value offset.field=c",
+        "type=ReplaceField$Value renames=a:d",
+    ] {
+        data = transform(settings, data)
+            .expect("valid")
+            .expect("kept")
+            .value;
+    }
+    let mut schema = |name| data.take_field(name).expect(name).schema.expect(name);
+    assert!(Arc::ptr_eq(&schema("d"), &schema("b")));
+    assert_eq!(schema("c").name, None);
 }

@@ -164,13 +164,20 @@ async fn json_schema_source_uses_the_registered_encoding() {
 }
 
 #[tokio::test]
-async fn json_schema_sink_gets_every_property() {
+async fn json_schema_sink_gets_every_default_and_nulls_only_in_the_row() {
     let schema = "{'properties':{'a':{'type':'string'},\
         'b':{'type':'number','default':1234.123456789012345678},\
         'c':{'type':['null','integer'],'default':1},\
-        'd':{'type':'array','items':{'properties':{'e':{'type':'integer'}}}}}}";
-    let data = read(JSON_SCHEMA, "JSON", &[("t", schema)], "{'c':null,'d':[{}]}").await;
-    let expected = "{'c':null,'d':[{'e':null}],'a':null,'b':1234.123456789012345678}";
+        'd':{'type':'array','items':{'properties':{'e':{},'f':{'default':2}}}},\
+        'g':{'properties':{'h':{}}}}}";
+    let data = read(
+        JSON_SCHEMA,
+        "JSON",
+        &[("t", schema)],
+        "{'c':null,'d':[{}],'g':{}}",
+    )
+    .await;
+    let expected = "{'c':null,'d':[{'f':2}],'g':{},'a':null,'b':1234.123456789012345678}";
     assert_eq!(readable(data), expected);
 }
 
@@ -235,4 +242,32 @@ async fn times_are_decoded_in_the_repetitions_of_a_recursive_type() {
     assert_eq!(readable(data), text);
     let data = read(PROTOBUF, "PROTOBUF", &[("t", protobuf)], &text).await;
     assert_eq!(readable(data), text);
+}
+
+#[tokio::test]
+async fn last_of_a_repeated_keyword_wins() {
+    let schema = "{'title':'a','title':'b','properties':{'a':{'default':[1],'default':2}}}";
+    let data = read(JSON_SCHEMA, "JSON", &[("t", schema)], "{}").await;
+    assert_eq!(readable(data), "{'a':2}");
+}
+
+#[tokio::test]
+async fn branch_of_a_wide_union_has_a_namespace_only_if_it_needs_one() {
+    let fixed = |name: String| format!("{{'type':'fixed','name':'{name}','size':1}}");
+    let names = (0..5000).map(|number| format!("n.f{number}"));
+    let branches = Vec::from_iter(names.chain(["m.f0".to_owned()]).map(fixed)).join(",");
+    let schema = format!("{{'type':'array','items':['null',{branches}]}}");
+    let json = "[{'n.f4999':'a'},{'m.f0':'a'},null]";
+    let data = read(AVRO, "AVRO", &[("t", &schema)], json).await;
+    assert_eq!(readable(data), "[{'f4999':'YQ=='},{'m.f0':'YQ=='},null]");
+}
+
+#[tokio::test]
+async fn keys_of_a_protobuf_map_cannot_collide() {
+    let table = "
+        map<int32, int32> f = 1; | null | {'f':{'-1':2}} | {'f':{'-1':2}}
+        map<int32, int32> f = 1; | null | {'f':{'1':2,'1.0':3}} | !not of the map's type
+        map<int32, int32> f = 1; | null | {'f':{'0':2,'-0':3}} | !not of the map's type";
+    let wrap = |field: &str| format!("syntax = 'proto3'; message M {{ {field} }}");
+    check_table(PROTOBUF, "PROTOBUF", table, wrap).await;
 }

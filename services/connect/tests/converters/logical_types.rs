@@ -100,12 +100,11 @@ proptest! {
     }
 
     #[test]
-    fn time_is_exact_or_rejected((prefix, unit) in units(), count: i64, shift in 10..64_u32) {
+    fn time_has_its_count_of_units((prefix, unit) in units(), count: i64, shift in 10..64_u32) {
         let count = count >> shift;
-        let text = temporal(&format!("{prefix}Time"), Value::Integer(count));
-        let expected = Some(i128::from(count) * unit);
-        let expected = expected.filter(|time| (0..=nanoseconds("24:00:00")).contains(time));
-        prop_assert_eq!(text.ok().as_deref().map(nanoseconds), expected);
+        let text = temporal(&format!("{prefix}Time"), Value::Integer(count)).expect("valid");
+        let found = text.strip_prefix('-').map_or_else(|| nanoseconds(&text), |t| -nanoseconds(t));
+        prop_assert_eq!(found, i128::from(count) * unit);
     }
 
     #[test]
@@ -139,6 +138,9 @@ fn extreme_dates_and_times_have_their_standard_text() {
         ),
         ("MicroTime", 3_600_000_001, "01:00:00.000001"),
         ("Time", 86_400_000, "24:00:00"),
+        ("MicroTime", -3_600_000_000, "-01:00:00"),
+        ("MicroTime", 3_020_399_000_000, "838:59:59"),
+        ("Time", i64::MIN, "-2562047788015:12:55.808"),
         (
             "MicroDuration",
             i64::MIN,
@@ -221,4 +223,16 @@ fn encoded_decimal_needs_a_valid_scale() {
     for result in [missing, decimal(vec![1], "two")] {
         assert!(result.expect_err("no scale").contains("scale"));
     }
+}
+
+#[test]
+fn only_long_decimals_count_toward_the_records_budget() {
+    let decode = |scale: u32, count| {
+        let items = format!("{{{DECIMAL},'parameters':{{'scale':'{scale}'}}}}");
+        let schema = parse(&format!("{{'type':'array','items':{items}}}"));
+        logical::decode(&schema, &mut Value::Array(vec![Value::Integer(1); count]))
+    };
+    assert_eq!(decode(38, 50_000), Ok(()));
+    assert_eq!(decode(1000, 1000), Ok(()));
+    assert!(decode(1000, 2000).is_err_and(|error| error.contains("expand")));
 }

@@ -175,14 +175,16 @@ fn absent_field_gets_its_default_and_null_only_on_request() {
 }
 
 #[test]
-fn absent_fields_cannot_exhaust_memory() {
-    let fields =
-        (0..1000).map(|name| format!("{{'field':'{name}','type':'int8','optional':true}}"));
-    let fields = Vec::from_iter(fields).join(",");
-    let schema = format!("'type':'array','items':{{'type':'struct','fields':[{fields}]}}");
+fn absent_fields_in_an_array_get_only_defaults_and_cannot_exhaust_memory() {
+    let schema = |absent: &str| {
+        let fields = (0..1000).map(|name| format!("{{'field':'{name}','type':'int8',{absent}}}"));
+        let fields = Vec::from_iter(fields).join(",");
+        format!("'type':'array','items':{{'type':'struct','fields':[{fields}]}}")
+    };
     let rows = |count| format!("[{}]", vec!["{'999':1}"; count].join(","));
-    assert!(read(&schema, &rows(10)).ends_with("'998':null,'999':1}]"));
-    assert!(read(&schema, &rows(1000)).ends_with("too much memory"));
+    assert_eq!(read(&schema("'optional':true"), &rows(300)), rows(300));
+    assert!(read(&schema("'default':0"), &rows(10)).ends_with("'998':0,'999':1}]"));
+    assert!(read(&schema("'default':0"), &rows(1000)).ends_with("too much memory"));
 }
 
 #[test]

@@ -327,25 +327,11 @@ fn debezium_operation(value: &Value) -> Option<&'static str> {
     }
 }
 
-/// Splits a row into its fields, including those of its schema that the value omits. An upsert
-/// would otherwise keep their old values.
 fn all_fields(row: Data) -> Result<Vec<(String, Data)>, String> {
-    let schema = row.schema.clone();
-    let mut fields = row.into_fields().map_err(|data| {
+    row.into_fields().map_err(|data| {
         let found = data.value.type_name();
         format!("the value is {found}, but must be an object")
-    })?;
-    let declared = schema.iter().flat_map(|schema| &schema.fields).flatten();
-    for (index, schema) in declared.enumerate() {
-        let name = schema.field.as_deref().unwrap_or_default();
-        let mut candidates = fields.get(index).into_iter().chain(&fields);
-        if !candidates.any(|(other, _)| other == name) {
-            let value = schema.default.clone().unwrap_or_default();
-            let schema = Some(schema.clone());
-            fields.push((name.to_owned(), Data { schema, value }));
-        }
-    }
-    Ok(fields)
+    })
 }
 
 /// Replaces null in a required field with the field's default.

@@ -15,7 +15,7 @@ use super::change::Row;
 use super::connection::{Database, is_data_error};
 use super::types::ColumnType;
 use super::{sql, values};
-use crate::data::logical::Logical;
+use crate::data::logical::{DigitBudget, Logical};
 use crate::data::{Data, Schema, Value};
 use crate::error::Result;
 
@@ -121,7 +121,7 @@ async fn to_literal(database: &Database, data: Data, column_type: &str) -> Resul
     }
     let mut json = Vec::new();
     let column = ColumnType::default().with_name(column_type);
-    if values::write_value(data, column, &mut json).is_err() {
+    if values::write_value(data, column, &mut DigitBudget::default(), &mut json).is_err() {
         return Ok(None);
     }
     let object = format!(r#"{{"value":{}}}"#, String::from_utf8_lossy(&json));

@@ -13,6 +13,7 @@ use super::sql::{self, quote};
 use super::types::{self, ColumnType};
 use super::{WriteError, placeholder, values};
 use crate::data::Data;
+use crate::data::logical::DigitBudget;
 use crate::error::{Error, Result};
 use crate::settings::Config;
 use std::collections::HashMap;
@@ -228,6 +229,7 @@ impl<'a> TableCache<'a> {
         };
         self.last_shape = Some(shape.clone());
         let (mut json, mut key_bytes) = (Vec::with_capacity(origin.payload_bytes().min(256)), 0);
+        let mut digits = DigitBudget::default();
         for (index, (name, data)) in fields.into_iter().enumerate() {
             json.push(if index == 0 { b'{' } else { b',' });
             serde_json::to_writer(&mut json, &name).map_err(|error| error.to_string())?;
@@ -236,7 +238,7 @@ impl<'a> TableCache<'a> {
             let precision =
                 precision.filter(|limit| !self.allows_rounding && limit.may_round(&data));
             let start = json.len();
-            values::write_value(data, shape.types[index], &mut json)
+            values::write_value(data, shape.types[index], &mut digits, &mut json)
                 .and_then(|()| precision.map_or(Ok(()), |limit| limit.check(&json[start..])))
                 .map_err(|error| format!("field {name}: {error}"))?;
             if index < key_columns {

@@ -14,6 +14,8 @@ pub const POINT_NAME: &str = "io.debezium.data.geometry.Point";
 const SOURCE_TYPE_PARAMETER: &str = "__debezium.source.column.type";
 /// Debezium omits the leading zeros of a bit string. This bounds the zeros that the sink restores.
 const MAX_BITS: usize = 4096;
+/// Parameters are read for each value, so a longer one is ignored.
+const MAX_PARAMETER_BYTES: usize = 256;
 /// The source's types that a new column keeps, although Debezium sends them as strings.
 const TEXTUAL_TYPES: [&str; 12] = [
     "numeric",
@@ -113,8 +115,13 @@ pub fn column_type(data: &Data) -> Option<String> {
 
 /// Returns the lowercase name of the type of the source's column, or that of its elements.
 pub fn source_type(schema: &Schema) -> Option<String> {
-    let name = schema.parameters.as_ref()?.get(SOURCE_TYPE_PARAMETER)?;
+    let name = parameter(schema, SOURCE_TYPE_PARAMETER)?;
     Some(name.trim_start_matches('_').to_ascii_lowercase())
+}
+
+fn parameter<'a>(schema: &'a Schema, name: &str) -> Option<&'a str> {
+    let value = schema.parameters.as_ref()?.get(name)?;
+    (value.len() <= MAX_PARAMETER_BYTES).then_some(value)
 }
 
 pub fn is_bits(schema: &Schema) -> bool {
@@ -123,7 +130,7 @@ pub fn is_bits(schema: &Schema) -> bool {
 
 /// Returns the length of Debezium's bit strings, unless it varies or is too large.
 pub fn bit_length(schema: &Schema) -> Option<usize> {
-    let length = schema.parameters.as_ref()?.get("length")?.parse().ok()?;
+    let length = parameter(schema, "length")?.parse().ok()?;
     let varies = source_type(schema).is_some_and(|name| name == "varbit");
     (!varies && (1..=MAX_BITS).contains(&length)).then_some(length)
 }

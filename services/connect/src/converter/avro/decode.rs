@@ -4,80 +4,101 @@
 //! the schema that `read` derives. Where that schema ends, as in the repetitions of a recursive
 //! type, a sink could not decode decimals and times, so they become text here.
 
-use super::read::{self, branch_name, without_null};
+use super::branches::BranchFields;
+use super::read::{self, without_null};
 use crate::converter::mapping;
-use crate::data::{Schema, Value, logical};
+use crate::data::logical::{self, DigitBudget};
+use crate::data::{Schema, Value};
 use bytes::Bytes;
 use millrace_schema::Error;
 use millrace_schema::avro::{
     self, AvroSchema, Kind, Logical, Reader, Token, TypeId, Types, big_decimal,
 };
 
-pub fn value(avro: &AvroSchema, schema: &Schema, payload: &[u8]) -> Result<Value, String> {
-    let mut reader = Reader::new(avro.types(), payload);
-    let value = read(avro.types(), &mut reader, avro.root(), Some(schema), 0);
-    let value = value.and_then(|value| reader.finish().map(|()| value));
+pub fn value(
+    avro: &AvroSchema,
+    names: &BranchFields,
+    schema: &Schema,
+    payload: &[u8],
+) -> Result<Value, String> {
+    let mut decoder = Decoder {
+        types: avro.types(),
+        names,
+        reader: Reader::new(avro.types(), payload),
+        digits: DigitBudget::default(),
+    };
+    let value = decoder.read(avro.root(), Some(schema), 0);
+    let value = value.and_then(|value| decoder.reader.finish().map(|()| value));
     // `Reader` does not track field names, so decode again for an error that names the field.
     value.map_err(|error| avro.decode(payload).err().unwrap_or(error).0)
 }
 
-fn read(
-    types: &Types,
-    reader: &mut Reader<'_>,
-    id: TypeId,
-    schema: Option<&Schema>,
-    depth: usize,
-) -> Result<Value, Error> {
-    let (token, depth) = (reader.read(id, depth)?, depth + 1);
-    let (avro_type, schema) = (&types[id], schema.filter(|own| !mapping::is_untyped(own)));
-    let member = |name: &str, index| Some(&**schema?.field(name, index)?);
-    let as_text = |schema: &Schema, mut value| match logical::decode(schema, &mut value) {
-        Ok(()) => Ok(value),
-        Err(reason) => Err(Error(reason)),
-    };
-    match (token, &avro_type.kind) {
-        (Token::Branch(branch), Kind::Union(all)) if without_null(types, all).nth(1).is_some() => {
-            let name = branch_name(types, all, branch);
-            Ok(match read(types, reader, branch, member(name, 0), depth)? {
-                Value::Null => Value::Null,
-                value => Value::Object(vec![(name.to_owned(), value)]),
-            })
-        }
-        (Token::Branch(branch), _) => read(types, reader, branch, schema, depth),
-        (Token::Record(fields), _) => {
-            let mut values = Vec::with_capacity(fields.len());
-            for (index, field) in fields.iter().enumerate() {
-                let schema = schema.and_then(|schema| Some(&**schema.fields.as_ref()?.get(index)?));
-                let value = read(types, reader, field.type_id, schema, depth)?;
-                values.push((field.name.clone(), value));
+/// The state of decoding one record.
+struct Decoder<'a> {
+    types: &'a Types,
+    names: &'a BranchFields,
+    reader: Reader<'a>,
+    digits: DigitBudget,
+}
+
+impl Decoder<'_> {
+    fn read(&mut self, id: TypeId, schema: Option<&Schema>, depth: usize) -> Result<Value, Error> {
+        let (types, token, depth) = (self.types, self.reader.read(id, depth)?, depth + 1);
+        let (avro_type, schema) = (&types[id], schema.filter(|own| !mapping::is_untyped(own)));
+        match (token, &avro_type.kind) {
+            (Token::Branch(branch), Kind::Union(all))
+                if without_null(types, all).nth(1).is_some() =>
+            {
+                let (name, position) = self.names.get(types, id, branch);
+                let schema =
+                    schema.and_then(|schema| Some(&**schema.fields.as_ref()?.get(position)?));
+                Ok(match self.read(branch, schema, depth)? {
+                    Value::Null => Value::Null,
+                    value => Value::Object(vec![(name.to_owned(), value)]),
+                })
             }
-            if schema.is_none() && read::is_decimal_record(avro_type) {
-                return as_text(&mapping::variable_decimal(), Value::Object(values));
+            (Token::Branch(branch), _) => self.read(branch, schema, depth),
+            (Token::Record(fields), _) => {
+                let mut values = Vec::with_capacity(fields.len());
+                for (index, field) in fields.iter().enumerate() {
+                    let schema =
+                        schema.and_then(|schema| Some(&**schema.fields.as_ref()?.get(index)?));
+                    let value = self.read(field.type_id, schema, depth)?;
+                    values.push((field.name.clone(), value));
+                }
+                if schema.is_none() && read::is_decimal_record(avro_type) {
+                    return self.decoded(&mapping::variable_decimal(), Value::Object(values));
+                }
+                Ok(Value::Object(values))
             }
-            Ok(Value::Object(values))
-        }
-        (Token::Array(item), _) => {
-            let schema = schema.and_then(|schema| schema.items.as_deref());
-            let (mut items, mut left_in_block) = (Vec::new(), 0);
-            while reader.has_item(&mut left_in_block)? {
-                items.push(read(types, reader, item, schema, depth)?);
+            (Token::Array(item), _) => {
+                let schema = schema.and_then(|schema| schema.items.as_deref());
+                let (mut items, mut left_in_block) = (Vec::new(), 0);
+                while self.reader.has_item(&mut left_in_block)? {
+                    items.push(self.read(item, schema, depth)?);
+                }
+                Ok(Value::Array(items))
             }
-            Ok(Value::Array(items))
-        }
-        (Token::Map(value), _) => {
-            let schema = schema.and_then(|schema| schema.values.as_deref());
-            let (mut entries, mut left_in_block) = (Vec::new(), 0);
-            while reader.has_item(&mut left_in_block)? {
-                let key = reader.text()?.to_owned();
-                entries.push((key, read(types, reader, value, schema, depth)?));
+            (Token::Map(value), _) => {
+                let schema = schema.and_then(|schema| schema.values.as_deref());
+                let (mut entries, mut left_in_block) = (Vec::new(), 0);
+                while self.reader.has_item(&mut left_in_block)? {
+                    let key = self.reader.text()?.to_owned();
+                    entries.push((key, self.read(value, schema, depth)?));
+                }
+                Ok(Value::Object(entries))
             }
-            Ok(Value::Object(entries))
+            (token, _) => match (scalar_value(avro_type, token), schema) {
+                (None, _) => Err(Error("a big-decimal has invalid bytes".to_owned())),
+                (Some(value), None) => self.decoded(&read::scalar(avro_type), value),
+                (Some(value), Some(_)) => Ok(value),
+            },
         }
-        (token, _) => match (scalar_value(avro_type, token), schema) {
-            (None, _) => Err(Error("a big-decimal has invalid bytes".to_owned())),
-            (Some(value), None) => as_text(&read::scalar(avro_type), value),
-            (Some(value), Some(_)) => Ok(value),
-        },
+    }
+
+    fn decoded(&mut self, schema: &Schema, mut value: Value) -> Result<Value, Error> {
+        logical::decode_part(schema, &mut value, &mut self.digits).map_err(Error)?;
+        Ok(value)
     }
 }
 

@@ -3,6 +3,7 @@
 //! The schema need not have been derived from the value's own. The result is Avro's JSON encoding,
 //! with the branch of every union named, which `millrace_schema` then encodes as binary.
 
+use super::branches::BranchFields;
 use super::read;
 use crate::converter::data_ref::DataRef;
 use crate::converter::mapping;
@@ -11,20 +12,31 @@ use crate::data::{Type, Value};
 use millrace_schema::avro::{self, AvroSchema, Kind, TypeId, Types, big_decimal};
 use serde_json::{Map, Value as Json, json};
 use std::cmp::Reverse;
+use std::collections::HashMap;
 use std::mem::discriminant;
 
 /// Bounds the values that are converted for one record. Trying the branches of nested unions can
 /// take exponential time.
 const MAX_STEPS: usize = 1 << 23;
 
-pub fn to_json(avro: &AvroSchema, input: DataRef<'_>) -> Result<Json, String> {
+pub fn to_json(
+    avro: &AvroSchema,
+    names: &BranchFields,
+    input: DataRef<'_>,
+) -> Result<Json, String> {
     let types = avro.types();
-    Encoder { types, steps: 0 }.value(avro.root(), input)
+    Encoder {
+        types,
+        names,
+        steps: 0,
+    }
+    .value(avro.root(), input)
 }
 
 /// The state of converting one record.
 struct Encoder<'a> {
     types: &'a Types,
+    names: &'a BranchFields,
     steps: usize,
 }
 
@@ -90,9 +102,10 @@ impl Encoder<'_> {
             return Ok(Json::Null);
         }
         if others.len() > 1 {
+            self.steps += others.len();
             others.sort_by_cached_key(|branch| Reverse(similarity(&types[*branch], input)));
         }
-        let named = named_branch(types, &others, input);
+        let named = named_branch(types, self.names, id, &others, input);
         let mut first_error = None;
         for (branch, input) in (named.into_iter()).chain(others.iter().map(|id| (*id, input))) {
             match self.value(branch, input) {
@@ -111,25 +124,26 @@ impl Encoder<'_> {
 /// Recognizes an object such as `{"string": "a"}`, the form that `read` gives to a union's value.
 fn named_branch<'a>(
     types: &Types,
+    names: &BranchFields,
+    union: TypeId,
     branches: &[TypeId],
     input: DataRef<'a>,
 ) -> Option<(TypeId, DataRef<'a>)> {
     if branches.len() < 2 || input.name().is_some() || input.kind() == Some(Type::Map) {
         return None;
     }
-    let find = |name: &str| {
-        let is_named = |id: &TypeId| {
+    let entries = input.entries()?;
+    let by_name: HashMap<&str, TypeId> = (branches.iter())
+        .flat_map(|&id| {
             [
-                types[*id].full_name(),
-                read::branch_name(types, branches, *id),
+                (types[id].full_name(), id),
+                (names.get(types, union, id).0, id),
             ]
-            .contains(&name)
-        };
-        branches.iter().copied().find(is_named)
-    };
+        })
+        .collect();
+    let find = |name: &str| by_name.get(name).copied();
     // A struct that stands for a union may list the other branches as null.
-    let mut entries =
-        (input.entries()?).filter(|(name, value)| !value.is_null() || find(name).is_none());
+    let mut entries = entries.filter(|(name, value)| !value.is_null() || find(name).is_none());
     let (name, value) = entries.next().filter(|_| entries.next().is_none())?;
     Some((find(name)?, value))
 }

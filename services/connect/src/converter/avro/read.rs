@@ -3,30 +3,25 @@
 //! Connect has no unions. A union of null and one type becomes that type, marked as optional, and a
 //! union of several types becomes a struct with an optional field for each. Enums become strings.
 
+use super::branches::BranchFields;
 use super::decode::scalar_value;
 use crate::converter::mapping::{self, ExpansionBudget};
 use crate::data::{Schema, Type, Value};
 use millrace_schema::avro::{self, AvroSchema, Kind, Logical, Token, TypeId, Types};
 use serde_json::Value as Json;
 
-pub fn schema(avro: &AvroSchema) -> Schema {
-    convert(avro.types(), avro.root(), &mut ExpansionBudget::new())
+pub fn schema(avro: &AvroSchema, names: &BranchFields) -> Schema {
+    convert(
+        avro.types(),
+        names,
+        avro.root(),
+        &mut ExpansionBudget::new(),
+    )
 }
 
 pub fn without_null<'a>(types: &'a Types, branches: &'a [TypeId]) -> impl Iterator<Item = TypeId> {
     let branches = branches.iter().copied();
     branches.filter(|id| !matches!(types[*id].kind, Kind::Null))
-}
-
-/// Returns the name of the field that stands for a branch. It has a namespace only if it needs one.
-pub fn branch_name<'a>(types: &'a Types, branches: &[TypeId], id: TypeId) -> &'a str {
-    let (full, simple) = (types[id].full_name(), types[id].simple_name());
-    let is_namesake = |other: &TypeId| *other != id && types[*other].simple_name() == simple;
-    if full != simple && branches.iter().any(is_namesake) {
-        full
-    } else {
-        simple
-    }
 }
 
 /// Confluent's converter uses custom properties for the types that Avro cannot express, such as
@@ -44,19 +39,31 @@ pub fn is_decimal_record(record: &avro::Type) -> bool {
     record_name(record) == mapping::VARIABLE_DECIMAL
 }
 
-fn convert(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -> Schema {
-    let mut schema = expand(types, id, expansion);
+fn convert(
+    types: &Types,
+    names: &BranchFields,
+    id: TypeId,
+    expansion: &mut ExpansionBudget<TypeId>,
+) -> Schema {
+    let mut schema = expand(types, names, id, expansion);
     expansion.add_parameters(&mut schema, types[id].properties.get("connect.parameters"));
     schema
 }
 
-fn expand(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) -> Schema {
+fn expand(
+    types: &Types,
+    names: &BranchFields,
+    id: TypeId,
+    expansion: &mut ExpansionBudget<TypeId>,
+) -> Schema {
     let avro_type = &types[id];
     let members: Vec<(&str, TypeId)> = match &avro_type.kind {
         Kind::Array(inner) | Kind::Map(inner) => vec![("", *inner)],
         Kind::Union(branches) => without_null(types, branches)
-            .map(|id| (branch_name(types, branches, id), id))
+            .map(|branch| (names.get(types, id, branch).0, branch))
             .collect(),
+        // A wide record can occur in many places, so its fields are not listed in vain.
+        Kind::Record { .. } if !expansion.allows(&id) => return mapping::untyped(),
         Kind::Record { fields, .. } => fields
             .iter()
             .map(|field| (&*field.name, field.type_id))
@@ -68,7 +75,7 @@ fn expand(types: &Types, id: TypeId, expansion: &mut ExpansionBudget<TypeId>) ->
     }
     let schemas = members
         .iter()
-        .map(|(name, member)| (*name, convert(types, *member, expansion)));
+        .map(|(name, member)| (*name, convert(types, names, *member, expansion)));
     let mut schemas = Vec::from_iter(schemas);
     expansion.leave();
     for ((_, schema), field) in schemas.iter_mut().zip(avro_type.fields()) {

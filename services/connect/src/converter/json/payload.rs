@@ -1,9 +1,10 @@
 //! Reads a JSON payload as the value that its schema describes.
 //!
-//! The result has the schema's shape: a struct has all its fields in the schema's order, `bytes`
-//! are decoded from base64, and a number has its schema's type. Kafka's converter turns a payload
-//! that does not match into some other value, such as 0 for a string, or 19 for 19.99. Here it is
-//! an error. Only a null and Debezium's placeholder for a missing value match every schema.
+//! The result has the schema's shape: a struct has its fields in the schema's order, `bytes` are
+//! decoded from base64, and a number has its schema's type. An absent field gets its default, or
+//! else null unless it is inside an array or a map. Kafka's converter turns a payload that does not
+//! match into some other value, such as 0 for a string, or 19 for 19.99. Here it is an error. Only
+//! a null and Debezium's placeholder for a missing value match every schema.
 
 use crate::data::decimal::{Decimal, shortest_text, significant_digits};
 use crate::data::json::{JsonReader, Token, check_unique, repeated_field};
@@ -32,6 +33,7 @@ pub fn read(
     let mut reader = PayloadReader {
         json: JsonReader::new(payload),
         replaces_null,
+        collection_depth: 0,
         fill_budget_bytes: MAX_FILLED_BYTES.min(MAX_FILLED_RATIO.saturating_mul(record_bytes)),
     };
     reader.value(Some(schema))
@@ -41,6 +43,8 @@ pub fn read(
 struct PayloadReader<'a> {
     json: JsonReader<'a>,
     replaces_null: bool,
+    /// The number of arrays and maps around the current value.
+    collection_depth: usize,
     fill_budget_bytes: usize,
 }
 
@@ -67,17 +71,21 @@ impl PayloadReader<'_> {
         read: impl Fn(&mut Self) -> Result<Value, String>,
     ) -> Result<Value, String> {
         let mut items = Vec::new();
+        self.collection_depth += 1;
         while self.json.has_next() {
             items.push(read(self)?);
         }
+        self.collection_depth -= 1;
         Ok(Value::Array(items))
     }
 
     fn entries(&mut self, map: &Schema) -> Result<Value, String> {
         let mut entries = Vec::new();
+        self.collection_depth += 1;
         while let Some(key) = self.json.next_name()? {
             entries.push((key.into_owned(), self.value(map.values.as_deref())?));
         }
+        self.collection_depth -= 1;
         check_unique(&entries)?;
         Ok(Value::Object(entries))
     }
@@ -102,7 +110,8 @@ impl PayloadReader<'_> {
     }
 
     fn fields(&mut self, schemas: &[Arc<Schema>]) -> Result<Value, String> {
-        let mut fields = Vec::with_capacity(schemas.len());
+        let adds_nulls = self.collection_depth == 0;
+        let mut fields = Vec::with_capacity(if adds_nulls { schemas.len() } else { 0 });
         // The fields that came before their turn, by their index in `schemas`.
         let mut early = HashMap::new();
         let mut indexes = HashMap::new();
@@ -123,7 +132,15 @@ impl PayloadReader<'_> {
             }
         }
         for (index, schema) in schemas.iter().enumerate().skip(fields.len()) {
-            let value = early.remove(&index).map_or_else(|| self.fill(schema), Ok)?;
+            let value = match early.remove(&index) {
+                Some(value) => value,
+                None if !adds_nulls && schema.optional && schema.default.is_none() => {
+                    // Skipping a field takes no memory, but it takes time.
+                    self.spend(1)?;
+                    continue;
+                }
+                None => self.fill(schema)?,
+            };
             fields.push((name_of(schema).to_owned(), value));
         }
         Ok(Value::Object(fields))
@@ -137,9 +154,14 @@ impl PayloadReader<'_> {
             None if schema.optional => &Value::Null,
             None => return Err(format!("the required field {name} is absent")),
         };
-        let budget = self.fill_budget_bytes.checked_sub(field_bytes(name, value));
-        self.fill_budget_bytes = budget.ok_or("the absent fields would take too much memory")?;
+        self.spend(field_bytes(name, value))?;
         Ok(value.clone())
+    }
+
+    fn spend(&mut self, bytes: usize) -> Result<(), String> {
+        let budget = self.fill_budget_bytes.checked_sub(bytes);
+        self.fill_budget_bytes = budget.ok_or("the absent fields would take too much memory")?;
+        Ok(())
     }
 }
 

@@ -42,7 +42,7 @@ impl Codec for JsonCodec {
         let mut value =
             Value::from_json(payload).map_err(|error| format!("invalid JSON: {error}"))?;
         let mut budget = RecordBudget::new(payload.len());
-        values::complete(&self.schema, &mut value, &mut budget)?;
+        values::complete(&self.schema, &mut value, true, &mut budget)?;
         let schema = Some(self.schema.clone());
         Ok(Data { schema, value })
     }

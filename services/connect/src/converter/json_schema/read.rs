@@ -6,6 +6,7 @@
 
 use crate::converter::client::RegisteredSchema;
 use crate::converter::mapping::{self, ExpansionBudget};
+use crate::data::json::JsonReader;
 use crate::data::{Schema, Type, Value};
 use serde_json::Value as Json;
 use std::collections::HashMap;
@@ -26,30 +27,40 @@ pub fn schema(registered: &RegisteredSchema, purpose: Purpose) -> serde_json::Re
     for dependency in &registered.dependencies {
         references.push((&*dependency.name, serde_json::from_str(&dependency.text)?));
     }
+    let exact_root = parse_exactly(&registered.text)?;
+    let exact_references = (registered.dependencies.iter())
+        .map(|dependency| parse_exactly(&dependency.text))
+        .collect::<serde_json::Result<Vec<_>>>()?;
     let mut converter = SchemaConverter {
         purpose,
         references: &references,
         defaults: HashMap::new(),
         expansion: ExpansionBudget::new(),
     };
-    converter.find_defaults(&root, &Value::from_json(registered.text.as_bytes())?);
-    for ((_, json), dependency) in references.iter().zip(&registered.dependencies) {
-        converter.find_defaults(json, &Value::from_json(dependency.text.as_bytes())?);
+    converter.find_defaults(&root, &exact_root);
+    for ((_, json), exact) in references.iter().zip(&exact_references) {
+        converter.find_defaults(json, exact);
     }
     Ok(converter.convert(&root, &root))
+}
+
+/// Parses a schema with all digits of its numbers. The registry accepts a repeated keyword.
+fn parse_exactly(text: &str) -> serde_json::Result<Value> {
+    let mut reader = JsonReader::new(serde_json::from_str(text)?).keeping_last();
+    reader.value().map_err(serde::de::Error::custom)
 }
 
 struct SchemaConverter<'a> {
     purpose: Purpose,
     references: &'a [(&'a str, Json)],
     /// The `default` of each node that has one. `Json` would have rounded its numbers.
-    defaults: HashMap<*const Json, Value>,
+    defaults: HashMap<*const Json, &'a Value>,
     expansion: ExpansionBudget<*const Json>,
 }
 
 impl<'a> SchemaConverter<'a> {
     /// Walks a node together with `exact`, which was parsed from the same text.
-    fn find_defaults(&mut self, node: &Json, exact: &Value) {
+    fn find_defaults(&mut self, node: &Json, exact: &'a Value) {
         match exact {
             Value::Array(items) => {
                 for (index, item) in items.iter().enumerate() {
@@ -59,7 +70,7 @@ impl<'a> SchemaConverter<'a> {
             Value::Object(members) => {
                 for (name, member) in members {
                     if name == "default" && *member != Value::Null {
-                        self.defaults.insert(node, member.clone());
+                        self.defaults.insert(node, member);
                     }
                     self.find_defaults(&node[name], member);
                 }
@@ -92,6 +103,9 @@ impl<'a> SchemaConverter<'a> {
             .as_object()
             .into_iter()
             .flat_map(|properties| properties.keys());
+        // The default is counted first, because `$ref` can lead into it and to further copies.
+        let default = self.defaults.get(&std::ptr::from_ref(node)).copied();
+        let default = default.map(|default| self.expansion.charge_default(default.clone()));
         let mut schema = match keyword {
             Some(keyword @ ("string" | "integer" | "number" | "boolean")) => {
                 scalar(keyword, node, self.purpose)
@@ -117,9 +131,7 @@ impl<'a> SchemaConverter<'a> {
         };
         self.expansion
             .add_parameters(&mut schema, node.get("connect.parameters"));
-        if let Some(default) = self.defaults.get(&std::ptr::from_ref(node)) {
-            schema.default = Some(self.expansion.charge_default(default.clone()));
-        }
+        schema.default = default.or(schema.default);
         // The schema of a choice between several types is optional even if null is not among them.
         let is_closed_choice = self.purpose == Purpose::Writing && keywords.len() > 1;
         schema.optional = is_nullable || schema.optional && !is_closed_choice;

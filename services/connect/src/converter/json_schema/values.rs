@@ -1,6 +1,6 @@
 //! Adjusts JSON values to the Connect schema that `read` derives from their JSON Schema.
 //!
-//! A sink gets every declared property from [`complete`]. A source uses [`adapt`], because the
+//! A sink gets the absent properties from [`complete`]. A source uses [`adapt`], because the
 //! registered schema may ask for another unit, scale or encoding than the value has.
 
 use crate::converter::data_ref::DataRef;
@@ -9,26 +9,31 @@ use crate::converter::mapping::{self, RecordBudget};
 use crate::data::logical::Logical;
 use crate::data::{Schema, Type, Value};
 
-/// Adds each absent property with its default, or else as null.
+/// Adds each absent property that has a default. The root is a row, and gets the others as null.
+/// A nested object gets them only if it becomes a row, from `Data::into_fields`.
 pub fn complete(
     schema: &Schema,
     value: &mut Value,
+    is_root: bool,
     budget: &mut RecordBudget,
 ) -> Result<(), String> {
     match (value, &schema.items) {
         (Value::Array(items), Some(schema)) => {
-            (items.iter_mut()).try_for_each(|item| complete(schema, item, budget))
+            (items.iter_mut()).try_for_each(|item| complete(schema, item, false, budget))
         }
         (Value::Object(fields), _) => {
             for (index, (name, value)) in fields.iter_mut().enumerate() {
                 if matches!(value, Value::Array(_) | Value::Object(_))
                     && let Some(schema) = schema.field(name, index)
                 {
-                    complete(schema, value, budget)?;
+                    complete(schema, value, false, budget)?;
                 }
             }
+            // Looking for a property takes time even if nothing is added.
+            budget.spend(schema.fields.as_ref().map_or(0, Vec::len))?;
             let mut added = Vec::new();
-            for (name, field) in mapping::absent_fields(schema, fields) {
+            let absent = mapping::absent_fields(schema, fields);
+            for (name, field) in absent.filter(|(_, field)| is_root || field.default.is_some()) {
                 let value = field.default.clone().unwrap_or_default();
                 budget.spend(mapping::size_bytes(&value))?;
                 added.push((budget.copy(name)?, value));

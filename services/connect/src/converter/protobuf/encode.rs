@@ -180,8 +180,10 @@ fn write_entry(
     let key_field = entry.map_entry_key_field();
     let key = match key_field.kind() {
         Kind::String => Value::Text(key.to_owned()),
-        _ => Value::from_json(key.as_bytes())
-            .map_err(|_| format!("the key \"{key:.60}\" is not of the map's type"))?,
+        // Keys such as `1` and `1.0` would replace each other, so only one notation is accepted.
+        _ => (Value::from_json(key.as_bytes()).ok())
+            .filter(|parsed| !key.contains('.') && parsed.to_text() == key)
+            .ok_or_else(|| format!("the key \"{key:.60}\" is not of the map's type"))?,
     };
     write_field(&key_field, DataRef::schemaless(&key), output)?;
     write_field(&entry.map_entry_value_field(), value, output)

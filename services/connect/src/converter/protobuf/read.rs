@@ -121,6 +121,7 @@ fn read_message(
             value.ok_or_else(|| format!("the {} is out of range", descriptor.name()))?;
         if schema.is_none() {
             logical::decode(&known.schema(), &mut value)?;
+            budget.spend(mapping::size_bytes(&value))?;
         }
         return Ok(value);
     }

@@ -11,15 +11,20 @@ mod tests;
 pub use json::select_expression;
 
 use super::types::{self, BaseType, ColumnType};
-use crate::data::logical;
+use crate::data::logical::{self, DigitBudget};
 use crate::data::{Data, Schema, Value};
 
 /// Appends a value in the JSON form from which PostgreSQL converts it to its column's type.
-pub fn write_value(data: Data, column: ColumnType, output: &mut Vec<u8>) -> Result<(), String> {
+pub fn write_value(
+    data: Data,
+    column: ColumnType,
+    budget: &mut DigitBudget,
+    output: &mut Vec<u8>,
+) -> Result<(), String> {
     let Data { schema, mut value } = data;
     let schema = schema.as_deref();
     if let Some(schema) = schema {
-        logical::decode(schema, &mut value)?;
+        logical::decode_part(schema, &mut value, budget)?;
     }
     let is_json_column = column.base.json_name().is_some();
     match value {
@@ -33,7 +38,7 @@ pub fn write_value(data: Data, column: ColumnType, output: &mut Vec<u8>) -> Resu
             json::write(schema, value, output)?;
         }
         _ => {
-            convert(schema, column.base, &mut value)?;
+            convert(schema, column.base, &mut value, budget)?;
             value.write_json(output);
         }
     }
@@ -42,19 +47,29 @@ pub fn write_value(data: Data, column: ColumnType, output: &mut Vec<u8>) -> Resu
 
 /// Rewrites a decoded value, or the elements of an array, where PostgreSQL has its own notation.
 /// `schema` is always that of the whole column, because only it names the source's type.
-fn convert(schema: Option<&Schema>, base: BaseType, value: &mut Value) -> Result<(), String> {
+fn convert(
+    schema: Option<&Schema>,
+    base: BaseType,
+    value: &mut Value,
+    budget: &mut DigitBudget,
+) -> Result<(), String> {
     let text = match (base, &mut *value) {
         (_, Value::Array(items)) => {
             return items
                 .iter_mut()
-                .try_for_each(|item| convert(schema, base, item));
+                .try_for_each(|item| convert(schema, base, item, budget));
         }
         (BaseType::Composite, Value::Object(fields)) => {
             return fields
                 .iter_mut()
-                .try_for_each(|(_, field)| convert(None, base, field));
+                .try_for_each(|(_, field)| convert(None, base, field, budget));
         }
-        (_, Value::Bytes(bytes)) => bytes_text(schema, base, bytes)?,
+        (_, Value::Bytes(bytes)) => {
+            let text = bytes_text(schema, base, bytes)?;
+            // Only the leading zeros of a bit string cost nothing in the record.
+            budget.spend(text.len().saturating_sub(8 * bytes.len()))?;
+            text
+        }
         (BaseType::Bit | BaseType::Varbit, Value::Boolean(bit)) => u8::from(*bit).to_string(),
         (BaseType::Date, Value::Text(text)) => {
             convert_year(text);

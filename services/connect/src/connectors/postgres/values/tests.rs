@@ -10,7 +10,12 @@ fn encode(schema: &serde_json::Value, value: &str, base: BaseType) -> Result<Str
         value: Value::from_json(value.as_bytes()).expect("JSON"),
     };
     let (is_array, mut output) = (false, Vec::new());
-    write_value(data, ColumnType { base, is_array }, &mut output)?;
+    write_value(
+        data,
+        ColumnType { base, is_array },
+        &mut DigitBudget::default(),
+        &mut output,
+    )?;
     Ok(String::from_utf8(output).expect("UTF-8"))
 }
 
@@ -61,4 +66,15 @@ fn documents_in_an_array_are_embedded_and_must_be_valid() {
     let encode = |value| encode(&schema, value, BaseType::Jsonb);
     assert_eq!(encode(r#"["{}","1.10"]"#).as_deref(), Ok("[{},1.10]"));
     assert!(encode(r#"["1],\"id\":[2"]"#).is_err());
+}
+
+#[test]
+fn leading_zeros_of_bit_strings_are_bounded() {
+    let parameters = json!({"length": "4096"});
+    let bits = json!({"type": "bytes", "name": "io.debezium.data.Bits", "parameters": parameters});
+    let schema =
+        json!({"type": "array", "items": bits, "name": bits["name"], "parameters": parameters});
+    let encode = |count| encode(&schema, &json!(vec![""; count]).to_string(), BaseType::Bit);
+    assert!(encode(10).is_ok());
+    assert!(encode(1000).is_err_and(|error| error.contains("expand")));
 }
