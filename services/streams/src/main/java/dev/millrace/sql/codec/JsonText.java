@@ -23,8 +23,6 @@ public final class JsonText {
   private static final JsonFactory FACTORY =
       JsonFactory.builder().enable(JsonReadFeature.ALLOW_UNESCAPED_CONTROL_CHARS).build();
 
-  private static final String BYTE_ORDER_MARK = "\uFEFF";
-
   /** A number that is not a Long. A Double would lose digits, and a BigDecimal the sign of -0.0. */
   private static final class Literal extends Number {
     private static final long serialVersionUID = 1;
@@ -65,7 +63,7 @@ public final class JsonText {
   private JsonText() {}
 
   public static Object parse(ByteBuffer data) throws IOException {
-    return parse(decode(data));
+    return parse(Values.document(data));
   }
 
   static Object parse(String text) throws IOException {
@@ -81,7 +79,8 @@ public final class JsonText {
 
   /** Returns a parser for {@link #read} and {@link #checkEnd}. */
   public static JsonParser parser(byte[] data) throws IOException {
-    return FACTORY.createParser(decode(ByteBuffer.wrap(data)));
+    // Jackson's own decoder accepts some invalid UTF-8, such as overlong sequences.
+    return FACTORY.createParser(Values.document(ByteBuffer.wrap(data)));
   }
 
   /** Reads the value that starts at the parser's current token. */
@@ -125,11 +124,5 @@ public final class JsonText {
       Values.putOnce(object, name, read(parser));
     }
     return object;
-  }
-
-  /** Jackson's own decoder accepts some invalid UTF-8, such as overlong sequences. */
-  private static String decode(ByteBuffer data) {
-    String text = Values.utf8(data);
-    return text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;
   }
 }

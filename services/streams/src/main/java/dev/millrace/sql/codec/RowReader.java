@@ -38,7 +38,7 @@ import org.apache.flink.table.types.logical.utils.LogicalTypeUtils;
 public record RowReader(RowType type, Losses losses, boolean needsAllFields)
     implements Serializable {
   /** Flink holds any TIME in milliseconds, whatever precision its type declares. */
-  private static final int MAX_TIME_DIGITS = 3;
+  private static final int TIME_DIGITS = 3;
 
   public GenericRowData row(Map<?, ?> record) {
     GenericRowData row = new GenericRowData(type.getFieldCount());
@@ -91,10 +91,8 @@ public record RowReader(RowType type, Losses losses, boolean needsAllFields)
         yield bytes;
       }
       case DATE -> epochDay(Times.date(value));
-      case TIME_WITHOUT_TIME_ZONE -> {
-        int digits = Math.min(LogicalTypeChecks.getPrecision(type), MAX_TIME_DIGITS);
-        yield (int) (Times.time(value, digits, rounds).toNanoOfDay() / Rows.NANOS_PER_MILLI);
-      }
+      case TIME_WITHOUT_TIME_ZONE ->
+          (int) (Times.time(value, TIME_DIGITS, rounds).toNanoOfDay() / Rows.NANOS_PER_MILLI);
       case TIMESTAMP_WITHOUT_TIME_ZONE -> {
         Instant time = Times.localTimestamp(value, LogicalTypeChecks.getPrecision(type), rounds);
         // Flink splits this type into a time and a 32-bit day.

@@ -24,6 +24,10 @@ public final class Times {
 
   private static final String COMMON_FORM = "0000-00-00T00:00:00.000000000";
 
+  /** The month and the day may have one digit, as in SQL. */
+  private static final DateTimeFormatter DATE =
+      DateTimeFormatter.ofPattern("uuuu-M-d", Locale.ROOT).withResolverStyle(ResolverStyle.STRICT);
+
   /** Lenient parsing lets an offset be +02, +0200 or +02:00. */
   private static final DateTimeFormatter TIMESTAMP =
       new DateTimeFormatterBuilder()
@@ -39,14 +43,14 @@ public final class Times {
 
   public static LocalDate date(Object value) {
     return value instanceof String text
-        ? LocalDate.parse(text)
+        ? LocalDate.parse(text.strip(), DATE)
         : Values.expect(value, LocalDate.class, "a date");
   }
 
   public static LocalTime time(Object value, int digits, boolean rounds) {
     LocalTime time =
         value instanceof String text
-            ? LocalTime.parse(text)
+            ? LocalTime.parse(text.strip())
             : Values.expect(value, LocalTime.class, "a time");
     return time.minusNanos(excessNanos(value, time.getNano(), "TIME", digits, rounds));
   }
@@ -56,12 +60,12 @@ public final class Times {
    * often written from TIMESTAMP columns. Text must name its offset.
    */
   public static Instant instant(Object value, int digits, boolean rounds) {
-    return cut(value instanceof String text ? parse(text, true) : value, digits, rounds);
+    return cut(value instanceof String text ? parse(text.strip(), true) : value, digits, rounds);
   }
 
   /** Returns a timestamp without a time zone, as if it were in UTC. Text has no other offset. */
   public static Instant localTimestamp(Object value, int digits, boolean rounds) {
-    return cut(value instanceof String text ? parse(text, false) : value, digits, rounds);
+    return cut(value instanceof String text ? parse(text.strip(), false) : value, digits, rounds);
   }
 
   private static Instant cut(Object value, int digits, boolean rounds) {

@@ -36,6 +36,8 @@ public final class Values {
           .enable(DeserializationFeature.FAIL_ON_TRAILING_TOKENS)
           .enable(DeserializationFeature.USE_BIG_DECIMAL_FOR_FLOATS);
 
+  public static final String BYTE_ORDER_MARK = "\uFEFF";
+
   /** Java decodes invalid bytes as this character. */
   private static final char REPLACEMENT = '\uFFFD';
 
@@ -104,6 +106,12 @@ public final class Values {
 
   public static String utf8(ByteBuffer data) {
     return decode(data, StandardCharsets.UTF_8);
+  }
+
+  /** Decodes JSON or CSV, which may start with a byte order mark. */
+  public static String document(ByteBuffer data) {
+    String text = utf8(data);
+    return text.startsWith(BYTE_ORDER_MARK) ? text.substring(1) : text;
   }
 
   /** Decodes a buffer that has an array, and fails on invalid bytes. */

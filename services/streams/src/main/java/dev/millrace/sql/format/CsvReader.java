@@ -23,30 +23,30 @@ final class CsvReader extends RecordReader {
 
   private final CsvDialect dialect;
   private final Pattern elementDelimiter;
-  private final boolean allowsComments;
   private final boolean allowsTrailingDelimiter;
   private final boolean ignoresExtraFields;
-  private final boolean trimsSpaces;
   private final boolean readsEmptyAsNull;
 
   CsvReader(RowReader rows, Map<String, String> options) {
     super(rows);
     dialect = CsvDialect.of(options);
     elementDelimiter = Pattern.compile(dialect.elementDelimiter(), Pattern.LITERAL);
-    allowsComments = Boolean.parseBoolean(options.get("allow-comments"));
     allowsTrailingDelimiter = !"false".equalsIgnoreCase(options.get("allow-trailing-comma"));
     ignoresExtraFields = Boolean.parseBoolean(options.get("ignore-trailing-unmappable"));
-    trimsSpaces = Boolean.parseBoolean(options.get("trim-spaces"));
     readsEmptyAsNull = Boolean.parseBoolean(options.get("empty-string-as-null"));
   }
 
   @Override
   void read(byte[] data, Collector<RowData> out) {
-    String line = Values.utf8(ByteBuffer.wrap(data));
-    if (allowsComments && line.stripLeading().startsWith("#")) {
-      return;
+    String text = Values.document(ByteBuffer.wrap(data));
+    int start = 0;
+    while (dialect.isComment(text, start)) {
+      start = nextLine(text, start);
+      if (start == text.length()) {
+        return;
+      }
     }
-    List<String> fields = split(line);
+    List<String> fields = split(text.substring(start));
     int width = rows.type().getFieldCount();
     boolean endsWithDelimiter =
         fields.size() == width + 1 && (fields.get(width) == null || fields.get(width).isEmpty());
@@ -62,6 +62,17 @@ final class CsvReader extends RecordReader {
     out.collect(row);
   }
 
+  private static int nextLine(String text, int start) {
+    int index = start;
+    while (index < text.length() && !isLineBreak(text.charAt(index))) {
+      index++;
+    }
+    while (index < text.length() && isLineBreak(text.charAt(index))) {
+      index++;
+    }
+    return index;
+  }
+
   /** Returns the text of each field, or null for NULL. */
   private List<String> split(String line) {
     int end = line.length();
@@ -71,10 +82,13 @@ final class CsvReader extends RecordReader {
     CharBuffer rest = CharBuffer.wrap(line.toCharArray(), 0, end);
     List<String> fields = new ArrayList<>();
     do {
-      if (trimsSpaces) {
+      if (dialect.trimsSpaces()) {
         skipSpaces(rest);
       }
-      String field = skip(rest, dialect.quote()) ? readQuoted(rest) : readPlain(rest);
+      String field =
+          skip(rest, dialect.quote())
+              ? readQuoted(line, rest, fields.size())
+              : readPlain(line, rest);
       fields.add(readsEmptyAsNull && "".equals(field) ? null : field);
     } while (skip(rest, dialect.delimiter()));
     if (rest.hasRemaining()) {
@@ -84,18 +98,24 @@ final class CsvReader extends RecordReader {
   }
 
   /** Like {@link #readQuoted}, overwrites the field in the buffer with its unescaped text. */
-  private String readPlain(CharBuffer rest) {
+  private String readPlain(String line, CharBuffer rest) {
     int start = rest.position();
     int end = start;
     while (rest.hasRemaining() && peek(rest) != dialect.delimiter() && !isLineBreak(peek(rest))) {
       rest.put(end++, readCharacter(rest));
     }
-    String text = new String(rest.array(), start, end - start);
-    String field = trimsSpaces ? text.strip() : text;
-    return field.equals(dialect.nullLiteral()) ? null : field;
+    String raw = trim(line.substring(start, rest.position()));
+    if (raw.equals(dialect.nullLiteral())) {
+      return null;
+    }
+    return end == rest.position() ? raw : trim(new String(rest.array(), start, end - start));
   }
 
-  private String readQuoted(CharBuffer rest) {
+  private String trim(String text) {
+    return dialect.trimsSpaces() ? text.strip() : text;
+  }
+
+  private String readQuoted(String line, CharBuffer rest, int column) {
     int start = rest.position();
     int end = start;
     while (rest.hasRemaining()) {
@@ -104,8 +124,13 @@ final class CsvReader extends RecordReader {
       } else if (skip(rest, dialect.quote())) {
         rest.put(end++, (char) dialect.quote());
       } else {
+        boolean isNull =
+            rest.position() - 1 - start == dialect.nullLiteral().length()
+                && line.startsWith(dialect.nullLiteral(), start)
+                && column < rows.type().getFieldCount()
+                && !CsvDialect.quotesMakeValue(rows.type().getTypeAt(column));
         skipSpaces(rest);
-        return new String(rest.array(), start, end - start);
+        return isNull ? null : new String(rest.array(), start, end - start);
       }
     }
     throw new UserError("it has a quote that is not closed");

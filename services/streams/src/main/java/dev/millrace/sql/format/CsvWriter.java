@@ -31,24 +31,31 @@ record CsvWriter(RowType type, CsvDialect dialect, boolean usesExponents)
   @Override
   public byte[] serialize(RowData row) {
     StringJoiner line = new StringJoiner(String.valueOf(dialect.delimiter()));
-    Rows.fromRow(row, type)
-        .forEach((name, value) -> line.add(Values.inField(name, () -> field(value))));
+    int index = 0;
+    for (var entry : Rows.fromRow(row, type).entrySet()) {
+      int column = index++;
+      line.add(Values.inField(entry.getKey(), () -> field(entry.getValue(), column)));
+    }
     return line.toString().getBytes(StandardCharsets.UTF_8);
   }
 
-  private String field(Object value) {
+  private String field(Object value, int column) {
     if (value == null) {
+      if (looksLikeSyntax(dialect.nullLiteral(), column)) {
+        throw new UserError(
+            "'%s' would not be read as NULL; change 'csv.null-literal'", dialect.nullLiteral());
+      }
       return dialect.nullLiteral();
     }
     String text = text(value);
     if (dialect.escape() != CsvDialect.NONE) {
       text = doubled(text, dialect.escape());
     }
-    boolean needsQuotes =
-        text.equals(dialect.nullLiteral())
-            || text.indexOf(dialect.delimiter()) >= 0
-            || text.indexOf('\n') >= 0
-            || text.indexOf('\r') >= 0;
+    boolean looksLikeNull = text.equals(dialect.nullLiteral());
+    if (looksLikeNull && !CsvDialect.quotesMakeValue(type.getTypeAt(column))) {
+      throw new UserError("'%s' would be read as NULL; change 'csv.null-literal'", text);
+    }
+    boolean needsQuotes = looksLikeNull || looksLikeSyntax(text, column);
     if (dialect.quote() == CsvDialect.NONE) {
       if (needsQuotes) {
         throw new UserError("'%.80s' needs quotes; remove 'csv.disable-quote-character'", text);
@@ -58,6 +65,16 @@ record CsvWriter(RowType type, CsvDialect dialect, boolean usesExponents)
     boolean isText = !(value instanceof Number || value instanceof Boolean);
     char quote = (char) dialect.quote();
     return needsQuotes || (isText && !isPlain(text)) ? quote + doubled(text, quote) + quote : text;
+  }
+
+  /** Whether the reader would not take all of this text, without quotes, as one field. */
+  private boolean looksLikeSyntax(String text, int column) {
+    return text.indexOf(dialect.delimiter()) >= 0
+        || text.indexOf('\n') >= 0
+        || text.indexOf('\r') >= 0
+        || text.indexOf(dialect.quote()) == 0
+        || (dialect.trimsSpaces() && !text.equals(text.strip()))
+        || (column == 0 && (dialect.isComment(text, 0) || text.startsWith(Values.BYTE_ORDER_MARK)));
   }
 
   private boolean isPlain(String text) {

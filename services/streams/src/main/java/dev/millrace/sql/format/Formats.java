@@ -33,17 +33,20 @@ public final class Formats {
     private final String name;
     private final Map<String, String> options;
     private final Losses losses;
+    private final boolean needsRow;
     private boolean hasMetadata;
 
     public Decoding(
         DecodingFormat<DeserializationSchema<RowData>> wrapped,
         String name,
         Map<String, String> options,
-        Losses losses) {
+        Losses losses,
+        boolean needsRow) {
       this.wrapped = wrapped;
       this.name = name;
       this.options = options;
       this.losses = losses;
+      this.needsRow = needsRow;
     }
 
     @Override
@@ -62,7 +65,7 @@ public final class Formats {
         return new ChangelogReader(rows, name, options, metadata);
       }
       return switch (name) {
-        case "json" -> new JsonReader(rows);
+        case "json" -> new JsonReader(rows, needsRow);
         case "csv" -> new CsvReader(rows, options);
         case "raw" -> new RawReader(rows, options.getOrDefault("charset", "UTF-8"), original);
         default -> original;

@@ -19,13 +19,23 @@ final class JsonReader extends RecordReader {
 
   private final Map<String, Integer> indexes = new HashMap<>();
 
-  JsonReader(RowReader rows) {
+  /**
+   * Whether zero bytes are malformed. Ignoring such a key would drop its value. In a table with a
+   * primary key, ignoring such a value would keep the old row, but only until the next compaction.
+   */
+  private final boolean needsRow;
+
+  JsonReader(RowReader rows, boolean needsRow) {
     super(rows);
+    this.needsRow = needsRow;
     rows.type().getFieldNames().forEach(name -> indexes.put(name, indexes.size()));
   }
 
   @Override
   void read(byte[] data, Collector<RowData> out) throws IOException {
+    if (data.length == 0 && !needsRow) {
+      return;
+    }
     try (JsonParser parser = JsonText.parser(data)) {
       if (parser.nextToken() == JsonToken.START_ARRAY) {
         while (parser.nextToken() != JsonToken.END_ARRAY) {

@@ -51,7 +51,9 @@ final class TableFormats {
       String field = part + "DecodingFormat";
       if (source instanceof KafkaDynamicSource && format(part) != null) {
         var wrapped = (DecodingFormat<DeserializationSchema<RowData>>) Fields.get(source, field);
-        var exact = new Formats.Decoding(wrapped, format(part), formatOptions(part), losses);
+        boolean needsRow = part.equals("key") || "upsert-kafka".equals(options.get("connector"));
+        var exact =
+            new Formats.Decoding(wrapped, format(part), formatOptions(part), losses, needsRow);
         Fields.set(source, field, exact);
       }
     }

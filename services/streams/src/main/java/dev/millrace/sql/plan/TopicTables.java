@@ -56,7 +56,7 @@ public final class TopicTables
   /** The topics that statements have read. */
   final Set<String> read = new HashSet<>();
 
-  /** For each topic that a statement has written, whether its table has a primary key. */
+  /** For each topic that a statement has written, whether it may be compacted. */
   final Map<String, Boolean> written = new HashMap<>();
 
   /** The sink of the query that is being planned. */
@@ -138,7 +138,7 @@ public final class TopicTables
       all.putIfAbsent("sink.transaction-naming-strategy", "POOLING");
       all.putIfAbsent("properties.transaction.timeout.ms", "" + TRANSACTION_TIMEOUT.toMillis());
       if (all.containsKey("topic") && !all.get("topic").contains(";")) {
-        written.put(all.get("topic"), table.getResolvedSchema().getPrimaryKey().isPresent());
+        written.put(all.get("topic"), all.get("connector").equals("upsert-kafka"));
       }
       table = table.copy(all);
     }

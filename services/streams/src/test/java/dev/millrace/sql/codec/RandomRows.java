@@ -14,7 +14,7 @@ public final class RandomRows {
   public static final String COLUMNS =
       """
       a BOOLEAN, b TINYINT, c SMALLINT, d INT, e BIGINT, f FLOAT, g DOUBLE, h DECIMAL(38, 18),
-      i STRING, j BYTES, k DATE, l TIME(3), m TIMESTAMP(6), n TIMESTAMP_LTZ(9), o ARRAY<INT>,
+      i STRING, j BYTES, k DATE, l TIME, m TIMESTAMP(6), n TIMESTAMP_LTZ(9), o ARRAY<INT>,
       p ROW<x INT, y DOUBLE>""";
 
   private static final int[] CHARACTERS =

@@ -30,7 +30,7 @@ final class TableCopy
           Proxy.newProxyInstance(
               TableCopy.class.getClassLoader(),
               new Class<?>[] {KafkaSinkContext.class},
-              (proxy, method, arguments) -> new int[] {0});
+              (proxy, method, arguments) -> method.getReturnType().isArray() ? new int[] {0} : 1);
 
   private KafkaRecordDeserializationSchema<RowData> reader;
   private KafkaRecordSerializationSchema<RowData> writer;

@@ -12,6 +12,8 @@ import dev.millrace.sql.codec.RandomRows;
 import java.nio.charset.StandardCharsets;
 import java.util.Collections;
 import java.util.List;
+import java.util.Map;
+import java.util.Random;
 import java.util.stream.Collectors;
 import org.apache.flink.runtime.execution.SuppressRestartsException;
 import org.apache.flink.table.data.GenericArrayData;
@@ -54,8 +56,8 @@ class TableFormatsTest {
       CHAR(2) | "abc"
       VARBINARY(2) | "AAAA"
       DATE | "2026-02-30"
-      TIME(0) | "12:00:00.5"
-      TIME(3) | "12:00:00.0001"
+      DATE | "2026-2-30"
+      TIME | "12:00:00.0001"
       TIME(3) | "24:00:00"
       TIMESTAMP(3) | "2026-01-01 12:00:00.0001"
       TIMESTAMP(3) | "2026-02-30 12:00:00"
@@ -109,6 +111,68 @@ class TableFormatsTest {
   }
 
   @Test
+  void randomCsvDialectReadsWhatItWritesOrRefusesTheRow() throws Exception {
+    int refused = 0;
+    for (int dialect = 0; dialect < 30; dialect++) {
+      Random random = new Random(dialect * 0x9E3779B97F4A7C15L);
+      String options = randomCsvOptions(random);
+      var table =
+          new TableCopy(
+              "(s STRING, t STRING, u ARRAY<STRING>, %s) WITH ('format' = 'csv'%s)"
+                  .formatted(RandomRows.COLUMNS, options));
+      for (int seed = 0; seed < 200; seed++) {
+        RowData row = withTexts(RandomRows.row(seed), random);
+        byte[] value;
+        try {
+          value = table.write(row).value();
+        } catch (SuppressRestartsException refusal) {
+          refused++;
+          continue;
+        }
+        assertEquals(List.of(row), table.read(null, value), "seed " + seed + options);
+      }
+    }
+    // Many rows need the quotes that a dialect lacks, or have a boolean that is its null literal.
+    assertTrue(refused < 30 * 200 / 2, refused + " rows were refused");
+  }
+
+  private static String randomCsvOptions(Random random) {
+    return ", 'csv.field-delimiter' = '%s'".formatted(pick(random, ",", "\\t", "\\t", "|", " "))
+        + ", 'csv.null-literal' = '%s'".formatted(pick(random, "", "\\N", "NULL", "#N", "true"))
+        + pick(random, "", ", 'csv.escape-character' = '\\'", ", 'csv.escape-character' = '\"'")
+        + pick(
+            random,
+            "",
+            "",
+            ", 'csv.quote-character' = '~'",
+            ", 'csv.disable-quote-character' = 'true'")
+        + ", 'csv.allow-comments' = '%s'".formatted(random.nextBoolean())
+        + ", 'csv.trim-spaces' = '%s'".formatted(random.nextBoolean());
+  }
+
+  /** Puts two texts and an array of texts before the columns of a row. */
+  private static RowData withTexts(GenericRowData rest, Random random) {
+    var row = new GenericRowData(3 + rest.getArity());
+    row.setField(0, randomText(random));
+    row.setField(1, randomText(random));
+    row.setField(2, new GenericArrayData(new Object[] {randomText(random), randomText(random)}));
+    for (int index = 0; index < rest.getArity(); index++) {
+      row.setField(3 + index, rest.getField(index));
+    }
+    return row;
+  }
+
+  private static StringData randomText(Random random) {
+    String start = pick(random, "", "", " ", "\t", "#", "\\", "\"", "~", "\uFEFF");
+    String end = pick(random, "", "N", "N", "NULL", "#", " ");
+    return random.nextInt(6) == 0 ? null : StringData.fromString(start + end);
+  }
+
+  private static String pick(Random random, String... choices) {
+    return choices[random.nextInt(choices.length)];
+  }
+
+  @Test
   void conversionWithoutLossIsAccepted() throws Exception {
     var table =
         new TableCopy(
@@ -159,8 +223,8 @@ class TableFormatsTest {
     var table =
         new TableCopy("(n INT, d DECIMAL(4, 2), t TIME(0)) WITH ('allow-precision-loss' = 'true')");
     assertEquals(
-        "{\"n\":19,\"d\":1.01,\"t\":\"12:00:00\"}",
-        table.copy("{\"n\": 19.99, \"d\": 1.005, \"t\": \"12:00:00.5\"}"));
+        "{\"n\":19,\"d\":1.01,\"t\":\"12:00:00.5\"}",
+        table.copy("{\"n\": 19.99, \"d\": 1.005, \"t\": \"12:00:00.5009\"}"));
     assertFails("field `d`", () -> table.read("{\"d\": 99.999}"));
     assertFails("field `n`", () -> table.read("{\"n\": 2147483648}"));
   }
@@ -251,6 +315,54 @@ class TableFormatsTest {
     assertEquals("[+I(null,NULL,+I(1,))]", table.read("NULL\t\"NULL\"\t1;").toString());
     assertEquals("\"a\tb\\\\\"\t\"NULL\"\tNULL", table.copy("a\\tb\\\\\t\"NULL\"\tNULL"));
     assertEquals(List.of(), table.read("# a comment"));
+  }
+
+  @Test
+  void csvFindsNullAndCommentsInTheRawText() throws Exception {
+    var table =
+        new TableCopy(
+            "(a STRING, b STRING) WITH ('format' = 'csv', 'csv.field-delimiter' = '\\t', "
+                + "'csv.null-literal' = '\\N', 'csv.escape-character' = '\\', "
+                + "'csv.allow-comments' = 'true')");
+    assertEquals("[+I(null,\\N)]", table.read("\\N\t\\\\N").toString());
+    assertEquals("\"#42\"\t#43", table.copy("\"#42\"\t#43"));
+    assertEquals("[+I(,#42)]", table.read("\t#42").toString());
+    assertEquals("[+I(a,b)]", table.read(" # a comment\r\na\tb").toString());
+  }
+
+  @ParameterizedTest
+  @ValueSource(strings = {"", "NULL"})
+  void csvOfOtherProgramsIsRead(String literal) throws Exception {
+    var table =
+        new TableCopy(
+            "(n INT, ts TIMESTAMP(3), d DATE, s STRING) "
+                + "WITH ('format' = 'csv', 'csv.null-literal' = '%s')".formatted(literal));
+    assertEquals(
+        "1,\"2026-01-01 12:00:00\",2026-01-05,x",
+        table.copy("\uFEFF1, 2026-01-01 12:00:00, 2026-1-5,x"));
+    String quoted = String.join(",", Collections.nCopies(4, '"' + literal + '"'));
+    assertEquals("[+I(null,null,null," + literal + ")]", table.read(quoted).toString());
+  }
+
+  @Test
+  void emptyJsonValueHasNoRowUnlessItReplacesOne() throws Exception {
+    assertEquals(List.of(), new TableCopy("(id INT)").read(""));
+    var latest = new TableCopy("(id INT PRIMARY KEY NOT ENFORCED)");
+    assertFails("not a JSON object", () -> latest.read(bytes("{\"id\": 1}"), bytes("")));
+    var keyed = new TableCopy("(id INT) WITH ('key.fields' = 'id')");
+    assertEquals(List.of(), keyed.read(bytes("{\"id\": 1}"), bytes("")));
+    assertFails("not a JSON object", () -> keyed.read(bytes(""), bytes("{\"id\": 1}")));
+  }
+
+  @Test
+  void topicOfChangeEventsIsNotCompacted() {
+    String script =
+        """
+        CREATE TABLE events (id BIGINT PRIMARY KEY NOT ENFORCED, amount BIGINT)
+          WITH ('format' = 'debezium-json');
+        INSERT INTO events SELECT * FROM limits;
+        INSERT INTO totals SELECT * FROM limits""";
+    assertEquals(Map.of("events", false, "totals", true), Plans.plan(script).writtenTopics());
   }
 
   @Test
