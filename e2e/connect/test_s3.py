@@ -9,6 +9,7 @@ from harness.clients import create_topic
 from harness.connect import BYTES_CONVERTER
 from harness.installed import ensure_installed
 from harness.s3 import CREDENTIALS, S3Server
+from harness.server import http
 
 from .outages import OUTAGE_WARNINGS
 from .records import change_offsets, send, send_numbers, wait_for_commit
@@ -105,11 +106,11 @@ def test_replay_needs_an_option_and_replaces_no_object(start_cluster, connect_wo
     original = objects(s3, "replayed")
 
     # The first replay has the bounds of an earlier range, and the second has a key that is free.
-    for offset in (2, 1):
+    for offset in (0, 1):
         change_offsets(worker, "sink", "replayed", offset)
-        assert "uploads before offset 4" in worker.wait_for_failure("sink")
+        assert "Set the offset to 2 " in worker.wait_for_failure("sink")
         worker.call("POST", "/connectors/sink/tasks/0/restart")
-        assert "uploads before offset 4" in worker.wait_for_failure("sink")
+        assert "Set the offset to 2 " in worker.wait_for_failure("sink")
     worker.call("PUT", "/connectors/other/config", connector | {"name": "other"})
     assert "same topics.dir" in worker.wait_for_failure("other")
     worker.call("DELETE", "/connectors/other")
@@ -123,6 +124,44 @@ def test_replay_needs_an_option_and_replaces_no_object(start_cluster, connect_wo
     stored = objects(s3, "replayed")
     assert {key: stored.pop(key) for key in original} == original
     assert list(stored.values()) == [b"".join(original.values())]
+
+
+@pytest.mark.expect_warnings(task_failed("behavior.on.overlap"))
+def test_last_upload_is_finished_after_the_offsets_are_lost(start_cluster, connect_worker, s3):
+    cluster = start_cluster()
+    create_topic(cluster, "lost")
+    send_numbers(cluster, "lost", range(4))
+    settings = {"partitioner.class": "FieldPartitioner", "partition.field.name": "id"}
+    worker = connect_worker(cluster, [sink(s3, "lost", settings | {"flush.size": 2})])
+    wait_for_commit(worker, "sink", 4)
+    complete = objects(s3, "lost")
+    # This leaves the bucket as an interrupted upload does.
+    http(f"{s3._filer}/buckets/{s3.bucket}/topics/lost/id=3/lost+0+0000000002.json", "DELETE")
+    assert len(objects(s3, "lost")) == 3
+
+    change_offsets(worker, "sink")
+    assert "Set the offset to 2 " in worker.wait_for_failure("sink")
+    change_offsets(worker, "sink", "lost", 2)
+    wait_for_commit(worker, "sink", 4)
+    assert objects(s3, "lost") == complete
+
+
+def test_encoded_value_is_decoded_only_for_its_directory(upload):
+    day = {"field": "day", "type": "int32", "name": "io.debezium.time.Date"}
+    unscaled = {"field": "price", "type": "bytes", "name": "org.apache.kafka.connect.data.Decimal"}
+    fields = [{"field": "sold", "type": "struct", "fields": [day]}, unscaled]
+    payload = {"sold": {"day": 19000}, "price": "MDk="}
+    settings = {
+        "value.converter": "org.apache.kafka.connect.json.JsonConverter",
+        "value.converter.schemas.enable": "true",
+        "json.logical.types": "encoded",
+        "partitioner.class": "FieldPartitioner",
+        "partition.field.name": "sold.day",
+    }
+    value = {"schema": {"type": "struct", "fields": fields}, "payload": payload}
+    assert upload("coded", [value], settings) == {
+        "sold.day=2022-01-08/coded+0+0000000000.json": b'{"sold":{"day":19000},"price":"MDk="}\n'
+    }
 
 
 def test_field_partitioner_makes_one_directory_for_each_value(upload):

@@ -53,6 +53,12 @@ pub trait Sink {
     /// precedence over the group's.
     async fn open(&mut self, partitions: &Partitions) -> Result<Offsets>;
 
+    /// Returns the last range of a partition that the sink had begun to write when it was opened.
+    /// A task whose committed offset is that range's start repeats it.
+    fn last_range(&self, _partition: &TopicPartition) -> Option<BegunRange> {
+        None
+    }
+
     /// Fails if the system is unreachable. Called after the first `open`, and regularly while there
     /// is nothing to write.
     async fn check(&mut self) -> Result<()> {
@@ -67,6 +73,14 @@ pub trait Sink {
     async fn forget_offsets(&mut self, _partitions: Option<&Partitions>) -> Result<()> {
         Ok(())
     }
+}
+
+/// The bounds and the ID of a [`Range`] whose write has begun, and may not have finished.
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub struct BegunRange {
+    pub start: i64,
+    pub end: i64,
+    pub id: u64,
 }
 
 /// A sink's rules for how many records a task collects before it writes them.

@@ -8,7 +8,7 @@
 use super::batch::Pipeline;
 use super::buffer::RangeBuffer;
 use super::positions::{self, ExpectedOffsets};
-use super::{Batch, Offsets, Partitions, Range, Sink};
+use super::{Batch, BegunRange, Offsets, Partitions, Range, Sink};
 use crate::definition::ConnectorDefinition;
 use crate::error::{Error, Result};
 use crate::task::{TaskContext, bounded};
@@ -187,12 +187,13 @@ impl Session<'_> {
         let (mut repeated, mut expected) = (BTreeMap::new(), self.stored.clone());
         self.repeated_ids.clear();
         for (partition, committed) in committed {
+            // Changing the offsets erases their metadata, but the sink may know the range too.
+            let begun = parse_intent(&committed).or_else(|| self.sink.last_range(&partition));
             if batching.repeats_ranges
-                && let Some((end, id)) = parse_intent(&committed.metadata)
+                && let Some(range) = begun.filter(|range| range.start == committed.offset)
             {
-                repeated.insert(partition.clone(), (committed.offset, end));
-                self.repeated_ids
-                    .extend(id.map(|id| (partition.clone(), id)));
+                repeated.insert(partition.clone(), (range.start, range.end));
+                self.repeated_ids.insert(partition.clone(), range.id);
             }
             // Retention may have deleted the markers after the sink's own offset, which is no loss.
             let stored = self.stored.get(&partition);
@@ -355,13 +356,15 @@ impl Session<'_> {
     }
 }
 
-/// Returns the end and the ID of the range that a committed offset's metadata announces.
-fn parse_intent(metadata: &str) -> Option<(i64, Option<u64>)> {
-    let mut numbers = metadata.strip_prefix(WRITING_UNTIL)?.split(' ');
-    Some((
-        numbers.next()?.parse().ok()?,
-        numbers.next().and_then(|id| id.parse().ok()),
-    ))
+/// Returns the range that a committed offset's metadata announces.
+fn parse_intent(committed: &CommittedOffset) -> Option<BegunRange> {
+    let mut numbers = committed.metadata.strip_prefix(WRITING_UNTIL)?.split(' ');
+    Some(BegunRange {
+        start: committed.offset,
+        end: numbers.next()?.parse().ok()?,
+        // Earlier versions wrote no ID.
+        id: numbers.next().unwrap_or("0").parse().ok()?,
+    })
 }
 
 /// Looks up the topic IDs of some partitions.

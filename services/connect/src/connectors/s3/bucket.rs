@@ -2,12 +2,12 @@
 //!
 //! Each object's metadata has the IDs of its topic and of its range, which tell the repetition of
 //! an interrupted range from a replay. A replay may also have other bounds, and then other keys.
-//! Each partition therefore has a *marker*: an empty object whose metadata says how far the
-//! partition has been uploaded. It is written before the objects of a range.
+//! Each partition therefore has a *marker*: an empty object whose metadata has the bounds and the
+//! ID of its furthest range. It is written before that range's objects, so some may be missing.
 
 use crate::error::{Error, Result, describe};
 use crate::settings::Config;
-use crate::sink::{Partitions, Range};
+use crate::sink::{BegunRange, Partitions, Range};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use millrace_client::TopicPartition;
 use object_store::path::Path;
@@ -23,15 +23,8 @@ pub const MAX_CONCURRENT_REQUESTS: usize = 8;
 const MARKER_DIRECTORY: &str = "_millrace";
 const TOPIC_ID: &str = "topic-id";
 const RANGE_ID: &str = "range-id";
+const START_OFFSET: &str = "start-offset";
 const END_OFFSET: &str = "end-offset";
-
-#[derive(Clone, Copy, Default)]
-struct Marker {
-    /// The range whose upload began last.
-    range_id: u64,
-    /// The offset after all ranges whose upload has begun.
-    end: i64,
-}
 
 /// The part of a bucket below `topics.dir`, as one task sees it.
 pub struct Bucket<S> {
@@ -39,7 +32,7 @@ pub struct Bucket<S> {
     prefix: String,
     allows_overlap: bool,
     partitions: Partitions,
-    markers: RefCell<BTreeMap<TopicPartition, Marker>>,
+    markers: RefCell<BTreeMap<TopicPartition, BegunRange>>,
     has_conditional_puts: OnceCell<bool>,
 }
 
@@ -70,29 +63,36 @@ impl<S: ObjectStore> Bucket<S> {
         Ok(())
     }
 
+    /// Returns the range in a partition's marker, unless a replay should store it again.
+    pub fn last_range(&self, partition: &TopicPartition) -> Option<BegunRange> {
+        Some(self.marker(partition)).filter(|last| last.end > 0 && !self.allows_overlap)
+    }
+
     /// Records that a range is about to be uploaded. Fails if another range had some of its
     /// offsets.
     pub async fn claim(&self, range: &Range) -> Result<()> {
         let (partition, key) = (&range.partition, self.marker_key(&range.partition));
-        let last = self
-            .markers
-            .borrow()
-            .get(partition)
-            .copied()
-            .unwrap_or_default();
-        if range.start < last.end && range.id != last.range_id && !self.allows_overlap {
-            return Err(overlap(&format!(
-                "the sink is at offset {} of {partition}, but {key} shows uploads before offset {}",
-                range.start, last.end
-            )));
+        let last = self.marker(partition);
+        if range.start < last.end && range.id != last.id && !self.allows_overlap {
+            let evidence = format!(
+                "the sink is at offset {} of {partition}, but {key} shows that the uploads before \
+                 offset {} are complete, and that one from there to offset {} has begun",
+                range.start,
+                last.start,
+                last.end - 1
+            );
+            let remedy = format!("Set the offset to {} to finish and continue", last.start);
+            return Err(overlap(&evidence, &remedy));
         }
-        let marker = Marker {
-            range_id: range.id,
-            end: range.end.max(last.end),
-        };
+        if range.end < last.end {
+            return Ok(());
+        }
+        let Range { start, end, id, .. } = *range;
+        let marker = BegunRange { start, end, id };
         let attributes = attributes([
-            (RANGE_ID, range.id.to_string()),
-            (END_OFFSET, marker.end.to_string()),
+            (RANGE_ID, id.to_string()),
+            (START_OFFSET, start.to_string()),
+            (END_OFFSET, end.to_string()),
         ]);
         self.put(&key, PutPayload::new(), &attributes, PutMode::Overwrite)
             .await
@@ -112,6 +112,7 @@ impl<S: ObjectStore> Bucket<S> {
     ) -> Result<()> {
         let (topic_id, range_id) = (self.topic_id(&range.partition), range.id.to_string());
         let own = attributes([(TOPIC_ID, topic_id.clone()), (RANGE_ID, range_id.clone())]);
+        let remedy = "Move the offset past the records that the objects hold";
         for suffix in [
             "",
             &format!("+{topic_id}"),
@@ -121,15 +122,24 @@ impl<S: ObjectStore> Bucket<S> {
             let Some(existing) = self.create(&key, payload.clone(), &own).await? else {
                 return Ok(());
             };
-            if attribute(&existing, RANGE_ID) == Some(&range_id) {
+            if attribute(&existing, TOPIC_ID).is_some_and(|id| id != topic_id) {
+                continue;
+            }
+            // Earlier versions wrote no ID, and their interrupted ranges are repeated with ID 0.
+            if attribute(&existing, RANGE_ID).unwrap_or("0") == range_id {
                 return Ok(());
             }
-            let is_of_other_topic = attribute(&existing, TOPIC_ID).is_some_and(|id| id != topic_id);
-            if !is_of_other_topic && !self.allows_overlap {
-                return Err(overlap(&format!("another upload has written {key}")));
+            if !self.allows_overlap {
+                return Err(overlap(
+                    &format!("another upload has written {key}"),
+                    remedy,
+                ));
             }
         }
-        Err(overlap(&format!("{} and its alternatives exist", key(""))))
+        Err(overlap(
+            &format!("{} and its alternatives exist", key("")),
+            remedy,
+        ))
     }
 
     /// Creates an object. If the key is taken, returns the existing object's metadata instead.
@@ -175,7 +185,12 @@ impl<S: ObjectStore> Bucket<S> {
         Ok(false)
     }
 
-    async fn read_marker(&self, partition: &TopicPartition) -> Result<Marker> {
+    fn marker(&self, partition: &TopicPartition) -> BegunRange {
+        let markers = self.markers.borrow();
+        markers.get(partition).copied().unwrap_or_default()
+    }
+
+    async fn read_marker(&self, partition: &TopicPartition) -> Result<BegunRange> {
         let key = self.marker_key(partition);
         let existing = match self.head(&key).await {
             // Without `s3:ListBucket`, S3 denies access to a missing object.
@@ -186,8 +201,9 @@ impl<S: ObjectStore> Bucket<S> {
             result => result.map_err(failure)?,
         };
         let marker = existing.and_then(|existing| {
-            Some(Marker {
-                range_id: attribute(&existing, RANGE_ID)?.parse().ok()?,
+            Some(BegunRange {
+                start: attribute(&existing, START_OFFSET)?.parse().ok()?,
+                id: attribute(&existing, RANGE_ID)?.parse().ok()?,
                 end: attribute(&existing, END_OFFSET)?.parse().ok()?,
             })
         });
@@ -238,7 +254,7 @@ impl<S: ObjectStore> Bucket<S> {
     }
 }
 
-fn attributes(entries: [(&'static str, String); 2]) -> Attributes {
+fn attributes<const N: usize>(entries: [(&'static str, String); N]) -> Attributes {
     Attributes::from_iter(entries.map(|(name, value)| (Attribute::Metadata(name.into()), value)))
 }
 
@@ -248,11 +264,11 @@ fn attribute<'a>(attributes: &'a Attributes, name: &'static str) -> Option<&'a s
         .map(AsRef::as_ref)
 }
 
-fn overlap(evidence: &str) -> Error {
+fn overlap(evidence: &str, remedy: &str) -> Error {
     Error::fatal(format!(
         "{evidence}. The offsets have been reset or lost, or another connector has the same \
-         topics.dir. Move the offsets past the uploaded records, use another topics.dir, or set \
-         behavior.on.overlap=duplicate to store records twice"
+         topics.dir. {remedy}, use another topics.dir, or set behavior.on.overlap=duplicate to \
+         store records twice"
     ))
 }
 
@@ -325,6 +341,10 @@ mod tests {
                 .await
                 .expect("stored");
             assert!(matches!(upload((6, 7, 4), "g").await, Err(Error::Fatal(_))));
+            store.put(&"7".into(), "old".into()).await.expect("stored");
+            upload((7, 8, 0), "h")
+                .await
+                .expect("a repetition without an ID");
             for (key, content) in [("0", "abcd"), ("4", "ef"), ("6", "foreign")] {
                 let object = store.get(&key.into()).await.expect("an object");
                 assert_eq!(object.bytes().await.expect("content"), content);

@@ -11,19 +11,21 @@ mod bucket;
 use super::PluginDescription;
 use super::render::{self, ON_EMBEDDED_SEPARATOR};
 use crate::data::time_format::TimeFormat;
-use crate::data::{Record, Value};
+use crate::data::{Data, Record, Schema, Value};
 use crate::error::{Error, Result, describe};
 use crate::settings::{Config, Kind, Setting, SettingError, fixed, without_vendor_package};
-use crate::sink::{Batch, Batching, Offsets, Partitions, Range, Sink, SinkRecord};
+use crate::sink::{Batch, Batching, BegunRange, Offsets, Partitions, Range, Sink, SinkRecord};
 use async_trait::async_trait;
 use bucket::{Bucket, MAX_CONCURRENT_REQUESTS};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
 use jiff::tz::TimeZone;
+use millrace_client::TopicPartition;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::path::{Path, PathPart};
 use object_store::{GetOptions, ObjectStore as _, RetryConfig};
 use std::collections::BTreeMap;
 use std::io::Write as _;
+use std::sync::Arc;
 use std::time::Duration;
 
 const SETTINGS: &[Setting] = &[
@@ -282,6 +284,10 @@ impl Sink for S3Sink {
         Ok(Offsets::new())
     }
 
+    fn last_range(&self, partition: &TopicPartition) -> Option<BegunRange> {
+        self.bucket().last_range(partition)
+    }
+
     /// Reads an object that need not exist. Without `s3:ListBucket`, S3 denies access to a missing
     /// object, so only the error's code tells that from wrong credentials.
     async fn check(&mut self) -> Result<()> {
@@ -381,7 +387,7 @@ impl S3Sink {
     fn append(
         &self,
         directories: &mut BTreeMap<String, Vec<u8>>,
-        mut record: Record,
+        record: Record,
         partition: i32,
     ) -> Result<(), String> {
         if record.value.is_null() {
@@ -392,10 +398,12 @@ impl S3Sink {
                 _ => Err(reason.to_owned()),
             };
         }
-        let encoded = self.keeps_encoding.then(|| record.value.value.clone());
-        record.value.value = render::decode(std::mem::take(&mut record.value))?;
         let directory = self.directory(&record, partition)?;
-        let value = encoded.unwrap_or(record.value.value);
+        let value = if self.keeps_encoding {
+            record.value.value
+        } else {
+            render::decode(record.value)?
+        };
         if self.is_json {
             let content = directories.entry(directory).or_default();
             value.write_json(content);
@@ -415,29 +423,19 @@ impl S3Sink {
     }
 
     fn directory(&self, record: &Record, partition: i32) -> Result<String, String> {
-        let field = |name: &str| {
-            let found = name
-                .split('.')
-                .try_fold(&record.value.value, |value, part| value.get(part));
-            record
-                .value
-                .value
-                .get(name)
-                .or(found)
-                .ok_or_else(|| format!("the value has no field {name}"))
-        };
+        let field = |name: &str| decode_field(&record.value, name);
         let directory = match &self.partitioner {
             Partitioner::KafkaPartition => format!("partition={partition}"),
             Partitioner::Fields(names) => {
                 let parts = names
                     .iter()
-                    .map(|name| Ok(render::partition_directory(name, field(name)?)));
+                    .map(|name| Ok(render::partition_directory(name, &field(name)?)));
                 parts.collect::<Result<Vec<_>, String>>()?.join("/")
             }
             Partitioner::Time(format) => {
                 let time_ms = match self.config.text("timestamp.extractor") {
                     "Record" => record.timestamp_ms.ok_or("the record has no timestamp")?,
-                    _ => to_milliseconds(field(self.config.text("timestamp.field"))?, format)?,
+                    _ => to_milliseconds(&field(self.config.text("timestamp.field"))?, format)?,
                 };
                 let period_ms = self.config.number("partition.duration.ms").max(1);
                 format.format(format.floor(time_ms, period_ms as i64))?
@@ -536,6 +534,25 @@ impl Partitioner {
         )?;
         Ok(partitioner)
     }
+}
+
+/// Returns the decoded field that has this name, or else this path with dots.
+fn decode_field(data: &Data, name: &str) -> Result<Value, String> {
+    type Member<'a> = (Option<&'a Arc<Schema>>, &'a Value);
+    fn member<'a>((schema, value): Member<'a>, name: &str) -> Option<Member<'a>> {
+        Some((
+            schema.and_then(|schema| schema.field(name, 0)),
+            value.get(name)?,
+        ))
+    }
+    let root = (data.schema.as_ref(), &data.value);
+    let (schema, value) = member(root, name)
+        .or_else(|| name.split('.').try_fold(root, member))
+        .ok_or_else(|| format!("the value has no field {name}"))?;
+    render::decode(Data {
+        schema: schema.cloned(),
+        value: value.clone(),
+    })
 }
 
 fn to_milliseconds(value: &Value, format: &TimeFormat) -> Result<i64, String> {
