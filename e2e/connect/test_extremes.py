@@ -288,7 +288,8 @@ def test_search_id_is_the_exact_key(fill, index):
     ]
     fill("typed", [{}] * len(keys), [enveloped(*key) for key in keys])
     documents, reasons = index("typed", len(keys), {"key.converter": JSON_CONVERTER})
-    assert documents.keys() == {str(TYPES[name].written(key)) for name, key in keys[1:]}
+    ids = {str(key if name == "date" else TYPES[name].written(key)) for name, key in keys[1:]}
+    assert documents.keys() == ids
     assert_reasons(reasons, {0: "1 to 512 bytes"})
 
     keys = [b"text", b"\xfe", b"\xff"]

@@ -1,5 +1,7 @@
 """The sink for OpenSearch and Elasticsearch, and a log pipeline that ends in it."""
 
+import time
+
 import pytest
 from harness.clients import create_topic
 from harness.opensearch import ElasticsearchServer, OpenSearchServer
@@ -116,6 +118,19 @@ def test_key_may_move_between_partitions_and_topics(start_cluster, connect_worke
     worker.call("PATCH", "/connectors/sink/config", {"behavior.on.version.conflict": "ignore"})
     wait_for_commit(worker, "sink", len(places))
     assert server.documents("moved") == {"key": {"v": len(places)}}
+
+
+def test_only_the_documents_own_record_decides_its_age(start_cluster, connect_worker, opensearch):
+    cluster = start_cluster()
+    create_topic(cluster, "skewed", 2)
+    now_ms = int(time.time() * 1000)
+    send(cluster, "skewed", [{"v": 0}], ["other"], partition=1, timestamp=now_ms + 60_000)
+    send(cluster, "skewed", [{"v": 1}], ["key"], partition=1, timestamp=now_ms - 1)
+    worker = connect_worker(cluster, [sink(opensearch, "skewed")])
+    wait_for_commit(worker, "sink", 2)
+    send(cluster, "skewed", [{"v": 2}], ["key"], partition=0, timestamp=now_ms)
+    wait_for_commit(worker, "sink", 3)
+    assert opensearch.documents("skewed") == {"other": {"v": 0}, "key": {"v": 2}}
 
 
 def test_upsert_writes_nulls_and_keeps_absent_fields(start_cluster, connect_worker, server):

@@ -11,11 +11,14 @@ use crate::error::{Error, Result};
 use crate::sink::{Batch, Partitions};
 use millrace_client::TopicPartition;
 use millrace_client::admin::OffsetSpec;
-use millrace_client::consumer::{ConsumerRecord, Isolation};
+use millrace_client::consumer::{
+    Consumer, ConsumerConfig, ConsumerRecord, Isolation, OffsetReset, StartPosition,
+};
 use millrace_client::uuid::Uuid;
 use serde_json::json;
 use std::collections::BTreeMap;
 use std::ops::Range;
+use std::time::Duration;
 
 /// One operation of a bulk request.
 pub struct Action<'a> {
@@ -100,7 +103,7 @@ impl<'a> ConflictResolver<'a> {
                 return Ok(false);
             }
             return Err(failure(&format!(
-                "the document is from {other}, whose records were created later. Set \
+                "the document is from {other}, from a record with a later timestamp. Set \
                  behavior.on.version.conflict=ignore to keep such documents"
             )));
         }
@@ -128,8 +131,8 @@ impl<'a> ConflictResolver<'a> {
         Ok((offset < self.end_offsets[partition]).then_some(offset))
     }
 
-    /// Returns the partition that a version is from, if the connector reads that partition and it
-    /// had passed the time of `origin` by then.
+    /// Returns the partition that a version is from, if the connector reads that partition and the
+    /// version's record is later than `origin`.
     async fn later_source(
         &mut self,
         version: Version,
@@ -152,9 +155,36 @@ impl<'a> ConflictResolver<'a> {
         let Some(offset) = self.offset_in(version, &partition, topic_id).await? else {
             return Ok(None);
         };
+        if let Some(timestamp_ms) = self.read_timestamp(&partition, offset).await? {
+            return Ok((timestamp_ms > origin.timestamp_ms).then_some(partition));
+        }
+        // The record is gone, so the records before it are the only evidence of its time.
         let after = OffsetSpec::Timestamp(origin.timestamp_ms.saturating_add(1));
         let first_later = self.list_offset(&partition, after).await?;
         Ok((0..=offset).contains(&first_later).then_some(partition))
+    }
+
+    /// Returns the timestamp of a record, unless retention or compaction has removed it.
+    async fn read_timestamp(&self, partition: &TopicPartition, offset: i64) -> Result<Option<i64>> {
+        let config = ConsumerConfig {
+            reset: OffsetReset::Earliest,
+            allow_auto_create: false,
+            // The broker then returns one batch, and holds no request open.
+            partition_max_bytes: 1,
+            fetch_max_wait: Duration::ZERO,
+            ..ConsumerConfig::default()
+        };
+        let mut consumer = Consumer::new(self.batch.client().clone(), config);
+        consumer.assign([(partition.clone(), StartPosition::Offset(offset))]);
+        loop {
+            let records = consumer.poll_progress(Duration::from_secs(1)).await?;
+            if let Some(record) = records.first() {
+                return Ok((record.offset == offset).then_some(record.timestamp_ms));
+            }
+            if consumer.consumed_offsets().get(partition) > Some(&offset) {
+                return Ok(None);
+            }
+        }
     }
 
     async fn list_offset(&self, partition: &TopicPartition, spec: OffsetSpec) -> Result<i64> {

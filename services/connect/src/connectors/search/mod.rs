@@ -9,7 +9,7 @@ mod conflict;
 mod version;
 
 use super::{PluginDescription, render, tls_config};
-use crate::data::{Data, Record, Value};
+use crate::data::{Data, Record, Type, Value, logical};
 use crate::error::{Error, Result, describe};
 use crate::settings::{Config, Kind, Setting, SettingError, fixed};
 use crate::sink::{Batch, Batching, Offsets, Partitions, Sink, SinkRecord};
@@ -336,8 +336,16 @@ impl SearchSink {
         Ok(Some(action))
     }
 
-    fn to_id(&self, key: Data) -> Result<String, String> {
-        match render::decode(key).map_err(|error| format!("the key: {error}"))? {
+    /// Dates and times remain counts, as in the IDs that other vendors' sinks have written.
+    /// Decimals do not remain bytes, which lack the scale.
+    fn to_id(&self, mut key: Data) -> Result<String, String> {
+        let value = match &key.schema {
+            Some(schema) if schema.kind != Type::Bytes => {
+                logical::decimals_to_numbers(schema, &mut key.value).map(|()| key.value)
+            }
+            _ => render::decode(key),
+        };
+        match value.map_err(|error| format!("the key: {error}"))? {
             Value::Bytes(bytes) if self.config.text("key.bytes.format") == "base64" => {
                 Ok(render::to_base64(&bytes))
             }
