@@ -15,6 +15,11 @@ def field(name, /, kind="string", optional=True, logical=None, **more):
     return schema | ({"name": f"io.debezium.{logical}"} if logical else {})
 
 
+def source_type(name):
+    """Returns the options of a field for Debezium's `column.propagate.source.type`."""
+    return {"parameters": {"__debezium.source.column.type": name}}
+
+
 def struct(fields, **more):
     return {"type": "struct", "optional": True, "fields": fields} | more
 

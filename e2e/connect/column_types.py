@@ -33,23 +33,49 @@ DOCUMENTS = ["null", '"null"', '""', r'"\"a\\"', "true", "1.10", "[]", "[null]",
 DOCUMENTS += ["1234567890123456789012345678901234567890.1", '{"é": [[1], "😀"]}', f'["{LARGE}"]']
 # Only `json` keeps these.
 VERBATIM_DOCUMENTS = [' {"b": 1,  "a":2, "a":3}\n', r'["\u0000"]', r'"\u00e9\/"', "-0", "1e400"]
+# Debezium reports no default for these, or for arrays.
+TYPES_WITHOUT_DEFAULTS = {"money", "citext", "bytea", "timetz", "inet", "cidr", "macaddr", "point"}
+TYPES_WITHOUT_DEFAULTS |= {"int4range", "numrange", "daterange", "tstzrange", "hstore", "ltree"}
+TYPES_WITHOUT_DEFAULTS |= {"pair", "positive", "document", "object"}
+# Debezium loses or misreads these defaults, or they look like those that it misreads.
+LOST_DATES = ["0005-02-29 BC", "infinity", "-infinity"]
+ROUNDED_TIMESTAMPS = [value for value in TIMESTAMPS if value.endswith(".999999")]
+EXCLUDED_DEFAULTS = {
+    "numeric": NOT_FINITE,
+    "date": [*LOST_DATES, "5874897-12-31"],
+    "time": ["00:00", "23:59:59.999999", "24:00"],
+    "timestamp": LOST_DATES,
+    "timestamp(0)": [*ROUNDED_TIMESTAMPS, "0044-03-15 12:00:00.5 BC"],
+    "timestamp(3)": ROUNDED_TIMESTAMPS,
+    "timestamptz": LOST_DATES,
+    "uuid": ["0" * 32],
+}
 AS_TEXT = """CASE pg_typeof({0}) WHEN 'bytea'::regtype THEN convert_from({0}::text::bytea, 'UTF8')
     ELSE {0}::text END"""
 
 
 @dataclass(frozen=True)
 class ColumnType:
-    """`values` and `defaults` are converted to SQL literals.
+    """`values` are converted to SQL literals.
 
-    `defaults` are constants that Debezium reports as a column's default. `common_form` is needed if
-    the sink creates a column of another type, whose text differs. It converts both columns.
+    `common_form` is needed if the sink creates a column of another type, whose text differs. It
+    converts both columns.
     """
 
     name: str
     values: list
-    defaults: tuple = ()
     common_form: str = "{0}"
     has_array: bool = True
+
+    @property
+    def defaults(self):
+        """The values that the sink can learn from Debezium as the default of a new column."""
+        base = self.name.partition("(")[0]
+        if self.name.endswith("[]") or base in TYPES_WITHOUT_DEFAULTS:
+            return []
+        excluded = [*EXCLUDED_DEFAULTS.get(base, []), *EXCLUDED_DEFAULTS.get(self.name, [])]
+        # Many large defaults would not fit in one row or event.
+        return [value for value in self.values if value not in excluded and LARGE not in str(value)]
 
 
 def literal(value):
@@ -70,19 +96,19 @@ def _array_of(element):
     # It also stops at a NULL among the elements of an enum.
     if element.name != "mood":
         arrays += ["{NULL}", array(values[-1:]).replace("{", "{NULL,", 1)]
-    return replace(element, name=f"{element.name}[]", values=arrays, defaults=())
+    return replace(element, name=f"{element.name}[]", values=arrays)
 
 
 SCALARS = [
-    ColumnType("boolean", extremes.BOOLEANS, (True, False)),
-    ColumnType("smallint", extremes.INT16, (0,)),
-    ColumnType("integer", extremes.INT32, (-1, 7)),
-    ColumnType("bigint", extremes.INT64, (2**53 + 1,)),
-    ColumnType("real", extremes.FLOATS + NOT_FINITE, (0.1,)),
-    ColumnType("double precision", extremes.DOUBLES + NOT_FINITE, (-1.5,)),
-    ColumnType("numeric", ["0.000", "1.500", "1e-3000", f"-{LARGE}.5", *NOT_FINITE], ("1.50",)),
-    ColumnType("numeric(38, 18)", [*extremes.DECIMALS, "NaN"], extremes.DECIMALS[:1]),
-    ColumnType("numeric(5, -2)", [0, 9999900], (), "trim_scale({0})", has_array=False),
+    ColumnType("boolean", extremes.BOOLEANS),
+    ColumnType("smallint", extremes.INT16),
+    ColumnType("integer", extremes.INT32),
+    ColumnType("bigint", extremes.INT64),
+    ColumnType("real", extremes.FLOATS + NOT_FINITE),
+    ColumnType("double precision", extremes.DOUBLES + NOT_FINITE),
+    ColumnType("numeric", ["0.000", "1.500", "1e-3000", f"-{LARGE}.5", *NOT_FINITE]),
+    ColumnType("numeric(38, 18)", [*extremes.DECIMALS, "NaN"]),
+    ColumnType("numeric(5, -2)", [0, 9999900], "trim_scale({0})", has_array=False),
     ColumnType(
         "money",
         ["-92233720368547758.08", "92233720368547758.07", "-0.01"],
@@ -90,32 +116,31 @@ SCALARS = [
         has_array=False,
     ),
     ColumnType("char(5)", ["", " a", "é😀"]),
-    ColumnType("varchar(20)", TEXTS, ("open",)),
-    ColumnType("text", [*TEXTS, LARGE], ("open", "", "it's")),
+    ColumnType("varchar(20)", TEXTS),
+    ColumnType("text", [*TEXTS, LARGE]),
     ColumnType("citext", ["Ab"]),
     ColumnType("bytea", [f"\\x{value.hex()}" for value in [*extremes.BYTES, LARGE.encode()]]),
-    ColumnType("date", [*DATES, "5874897-12-31"], ("2026-01-02", "9999-12-31")),
-    ColumnType("time", TIMES, ("01:02:03",)),
+    ColumnType("date", [*DATES, "5874897-12-31"]),
+    ColumnType("time", TIMES),
     ColumnType("time(3)", TIMES),
     ColumnType("timetz", [f"{time}+00" for time in TIMES]),
     ColumnType("timestamp(0)", TIMESTAMPS),
     ColumnType("timestamp(3)", [*TIMESTAMPS, "294276-12-31 23:59:59.999"]),
-    ColumnType("timestamp", TIMESTAMPS, ("2026-01-02 03:04:05.678901",)),
+    ColumnType("timestamp", TIMESTAMPS),
     ColumnType(
         "timestamptz",
         [*TIMESTAMPS, "294276-12-31 23:59:59.999999+00", "2026-03-29 02:30+05:45"],
-        ("2026-01-02 03:04:05+00",),
     ),
-    ColumnType("interval", INTERVALS, ("1 mon 1 day",), has_array=False),
-    ColumnType("uuid", ["0" * 32, "f" * 32], ("1" * 32,)),
-    ColumnType("json", DOCUMENTS + VERBATIM_DOCUMENTS, ('{"a":  1}',)),
-    ColumnType("jsonb", DOCUMENTS, ("{}", "null", '"a"')),
+    ColumnType("interval", INTERVALS, has_array=False),
+    ColumnType("uuid", ["0" * 32, "f" * 32]),
+    ColumnType("json", DOCUMENTS + VERBATIM_DOCUMENTS),
+    ColumnType("jsonb", DOCUMENTS),
     ColumnType("xml", ["<a b='c'>&amp;</a>", "text"], has_array=False),
     ColumnType("inet", ["::1", "10.0.0.1/8"]),
     ColumnType("cidr", ["::/0", "10.0.0.0/8"]),
     ColumnType("macaddr", ["08:00:2b:01:02:03"]),
     ColumnType("bit(1)", "01", common_form="{0}::integer", has_array=False),
-    ColumnType("bit(10)", ["0" * 10, "0000000010", "1100000000"], ("0000000101",), has_array=False),
+    ColumnType("bit(10)", ["0" * 10, "0000000010", "1100000000"], has_array=False),
     ColumnType("bit(72)", ["1" * 72, "0" * 71 + "1"], has_array=False),
     ColumnType("int4range", ["empty", "[-2147483648,2147483647)"]),
     ColumnType("numrange", ["(,1.50]"]),
@@ -124,7 +149,7 @@ SCALARS = [
     ColumnType("point", ["(0.30000000000000004,-0)", "(NaN,Infinity)"], has_array=False),
     ColumnType("hstore", ["", r'a=>NULL, "b\""=>"NULL", "\\"=>""'], common_form="to_jsonb({0})"),
     ColumnType("ltree", ["a.b", ""]),
-    ColumnType("mood", ["sad", "so, so"], ("sad",)),
+    ColumnType("mood", ["sad", "so, so"]),
     ColumnType("pair", ['(1,"é, b")', "(,)"], common_form=AS_TEXT, has_array=False),
     ColumnType("positive", [1], has_array=False),
     ColumnType("document", DOCUMENTS, has_array=False),

@@ -15,7 +15,7 @@ from harness.postgres import PostgresServer
 from harness.systems import FAST_FRAMEWORK_STARTUP
 
 from . import copies
-from .column_types import DEFINITIONS, LARGE, TYPES, ColumnType
+from .column_types import DEFINITIONS, LARGE, TYPES, ColumnType, literal
 from .outages import SESSION_TIMEOUT_MS
 from .task_warnings import task_failed, task_reconnects
 from .workload import Table, Workload
@@ -102,6 +102,20 @@ def test_each_value_of_each_type_is_copied_exactly(database, source, start_copyi
     ):
         database.execute(statements)
         copies.wait_until_equal(database, source, sink, [table])
+
+
+def test_each_default_reaches_the_existing_rows(database, source, start_copying):
+    table = Table("defaults", [ColumnType("integer", [])])
+    database.execute(table.create() + table.upsert(1, {}))
+    sink = start_copying([table])
+    additions = []
+    for kind in TYPES:
+        for default in kind.defaults:
+            name = f"c{len(table.columns)}"
+            table.columns[name] = kind
+            additions.append(f"ADD {name} {kind.name} DEFAULT {literal(default)}")
+    database.execute(f"ALTER TABLE defaults {', '.join(additions)}; {table.upsert(2, {})}")
+    copies.wait_until_equal(database, source, sink, [table])
 
 
 # PostgreSQL can still commit the last transaction of a killed task.

@@ -11,7 +11,7 @@ import pytest
 from harness import wait_until
 from harness.clients import create_topic
 
-from .change_events import PLACEHOLDER, SCHEMALESS, Sinks, Table, field
+from .change_events import PLACEHOLDER, SCHEMALESS, Sinks, Table, field, source_type
 from .records import wait_for_commit
 from .task_warnings import RECORD_SKIPPED, task_failed, task_reconnects
 
@@ -90,6 +90,26 @@ def test_placeholder_without_a_stored_value_stops_the_task(sinks):
 
 
 @pytest.mark.expect_warnings(STOPPED)
+def test_setting_lets_the_sink_finish_a_replay(sinks):
+    update = NOTES.update(1, note=PLACEHOLDER, amount=1)
+    cases = {
+        "deleted": ([update, NOTES.delete(1)], []),
+        "cleared": ([update, NOTES.update(1, note=None, amount=2)], [["1", None, 2]]),
+    }
+    last = NOTES.update(2, note=PLACEHOLDER, amount=3)
+    first = [NOTES.create(number, note="large", amount=0) for number in (1, 2)]
+    for name, (records, _) in cases.items():
+        sinks.add(name, [*first, *records, *records, last], DELETES)
+    for name in cases:
+        assert_stopped(sinks, name, 4, "allow.incomplete.updates=true")
+        sinks.worker.call("PATCH", f"/connectors/{name}/config", {"allow.incomplete.updates": True})
+    for name, (_, rows) in cases.items():
+        wait_for_commit(sinks.worker, name, 7)
+        found = sinks.postgres.rows(f"TABLE {name} ORDER BY id")
+        assert [list(row.values()) for row in found] == [*rows, ["2", "large", 3]]
+
+
+@pytest.mark.expect_warnings(STOPPED)
 def test_truncate_needs_a_single_partition(sinks):
     records = [IDS.create(1), IDS.truncate(), IDS.create(2)]
     create_topic(sinks.cluster, "other")
@@ -161,6 +181,9 @@ def test_older_rows_get_the_default_of_a_new_column(sinks):
 
 @pytest.mark.expect_warnings(STOPPED)
 def test_new_column_with_unknown_values_stops_the_task(sinks):
+    def added(kind, value, **options):
+        return Table(field("added", kind, **options)).create(2, added=value)
+
     now = field("added", "int64", logical="time.MicroTimestamp", default=0)
     serial = field("added", "int32", optional=False, default=0)
     cases = {
@@ -168,12 +191,24 @@ def test_new_column_with_unknown_values_stops_the_task(sinks):
         "stand_in": Table(now).create(2, added=1_800_000_000_000_000),
         "sequence": Table(serial).update(1, {"added": 1}, added=1),
         "renamed": Table(field("added")).update(1, {"added": "a"}, added="b"),
+        "infinite": added("int32", 2**31 - 1, logical="time.Date", default=169_560_433),
+        "day_end": added("int32", 86_400_000, logical="time.Time", default=86_399_999),
+        "keyword": added("string", "app", default="CURRENT_USER"),
+        "domain": added("int32", None, **source_type("POSITIVE")),
+        "list": added("array", [1], items=field("", "int32"), **source_type("_INT4")),
+        "unconfirmed": added("string", "open", default="open"),
     }
+    confirmed = {"backfill.mode": "confirmed"}
+    table = Table(field("note"), field("added", **source_type("CITEXT")))
+    update = table.update(1, {"note": "a", "added": None}, note="a", added="b")
+    sinks.add("proven", [*(NOTES.create(n, note="a") for n in (1, 2)), update], confirmed)
+    wait_for_commit(sinks.worker, "proven", 3)
+    assert sinks.column("proven", "added") == {1: "b", 2: None}
     sinks.add("epoch", [IDS.create(1), Table(now).create(2, added=0)])
     wait_for_commit(sinks.worker, "epoch", 2)
     assert set(sinks.column("epoch", "added").values()) == {"1970-01-01T00:00:00"}
     for name, record in cases.items():
-        sinks.add(name, [IDS.create(1), record])
+        sinks.add(name, [IDS.create(1), record], confirmed if name == "unconfirmed" else {})
     for name in cases:
         assert_stopped(sinks, name, 1, f'ALTER TABLE "{name}" ADD "added"')
         assert sinks.postgres.rows(f"TABLE {name}") == [{"id": "1"}]
@@ -266,6 +301,8 @@ def test_value_that_would_be_rounded_is_a_bad_record(sinks):
         ("real", 0.1, 0.123456789),
         ("double precision", 2**53, 2**53 + 1),
         ("varchar(3)", "ab ", "abc "),
+        ("name", "é" * 31, "é" * 32),
+        ('"char"', "a", "ab"),
         ("date", "2026-01-02T00:00:00Z", "2026-01-02T03:04:05Z"),
         ("timestamp(3)", "2026-01-02T03:04:05.123", "2026-01-02T03:04:05.1234"),
         ("timestamp", "2026-01-02T03:04:05Z", "2026-01-02T03:04:05+02:00"),

@@ -13,7 +13,7 @@ use millrace_client::consumer::ConsumerRecord;
 use std::rc::Rc;
 
 /// PostgreSQL would silently cut longer names.
-const MAX_NAME_BYTES: usize = 63;
+pub const MAX_NAME_BYTES: usize = 63;
 const KAFKA_KEY_COLUMNS: [&str; 3] = ["__connect_topic", "__connect_partition", "__connect_offset"];
 
 /// The effect of a record on its table.
@@ -38,8 +38,10 @@ pub struct StatementShape {
     pub columns: Vec<String>,
     /// The type of each of `columns`.
     pub types: Vec<ColumnType>,
+    /// The SQL name of each of `types`.
+    pub type_names: Vec<String>,
     pub key_columns: usize,
-    /// The columns whose stored values an [`Operation::Update`] keeps.
+    /// The columns in which an [`Operation::Update`] must find stored values.
     pub unchanged: Vec<String>,
 }
 
@@ -55,6 +57,8 @@ pub struct Row<'a> {
     pub unchanged: Vec<String>,
     /// The old row of Debezium's update event, or null.
     pub before: Value,
+    /// Whether the record is a change event from a database other than PostgreSQL.
+    pub is_from_other_database: bool,
 }
 
 /// A [`Row`] that has been fitted to its table and encoded for a statement's parameter.
@@ -93,6 +97,7 @@ pub struct RowMapping {
     deletes: Option<bool>,
     /// `truncate.enabled`, or `None` if the task must stop at a truncate that would remove rows.
     pub truncates: Option<bool>,
+    allows_incomplete_updates: bool,
     pub placeholder: Placeholder,
 }
 
@@ -119,6 +124,7 @@ impl RowMapping {
             included_fields: config.list("fields.whitelist"),
             deletes: removes("delete.enabled"),
             truncates: removes("truncate.enabled"),
+            allows_incomplete_updates: config.boolean("allow.incomplete.updates"),
             placeholder: Placeholder::new(config)?,
         };
         config.forbid_unless(
@@ -181,6 +187,7 @@ impl RowMapping {
             key_columns: 0,
             unchanged: Vec::new(),
             before: Value::Null,
+            is_from_other_database: event.is_some() && names_other_database(&record.value.value),
         };
         let mut take = |name| record.value.take_field(name).unwrap_or_default();
         if event == Some("u") {
@@ -212,6 +219,9 @@ impl RowMapping {
                 return Err(placeholder::missing_values(&row.unchanged));
             }
             row.operation = Operation::Update;
+            if self.allows_incomplete_updates {
+                row.unchanged.clear();
+            }
         }
         for (name, data) in &mut row.fields {
             check_column(name)?;
@@ -325,6 +335,13 @@ fn debezium_operation(value: &Value) -> Option<&'static str> {
         }
         _ => None,
     }
+}
+
+fn names_other_database(event: &Value) -> bool {
+    let connector = event
+        .get("source")
+        .and_then(|source| source.get("connector"));
+    matches!(connector, Some(Value::Text(name)) if name != "postgresql")
 }
 
 /// Splits a row into its fields, including those of its schema that the value omits. An upsert

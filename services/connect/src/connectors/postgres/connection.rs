@@ -227,9 +227,14 @@ impl Database {
 /// Returns whether the values of a row caused the error: invalid data, a violated constraint, a key
 /// that appears twice, or a value that is too large for its index.
 pub fn is_data_error(error: &tokio_postgres::Error) -> bool {
-    error
-        .code()
-        .is_some_and(|state| matches!(&state.code()[..2], "21" | "22" | "23" | "54"))
+    error.as_db_error().is_some_and(|error| {
+        // Types such as `tsvector` and `ltree` report invalid input as a syntax error. One in a
+        // statement has a position, and one in a trigger has a context.
+        let is_invalid_input = *error.code() == SqlState::SYNTAX_ERROR
+            && error.position().is_none()
+            && error.where_().is_none();
+        is_invalid_input || matches!(&error.code().code()[..2], "21" | "22" | "23" | "54")
+    })
 }
 
 pub fn describe(error: &tokio_postgres::Error) -> String {
@@ -253,7 +258,7 @@ impl From<tokio_postgres::Error> for Error {
                 "08" | "25" | "40" | "53" | "55" | "57" | "58"
             ) || matches!(
                 state.code(),
-                "23505" | "42P01" | "42P07" | "42703" | "42710"
+                "23505" | "42P01" | "42P07" | "42703" | "42710" | "42804"
             )
         });
         if is_retriable {

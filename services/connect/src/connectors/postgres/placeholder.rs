@@ -9,14 +9,15 @@
 //! | Text, JSON | The text |
 //! | `bytea` | Its bytes, or with `binary.handling.mode` their base64 or hexadecimal text |
 //! | `hstore` | An object that maps the text to itself, or the JSON text of that object |
-//! | `integer[]`, `bigint[]`, `date[]` | One element for each byte |
+//! | Arrays of numbers or dates | One element for each byte |
 //! | `uuid[]` | One element, the version 3 UUID of the bytes |
 //! | Other arrays | One element, the text or its bytes |
 
 use super::change::Row;
 use super::defaults::is_informative;
 use super::{WriteError, sql};
-use crate::data::Value;
+use crate::data::logical::{self, Logical};
+use crate::data::{Schema, Value};
 use crate::error::Result;
 use crate::settings::{Config, SettingError};
 use base64::Engine as _;
@@ -69,11 +70,12 @@ impl Placeholder {
     /// moves the remaining fields to [`Row::unchanged`].
     pub fn resolve(&self, row: &mut Row<'_>) -> Result<(), WriteError> {
         for (index, (name, data)) in row.fields.iter_mut().enumerate() {
-            if !self.matches(&data.value) {
+            let schema = data.schema.as_deref();
+            if !self.matches(schema, &data.value) {
                 continue;
             }
             match row.before.get(name) {
-                Some(old) if is_informative(old, data) && !self.matches(old) => {
+                Some(old) if is_informative(old, data) && !self.matches(schema, old) => {
                     data.value = old.clone();
                 }
                 _ if index < row.key_columns => {
@@ -86,7 +88,7 @@ impl Placeholder {
         Ok(())
     }
 
-    fn matches(&self, value: &Value) -> bool {
+    fn matches(&self, schema: Option<&Schema>, value: &Value) -> bool {
         let is_text = |value: &Value| matches!(value, Value::Text(text) if *text == self.texts[0]);
         match value {
             Value::Text(text) => self.texts.contains(text),
@@ -96,11 +98,12 @@ impl Placeholder {
             }
             Value::Array(items) => match &items[..] {
                 [Value::Text(text)] if self.uuid.as_ref() == Some(text) => true,
-                [item @ (Value::Text(_) | Value::Bytes(_))] => self.matches(item),
-                // Java's bytes are signed.
+                [item @ (Value::Text(_) | Value::Bytes(_))] => self.matches(None, item),
                 _ => {
+                    let schema = schema.and_then(|schema| schema.items.as_deref());
+                    // Java's bytes are signed.
                     let is_byte = |(item, byte): (&Value, &u8)| {
-                        *item == Value::Integer(byte.cast_signed().into())
+                        number(schema, item) == Some(byte.cast_signed().into())
                     };
                     items.len() == self.bytes.len() && items.iter().zip(&self.bytes).all(is_byte)
                 }
@@ -110,14 +113,36 @@ impl Placeholder {
     }
 }
 
+/// Returns the value of a number in any encoding.
+fn number(schema: Option<&Schema>, value: &Value) -> Option<f64> {
+    let mut value = value.clone();
+    if let Some(schema) = schema.filter(|schema| Logical::of(schema) == Some(Logical::Decimal)) {
+        logical::decode(schema, &mut value).ok()?;
+    }
+    value.to_text().parse().ok()
+}
+
 /// Returns the error for placeholders whose values are neither in the event nor in the table.
 pub fn missing_values(fields: &[String]) -> WriteError {
+    WriteError::Stop(describe_missing(fields))
+}
+
+/// Like [`missing_values`], for an update of an existing row.
+pub fn incomplete_update(fields: &[String]) -> WriteError {
     WriteError::Stop(format!(
+        "{}. If Debezium is repeating events after a crash, set allow.incomplete.updates=true \
+         until the sink has caught up",
+        describe_missing(fields)
+    ))
+}
+
+fn describe_missing(fields: &[String]) -> String {
+    format!(
         "Debezium sent a placeholder instead of the value of {}, and the table has no value to \
          keep. Set REPLICA IDENTITY FULL on the source table, and take a new snapshot. If the \
          value is real data, give Debezium and this sink another {SETTING}",
         fields.join(" and ")
-    ))
+    )
 }
 
 fn from_hex(digits: &str) -> Option<Vec<u8>> {
@@ -141,7 +166,7 @@ mod tests {
 
     fn matches(setting: &str, json: &str) -> bool {
         let value = Value::from_json(json.replace('@', DEFAULT).as_bytes()).expect("JSON");
-        placeholder(setting).expect("valid").matches(&value)
+        placeholder(setting).expect("valid").matches(None, &value)
     }
 
     #[test]
@@ -157,9 +182,27 @@ mod tests {
             r#"["w6k="]"#,
             r#""c3a9""#,
             "[-61,-87]",
+            "[-61.0,-87.0]",
+            r#"["-61.00","-87"]"#,
         ] {
             assert!(matches("é", json) && matches("hex:C3a9", json), "{json}");
         }
+    }
+
+    #[test]
+    fn placeholder_is_found_in_an_array_of_encoded_decimals() {
+        let name = "org.apache.kafka.connect.data.Decimal";
+        let items =
+            serde_json::json!({"type": "bytes", "name": name, "parameters": {"scale": "1"}});
+        let schema = serde_json::json!({"type": "array", "items": items});
+        let schema: Schema = serde_json::from_value(schema).expect("a schema");
+        let matches = |json: &str| {
+            let value = Value::from_json(json.as_bytes()).expect("JSON");
+            let placeholder = placeholder("hex:0102").expect("valid");
+            placeholder.matches(Some(&schema), &value)
+        };
+        assert!(matches(r#"["Cg==","FA=="]"#));
+        assert!(!matches(r#"["AQ==","Ag=="]"#));
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! that the sink sends. They accept any text that they do not understand, which leaves invalid
 //! values to PostgreSQL.
 
+use super::change::MAX_NAME_BYTES;
 use crate::data::{self, Data, Value};
 use serde_json::value::RawValue;
 use tokio_postgres::types::{Oid, Type};
@@ -24,6 +25,8 @@ pub enum Precision {
     Real,
     Double,
     Characters(usize),
+    /// The bytes of a text.
+    Bytes(usize),
     Date,
     /// A time or a timestamp, with its digits after the seconds.
     Time {
@@ -53,6 +56,8 @@ impl Precision {
             Type::FLOAT4 => Precision::Real,
             Type::FLOAT8 => Precision::Double,
             Type::VARCHAR => Precision::Characters(size.try_into().ok()?),
+            Type::NAME => Precision::Bytes(MAX_NAME_BYTES),
+            Type::CHAR => Precision::Bytes(1),
             Type::DATE => Precision::Date,
             Type::TIME => time(false, false),
             Type::TIMETZ => time(false, true),
@@ -97,6 +102,10 @@ impl Precision {
                 let text: String = serde_json::from_str(json).unwrap_or_default();
                 text.chars().count() <= limit
             }
+            Precision::Bytes(limit) => match serde_json::from_str::<Option<String>>(json) {
+                Ok(text) => text.unwrap_or_default().len() <= limit,
+                Err(_) => json.len() <= limit,
+            },
             _ => self.keeps(json.trim_matches(['"', ' '])),
         }
     }
@@ -106,7 +115,7 @@ impl Precision {
             Precision::Scale(scale) => Digits::of(text).is_none_or(|digits| digits.scale <= scale),
             Precision::Real => is_float::<f32>(text),
             Precision::Double => is_float::<f64>(text),
-            Precision::Characters(_) => true,
+            Precision::Characters(_) | Precision::Bytes(_) => true,
             Precision::Date => split_time(text).is_none_or(|(_, time, zone)| {
                 time.bytes().all(|byte| b"0:.".contains(&byte)) && is_utc(zone)
             }),
@@ -156,9 +165,9 @@ impl Digits<'_> {
     }
 }
 
-/// Returns whether a number is a text of the nearest float: its shortest text, or the float printed
-/// with as many digits as the number has.
-fn is_float<F: std::str::FromStr + std::fmt::LowerExp>(text: &str) -> bool {
+/// Returns whether a number is a text of the nearest float: its shortest text as a float or as a
+/// double, or the float printed with as many digits as the number has.
+fn is_float<F: std::str::FromStr + std::fmt::LowerExp + Into<f64>>(text: &str) -> bool {
     // A float keeps any 6 decimal digits, and a double any 15.
     let safe_digits = if size_of::<F>() == 4 { 6 } else { 15 };
     let Some(given) = Digits::of(text) else {
@@ -173,7 +182,9 @@ fn is_float<F: std::str::FromStr + std::fmt::LowerExp>(text: &str) -> bool {
     let precision = count.min(767) - 1;
     count <= safe_digits
         || text.parse::<F>().ok().is_none_or(|float| {
-            is_given(format!("{float:e}")) || is_given(format!("{float:.precision$e}"))
+            is_given(format!("{float:e}"))
+                || is_given(format!("{float:.precision$e}"))
+                || is_given(format!("{:e}", float.into()))
         })
 }
 
@@ -230,7 +241,7 @@ mod tests {
             "1250|100.5",
         );
         assert_eq!(Precision::of(Type::NUMERIC.oid(), -1), None);
-        let kept = "0.1|16777216|0.10000000149011612|3.4028235e38|-0.0";
+        let kept = "0.1|16777216|0.10000000149011612|3.4028235e38|-0.0|28.842727661132813";
         assert_precision(Type::FLOAT4, -1, kept, "16777217|0.123456789");
         let kept = "9007199254740992|0.10000000000000001|1e23";
         let rounded = r#"9007199254740993|"1234.123456789012345678""#;

@@ -84,6 +84,13 @@ pub const SETTINGS: &[Setting] = &[
          bad.",
     ),
     Setting::optional(
+        "allow.incomplete.updates",
+        Kind::Boolean,
+        "false",
+        "Whether to continue if an update has a placeholder for a value that the table lacks. A \
+         missing row or value then stays missing.",
+    ),
+    Setting::optional(
         "unavailable.value.placeholder",
         Kind::Text,
         super::placeholder::DEFAULT,
@@ -113,6 +120,13 @@ pub const SETTINGS: &[Setting] = &[
         Kind::Choice(&["basic", "none"]),
         "basic",
         "`none` turns off both of the above.",
+    ),
+    Setting::optional(
+        "backfill.mode",
+        Kind::Choice(&["inferred", "confirmed"]),
+        "inferred",
+        "`confirmed` stops at a new column of a table with rows, unless the old row of an update \
+         confirms the field's default.",
     ),
     Setting::optional(
         "batch.size",

@@ -1,8 +1,8 @@
 //! The SQL statements of the PostgreSQL sink. This module does no I/O.
 //!
 //! A statement that changes rows takes all of them in one parameter, as a JSON array, which
-//! `json_populate_recordset` converts to the table's own column types. The same prepared statement
-//! therefore serves any number of rows, whatever the types of the existing columns.
+//! `json_to_recordset` converts to the table's own column types. The same prepared statement
+//! therefore serves any number of rows. It names those types, so a changed type gets a new one.
 
 use super::change::{Change, Operation, StatementShape};
 use super::types::ColumnType;
@@ -29,19 +29,19 @@ pub const DELETE_ALL_OFFSETS: &str = "DELETE FROM millrace_offsets WHERE connect
 pub const DELETE_OFFSET: &str =
     "DELETE FROM millrace_offsets WHERE connector = $1 AND topic_id = $2 AND partition = $3";
 /// Returns each column's name, whether it is generated, whether it is a user column that has not
-/// been dropped, its type, its type modifier and the name for [`ColumnType::with_name`]. A column
-/// with a domain or an array type has further rows for the underlying types. Returns no rows if the
-/// table does not exist.
+/// been dropped, its type, its type modifier, the name for [`ColumnType::with_name`] and the SQL
+/// name of its declared type. A column with a domain or an array type has further rows for the
+/// underlying types. Returns no rows if the table does not exist.
 pub const READ_COLUMNS: &str = "\
-    WITH RECURSIVE found (name, is_generated, is_live, type_id, modifier) AS ( \
-    SELECT attname, attgenerated <> '', attnum > 0 AND NOT attisdropped, atttypid, atttypmod \
-    FROM pg_attribute WHERE attrelid = to_regclass($1) \
-    UNION ALL SELECT name, is_generated, is_live, base.id, greatest(modifier, base.typtypmod) \
-    FROM found, LATERAL (SELECT greatest(typbasetype, typelem) id, typtypmod FROM pg_type \
+    WITH RECURSIVE found (name, is_generated, is_live, type_id, modifier, declared) AS ( \
+    SELECT attname, attgenerated <> '', attnum > 0 AND NOT attisdropped, atttypid, atttypmod, \
+    format_type(atttypid, atttypmod) FROM pg_attribute WHERE attrelid = to_regclass($1) \
+    UNION ALL SELECT name, is_generated, is_live, base.id, greatest(modifier, base.typtypmod), \
+    declared FROM found, LATERAL (SELECT greatest(typbasetype, typelem) id, typtypmod FROM pg_type \
     WHERE oid = type_id AND (typtype = 'd' OR typcategory = 'A') LIMIT 1) base) \
     SELECT name::text, is_generated, is_live, type_id, modifier, \
     CASE WHEN typtype = 'c' THEN 'record' WHEN typcategory = 'A' THEN '[]' \
-    WHEN typtype = 'b' THEN typname::text ELSE '' END \
+    WHEN typtype = 'b' THEN typname::text ELSE '' END, declared \
     FROM found LEFT JOIN pg_type ON oid = type_id";
 /// Returns the version 3 UUID of some bytes: their MD5 hash, with the version and the variant set.
 pub const NAME_UUID: &str = "\
@@ -63,12 +63,15 @@ pub fn statement(shape: &StatementShape) -> String {
     let values = quoted.iter().zip(&shape.types);
     let values = Vec::from_iter(values.map(|(name, column)| select_expression(name, *column)));
     let values = values.join(", ");
-    // A cast to the table's name would find a built-in type of that name first, such as `line`.
+    let definitions = quoted.iter().zip(&shape.type_names);
+    let definitions = Vec::from_iter(definitions.map(|(name, kind)| format!("{name} {kind}")));
     let rows = format!(
-        "SELECT {values} FROM json_populate_recordset((SELECT millrace_row FROM {table} \
-         millrace_row LIMIT 0), $1::text::json)"
+        "SELECT {values} FROM json_to_recordset($1::text::json) AS given ({})",
+        definitions.join(", ")
     );
-    let insert = format!("INSERT INTO {table} ({columns}) OVERRIDING SYSTEM VALUE {rows}");
+    // Without the alias, a table named `excluded` would be ambiguous.
+    let insert =
+        format!("INSERT INTO {table} AS stored ({columns}) OVERRIDING SYSTEM VALUE {rows}");
     match operation {
         Operation::Insert => insert,
         Operation::Upsert if others.is_empty() => {
@@ -105,16 +108,20 @@ fn update(shape: &StatementShape, rows: &str) -> String {
         list(key, stored),
         list(key, |column| format!("given.{column}"))
     );
-    let mut statement = format!("WITH millrace_given AS ({rows})");
+    // These names cannot hide the table, whose name has no dot unless it follows a schema.
+    let (given, updated) = (quote("rows.given"), quote("rows.updated"));
+    let mut statement = format!("WITH {given} AS ({rows})");
     if !others.is_empty() {
         statement += &format!(
-            ", millrace_updated AS (UPDATE {table} stored SET {} FROM millrace_given given \
-             WHERE {has_same_key})",
+            ", {updated} AS (UPDATE {table} stored SET {} FROM {given} given WHERE {has_same_key})",
             list(others, |column| format!("{column} = given.{column}"))
         );
     }
+    if shape.unchanged.is_empty() {
+        return format!("{statement} SELECT WHERE false");
+    }
     format!(
-        "{statement} SELECT FROM millrace_given given WHERE NOT EXISTS (SELECT FROM {table} stored \
+        "{statement} SELECT FROM {given} given WHERE NOT EXISTS (SELECT FROM {table} stored \
          WHERE {has_same_key} AND num_nulls({}) = 0)",
         list(&shape.unchanged, stored)
     )

@@ -31,8 +31,20 @@ struct Column {
     /// A generated column cannot be written.
     is_generated: bool,
     column_type: ColumnType,
+    /// The SQL name of the declared type, with its modifier.
+    type_name: String,
     /// `None` if the column's type never rounds a value.
     precision: Option<Precision>,
+}
+
+impl Column {
+    /// Returns the type as which a statement reads the values. A document can travel as a string,
+    /// which a domain must not check before the statement has parsed it.
+    fn parameter_type(&self) -> String {
+        let ColumnType { base, is_array } = self.column_type;
+        let json = base.json_name().filter(|_| !is_array);
+        json.unwrap_or(&self.type_name).to_owned()
+    }
 }
 
 type Columns = HashMap<String, Column>;
@@ -43,6 +55,7 @@ pub struct TableCache<'a> {
     creates: bool,
     evolves: bool,
     allows_rounding: bool,
+    needs_confirmed_backfill: bool,
     /// `None` for a table that does not exist.
     known: HashMap<String, Option<Columns>>,
     /// Shared by consecutive changes that have the same statement.
@@ -57,6 +70,7 @@ impl<'a> TableCache<'a> {
             creates: is_allowed("auto.create"),
             evolves: is_allowed("auto.evolve"),
             allows_rounding: config.boolean("allow.rounding"),
+            needs_confirmed_backfill: config.text("backfill.mode") == "confirmed",
             known: HashMap::new(),
             last_shape: None,
         }
@@ -105,7 +119,7 @@ impl<'a> TableCache<'a> {
         let existing = self.columns(table);
         let columns = existing.unwrap_or(&no_columns);
         if !row.unchanged.iter().all(|name| columns.contains_key(name)) {
-            return Err(placeholder::missing_values(&row.unchanged));
+            return Err(placeholder::incomplete_update(&row.unchanged));
         }
         let added = Vec::from_iter(new_columns(row, columns));
         self.check_change(table, &added)?;
@@ -113,7 +127,10 @@ impl<'a> TableCache<'a> {
         for (name, data, column_type) in &added {
             let definition = format!("{} {column_type}", quote(name));
             // The default stays, for older records that arrive later from other partitions.
-            match defaults::backfill(self.database, row, name, data, column_type).await? {
+            let needs_proof = self.needs_confirmed_backfill && has_rows;
+            match defaults::backfill(self.database, row, name, data, column_type, needs_proof)
+                .await?
+            {
                 Backfill::Constant(value) => {
                     definitions.push(format!("{definition} DEFAULT {value}"));
                 }
@@ -178,6 +195,7 @@ impl<'a> TableCache<'a> {
         for row in rows.iter().filter(|row| row.get(2)) {
             let column = columns.entry(row.get(0)).or_default();
             column.is_generated = row.get(1);
+            column.type_name = row.get(6);
             column.column_type = column.column_type.with_name(row.get(5));
             column.precision = column.precision.or(Precision::of(row.get(3), row.get(4)));
         }
@@ -220,6 +238,7 @@ impl<'a> TableCache<'a> {
             None => Rc::new(StatementShape {
                 columns: names().cloned().collect(),
                 types: names().map(|name| columns[name].column_type).collect(),
+                type_names: names().map(|name| columns[name].parameter_type()).collect(),
                 table,
                 operation,
                 key_columns,

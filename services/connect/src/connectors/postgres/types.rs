@@ -12,6 +12,7 @@ use crate::data::{Data, Schema, Type, Value};
 const BITS_NAME: &str = "io.debezium.data.Bits";
 pub const POINT_NAME: &str = "io.debezium.data.geometry.Point";
 const SOURCE_TYPE_PARAMETER: &str = "__debezium.source.column.type";
+const SOURCE_LENGTH_PARAMETER: &str = "__debezium.source.column.length";
 /// Debezium omits the leading zeros of a bit string. This bounds the zeros that the sink restores.
 const MAX_BITS: usize = 4096;
 /// The source's types that a new column keeps, although Debezium sends them as strings.
@@ -117,6 +118,12 @@ pub fn source_type(schema: &Schema) -> Option<String> {
     Some(name.trim_start_matches('_').to_ascii_lowercase())
 }
 
+/// Returns the declared length of the source's column.
+pub fn source_length(schema: &Schema) -> Option<u16> {
+    let parameters = schema.parameters.as_ref()?;
+    parameters.get(SOURCE_LENGTH_PARAMETER)?.parse().ok()
+}
+
 pub fn is_bits(schema: &Schema) -> bool {
     schema.name.as_deref() == Some(BITS_NAME)
 }
@@ -128,7 +135,8 @@ pub fn bit_length(schema: &Schema) -> Option<usize> {
     (!varies && (1..=MAX_BITS).contains(&length)).then_some(length)
 }
 
-/// Returns `None` for maps, structs and arrays of them, which PostgreSQL has no type for.
+/// Returns `None` for maps, structs and arrays of them, which PostgreSQL has no type for. That
+/// includes arrays of arrays, because the inner arrays may be empty or differ in length.
 fn schema_type(schema: &Schema, source: &str) -> Option<String> {
     let name = match (Logical::of(schema), schema.kind) {
         (Some(Logical::Decimal), _) => "numeric",
@@ -157,11 +165,9 @@ fn schema_type(schema: &Schema, source: &str) -> Option<String> {
         },
         (None, Type::Bytes) => "bytea",
         (None, Type::Array) => {
-            let items = schema.items.as_deref()?;
-            let name = schema_type(items, source)?;
-            // An array of JSON values has one dimension, because its elements can be arrays too.
-            let is_nested_json = items.kind == Type::Array && name.starts_with("json");
-            return (!is_nested_json).then(|| format!("{name}[]"));
+            let items = schema.items.as_deref();
+            let items = items.filter(|items| items.kind != Type::Array)?;
+            return Some(format!("{}[]", schema_type(items, source)?));
         }
         (None, Type::Struct) if source == "point" => "point",
         (None, Type::Map | Type::Struct) => return None,
@@ -184,6 +190,7 @@ mod tests {
         for (schema, expected) in [
             (array(&document), "jsonb[]"),
             (array(&array(&document)), "jsonb"),
+            (array(&array(&json!({"type": "int32"}))), "jsonb"),
             (array(&json!({"type": "struct"})), "jsonb"),
             (
                 json!({"type": "array", "items": document, "parameters": from("_JSON")}),

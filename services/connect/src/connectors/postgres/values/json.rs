@@ -1,6 +1,6 @@
 //! Encodes values for columns of type `json` or `jsonb`.
 //!
-//! Most documents are embedded in their row as they are. `json_populate_recordset` would change
+//! Most documents are embedded in their row as they are. `json_to_recordset` would change
 //! some: it reads `null` as SQL's NULL, drops surrounding whitespace, and rewrites or rejects the
 //! escapes in strings. Such a document is sent as a JSON string that holds its text, and
 //! [`select_expression`] parses that text. A document that is itself a string is always sent in
@@ -12,7 +12,7 @@ use crate::data::logical::{self, Logical};
 use crate::data::{Schema, Value};
 use serde_json::value::RawValue;
 
-/// Returns the SQL that reads a column, whose name is quoted, from `json_populate_recordset`.
+/// Returns the SQL that reads a column, whose name is quoted, from `json_to_recordset`.
 pub fn select_expression(name: &str, column: ColumnType) -> String {
     match column.base.json_name() {
         Some(json) if !column.is_array => format!(
@@ -86,9 +86,16 @@ fn embed_documents(schema: &Schema, value: &mut Value) -> Result<(), String> {
 }
 
 fn can_be_embedded(document: &[u8]) -> bool {
-    let has_rejected_escape = document
-        .windows(6)
-        .any(|text| matches!(text, b"\\u0000" | [b'\\', b'u', b'd' | b'D', ..]));
+    let mut is_escape = false;
+    let has_rejected_escape = document.windows(6).any(|text| {
+        // The second of two backslashes starts no escape.
+        is_escape = !is_escape && text[0] == b'\\';
+        is_escape
+            && matches!(
+                text[1..],
+                [b'u', b'0', b'0', b'0', b'0'] | [b'u', b'd' | b'D', ..]
+            )
+    });
     !has_rejected_escape
         && !matches!(document, b"null" | [b'"', ..])
         && document.trim_ascii().len() == document.len()

@@ -1,6 +1,6 @@
 //! Encodes values for the columns of PostgreSQL. This module does no I/O.
 //!
-//! Rows travel as JSON, and `json_populate_recordset` passes the text of each value to the input
+//! Rows travel as JSON, and `json_to_recordset` passes the text of each value to the input
 //! function of its column's type. This module produces the text that those functions expect.
 //! `json.rs` handles the columns that hold JSON themselves.
 
@@ -28,6 +28,13 @@ pub fn write_value(data: Data, column: ColumnType, output: &mut Vec<u8>) -> Resu
             let schema = schema.and_then(|schema| schema.items.as_deref());
             json::write_array(schema, items, output)?;
         }
+        Value::Array(items) if column.is_array && has_empty_array(&items) => {
+            return Err(
+                "an array in PostgreSQL cannot hold an empty array; give the column the \
+                        type jsonb"
+                    .to_owned(),
+            );
+        }
         _ if is_json_column && !column.is_array => json::write(schema, value, output)?,
         _ if column.base != BaseType::Hstore && json::is_document(schema) => {
             json::write(schema, value, output)?;
@@ -38,6 +45,12 @@ pub fn write_value(data: Data, column: ColumnType, output: &mut Vec<u8>) -> Resu
         }
     }
     Ok(())
+}
+
+fn has_empty_array(items: &[Value]) -> bool {
+    items.iter().any(
+        |item| matches!(item, Value::Array(inner) if inner.is_empty() || has_empty_array(inner)),
+    )
 }
 
 /// Rewrites a decoded value, or the elements of an array, where PostgreSQL has its own notation.
@@ -55,6 +68,13 @@ fn convert(schema: Option<&Schema>, base: BaseType, value: &mut Value) -> Result
                 .try_for_each(|(_, field)| convert(None, base, field));
         }
         (_, Value::Bytes(bytes)) => bytes_text(schema, base, bytes)?,
+        (BaseType::Bytea, Value::Text(_)) if schema.is_some_and(has_binary_source) => {
+            return Err(
+                "Debezium sent the bytes as text in an unknown encoding; give it \
+                        binary.handling.mode=bytes"
+                    .to_owned(),
+            );
+        }
         (BaseType::Bit | BaseType::Varbit, Value::Boolean(bit)) => u8::from(*bit).to_string(),
         (BaseType::Date, Value::Text(text)) => {
             convert_year(text);
@@ -80,6 +100,13 @@ fn convert(schema: Option<&Schema>, base: BaseType, value: &mut Value) -> Result
     };
     *value = Value::Text(text);
     Ok(())
+}
+
+fn has_binary_source(schema: &Schema) -> bool {
+    let name = types::source_type(schema).unwrap_or_default();
+    ["bytea", "binary", "blob"]
+        .iter()
+        .any(|binary| name.ends_with(binary))
 }
 
 fn bytes_text(schema: Option<&Schema>, base: BaseType, bytes: &[u8]) -> Result<String, String> {

@@ -62,3 +62,12 @@ fn documents_in_an_array_are_embedded_and_must_be_valid() {
     assert_eq!(encode(r#"["{}","1.10"]"#).as_deref(), Ok("[{},1.10]"));
     assert!(encode(r#"["1],\"id\":[2"]"#).is_err());
 }
+
+#[test]
+fn escaped_backslash_starts_no_escape() {
+    let schema = json!({"type": "string", "name": "io.debezium.data.Json"});
+    for (document, is_embedded) in [(r#"["C:\\udata"]"#, true), (r#"["\\\ud800"]"#, false)] {
+        let encoded = encode(&schema, &json!(document).to_string(), BaseType::Json);
+        assert_eq!(encoded.as_deref() == Ok(document), is_embedded);
+    }
+}
