@@ -78,3 +78,12 @@ fn leading_zeros_of_bit_strings_are_bounded() {
     assert!(encode(10).is_ok());
     assert!(encode(1000).is_err_and(|error| error.contains("expand")));
 }
+
+#[test]
+fn escaped_backslash_starts_no_escape() {
+    let schema = json!({"type": "string", "name": "io.debezium.data.Json"});
+    for (document, is_embedded) in [(r#"["C:\\udata"]"#, true), (r#"["\\\ud800"]"#, false)] {
+        let encoded = encode(&schema, &json!(document).to_string(), BaseType::Json);
+        assert_eq!(encoded.as_deref() == Ok(document), is_embedded);
+    }
+}
