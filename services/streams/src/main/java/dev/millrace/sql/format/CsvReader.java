@@ -27,8 +27,8 @@ final class CsvReader extends RecordReader {
   private final boolean ignoresExtraFields;
   private final boolean readsEmptyAsNull;
 
-  CsvReader(RowReader rows, Map<String, String> options) {
-    super(rows);
+  CsvReader(RowReader rows, Map<String, String> options, boolean needsRow) {
+    super(rows, needsRow);
     dialect = CsvDialect.of(options);
     elementDelimiter = Pattern.compile(dialect.elementDelimiter(), Pattern.LITERAL);
     allowsTrailingDelimiter = !"false".equalsIgnoreCase(options.get("allow-trailing-comma"));
@@ -43,6 +43,9 @@ final class CsvReader extends RecordReader {
     while (dialect.isComment(text, start)) {
       start = nextLine(text, start);
       if (start == text.length()) {
+        if (needsRow) {
+          throw new UserError("it is a comment, which has no row");
+        }
         return;
       }
     }

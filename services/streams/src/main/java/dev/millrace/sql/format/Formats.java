@@ -66,7 +66,7 @@ public final class Formats {
       }
       return switch (name) {
         case "json" -> new JsonReader(rows, needsRow);
-        case "csv" -> new CsvReader(rows, options);
+        case "csv" -> new CsvReader(rows, options, needsRow);
         case "raw" -> new RawReader(rows, options.getOrDefault("charset", "UTF-8"), original);
         default -> original;
       };

@@ -19,15 +19,8 @@ final class JsonReader extends RecordReader {
 
   private final Map<String, Integer> indexes = new HashMap<>();
 
-  /**
-   * Whether zero bytes are malformed. Ignoring such a key would drop its value. In a table with a
-   * primary key, ignoring such a value would keep the old row, but only until the next compaction.
-   */
-  private final boolean needsRow;
-
   JsonReader(RowReader rows, boolean needsRow) {
-    super(rows);
-    this.needsRow = needsRow;
+    super(rows, needsRow);
     rows.type().getFieldNames().forEach(name -> indexes.put(name, indexes.size()));
   }
 
@@ -38,7 +31,10 @@ final class JsonReader extends RecordReader {
     }
     try (JsonParser parser = JsonText.parser(data)) {
       if (parser.nextToken() == JsonToken.START_ARRAY) {
-        while (parser.nextToken() != JsonToken.END_ARRAY) {
+        if (parser.nextToken() == JsonToken.END_ARRAY && needsRow) {
+          throw new UserError("it is an empty array, which has no row");
+        }
+        for (; parser.currentToken() != JsonToken.END_ARRAY; parser.nextToken()) {
           out.collect(readRow(parser));
         }
       } else {

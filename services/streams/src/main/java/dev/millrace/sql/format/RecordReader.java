@@ -14,8 +14,19 @@ abstract class RecordReader implements DeserializationSchema<RowData> {
 
   final RowReader rows;
 
+  /**
+   * Whether data without a row is malformed. Ignoring such a key would drop its value. In a table
+   * with a primary key, ignoring such a value would keep the old row until the next compaction.
+   */
+  final boolean needsRow;
+
   RecordReader(RowReader rows) {
+    this(rows, false);
+  }
+
+  RecordReader(RowReader rows, boolean needsRow) {
     this.rows = rows;
+    this.needsRow = needsRow;
   }
 
   abstract void read(byte[] data, Collector<RowData> out) throws IOException;

@@ -354,6 +354,18 @@ class TableFormatsTest {
     assertFails("not a JSON object", () -> keyed.read(bytes(""), bytes("{\"id\": 1}")));
   }
 
+  @ParameterizedTest
+  @CsvSource({"json, [], '{\"id\": 1}'", "csv, #1, 1"})
+  void keyAndLatestValueNeedARow(String format, String none, String one) throws Exception {
+    String comments = ", 'key.csv.allow-comments' = 'true', 'csv.allow-comments' = 'true'";
+    var table =
+        new TableCopy(
+            "(id INT PRIMARY KEY NOT ENFORCED) WITH ('format' = '%1$s', 'key.format' = '%1$s'%2$s)"
+                .formatted(format, format.equals("csv") ? comments : ""));
+    assertFails("no row", () -> table.read(bytes(none), bytes(one)));
+    assertFails("no row", () -> table.read(bytes(one), bytes(none)));
+  }
+
   @Test
   void topicOfChangeEventsIsNotCompacted() {
     String script =
