@@ -171,8 +171,9 @@ pub fn for_each_member(
             }
         }
         Value::Object(fields) => {
-            for (index, (name, value)) in fields.iter_mut().enumerate() {
-                if let Some(schema) = schema.field(name, index) {
+            let mut start = 0;
+            for (name, value) in fields {
+                if let Some(schema) = schema.next_field(name, &mut start) {
                     visit(schema, value).map_err(|error| format!("field {name}: {error}"))?;
                 }
             }

@@ -88,13 +88,19 @@ impl Schema {
     }
 
     /// Returns the schema of a struct's field or a map's entry. `index` is its likely position.
-    pub fn field(&self, name: &str, index: usize) -> Option<&Arc<Schema>> {
+    pub fn field(&self, name: &str, mut index: usize) -> Option<&Arc<Schema>> {
+        self.next_field(name, &mut index)
+    }
+
+    /// Like [`Schema::field`], but moves `start` past the match. Finding all fields of a value in
+    /// the schema's order thus takes linear time, even if some are absent.
+    pub fn next_field(&self, name: &str, start: &mut usize) -> Option<&Arc<Schema>> {
         let fields = self.fields.as_deref().unwrap_or_default();
-        fields
-            .get(index)
-            .into_iter()
-            .chain(fields)
-            .find(|schema| schema.field.as_deref() == Some(name))
+        let mut positions = (*start..fields.len()).chain(0..fields.len().min(*start));
+        let found = positions.find(|position| fields[*position].field.as_deref() == Some(name));
+        *start = found.map_or(*start, |position| position + 1);
+        found
+            .map(|position| &fields[position])
             .or(self.values.as_ref())
     }
 

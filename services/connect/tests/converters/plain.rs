@@ -188,6 +188,16 @@ fn absent_fields_in_an_array_get_only_defaults_and_cannot_exhaust_memory() {
 }
 
 #[test]
+fn fields_after_absent_ones_keep_their_logical_types() {
+    let date = "'type':'int32','name':'io.debezium.time.Date','optional':true";
+    let fields =
+        format!("{{'field':'a',{date}}},{{'field':'b','type':'int8'}},{{'field':'c',{date}}}");
+    let schema = format!("'type':'array','items':{{'type':'struct','fields':[{fields}]}}");
+    let expected = "[{'b':1,'c':'1970-01-02'},{'a':'1970-01-01','b':1}]";
+    assert_eq!(read(&schema, "[{'c':1,'b':1},{'b':1,'a':0}]"), expected);
+}
+
+#[test]
 fn placeholder_of_debezium_matches_every_type() {
     let placeholder = "'__debezium_unavailable_value'";
     for schema in [DECIMAL, "'type':'array','items':{'type':'double'}"] {
