@@ -8,7 +8,7 @@ from harness.connect import STRING_CONVERTER
 
 from .outages import OUTAGE_WARNINGS
 from .records import read_messages, send, wait_for_commit
-from .task_warnings import task_failed
+from .task_warnings import task_failed, task_reconnects
 
 
 @pytest.mark.expect_warnings(*OUTAGE_WARNINGS, "ends with a partial line")
@@ -137,3 +137,19 @@ def test_sink_follows_rotation_and_deletion(start_cluster, connect_worker, tmp_p
         wait_for_commit(worker, "sink", number + 1)
         assert path.read_text() == f"{number}\n"
         remove()
+
+
+@pytest.mark.expect_warnings(task_reconnects("cannot open"), task_failed("cannot open"))
+def test_sink_tries_twice_to_open_a_rotated_file(start_cluster, connect_worker, tmp_path):
+    cluster, path = start_cluster(), tmp_path / "copy"
+    create_topic(cluster, "a")
+    sink = {"name": "sink", "connector.class": "FileStreamSink", "topics": "a", "file": path}
+    worker = connect_worker(cluster, [sink])
+    send(cluster, "a", ["1"])
+    wait_for_commit(worker, "sink", 1)
+    retries = worker.metric("retries_total", "sink")
+    path.unlink()
+    path.mkdir()
+    send(cluster, "a", ["2"])
+    assert "cannot open" in worker.wait_for_failure("sink")
+    assert worker.metric("retries_total", "sink") > retries

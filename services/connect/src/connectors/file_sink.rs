@@ -74,7 +74,7 @@ impl Sink for FileSink {
     }
 
     async fn open(&mut self, _: &Partitions) -> Result<Offsets> {
-        self.follow_path()?;
+        self.follow_path().map_err(Error::Fatal)?;
         Ok(Offsets::new())
     }
 
@@ -86,7 +86,8 @@ impl Sink for FileSink {
                 batch.reject(origin, &reason)?;
             }
         }
-        self.follow_path()?;
+        // A rotation may be about to create the new file, or to give it its owner.
+        self.follow_path().map_err(Error::Retriable)?;
         // One write keeps the lines of several tasks apart.
         let written = match (&self.file, &self.path) {
             (Some(file), Some(path)) => {
@@ -100,16 +101,14 @@ impl Sink for FileSink {
 
 impl FileSink {
     /// Opens the file that the path names, unless it is open already.
-    fn follow_path(&mut self) -> Result<()> {
+    fn follow_path(&mut self) -> Result<(), String> {
         if let Some(path) = &self.path
             && !self.file.as_ref().is_some_and(|file| has_path(file, path))
         {
             let mut options = File::options();
             options.read(true).append(true).create(true);
             let file = self.files.resolve(path).and_then(|path| options.open(path));
-            let file =
-                file.map_err(|error| Error::fatal(format!("cannot open {path}: {error}")))?;
-            self.file = Some(file);
+            self.file = Some(file.map_err(|error| format!("cannot open {path}: {error}"))?);
         }
         Ok(())
     }

@@ -158,7 +158,10 @@ impl<'a> Writer<'a> {
 
 /// Returns a topic's limit, unless the connector may not read the topic's settings.
 async fn max_message_bytes(admin: &Client, topic: &str) -> Result<Option<usize>> {
-    let entries = match admin.describe_configs(&ConfigResource::topic(topic)).await {
+    // The broker may not know a new topic yet. Restarting the task would lose standard input.
+    let resource = ConfigResource::topic(topic);
+    let describe = || admin.describe_configs(&resource);
+    let entries = match admin.retry("describeConfigs", describe).await {
         Err(error) if !error.is_retriable() => return Ok(None),
         entries => entries?,
     };
