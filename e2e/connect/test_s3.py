@@ -2,6 +2,7 @@
 
 import gzip
 import json
+import re
 import subprocess
 
 import pytest
@@ -144,6 +145,26 @@ def test_last_upload_is_finished_after_the_offsets_are_lost(start_cluster, conne
     change_offsets(worker, "sink", "lost", 2)
     wait_for_commit(worker, "sink", 4)
     assert objects(s3, "lost") == complete
+
+
+@pytest.mark.expect_warnings(task_failed("behavior.on.overlap"))
+def test_sink_can_continue_after_the_objects_of_another_program(start_cluster, connect_worker, s3):
+    cluster = start_cluster()
+    create_topic(cluster, "taken")
+    send_numbers(cluster, "taken", range(6))
+    bucket = f"{s3._filer}/buckets/{s3.bucket}"
+    first = b'{"id":0}\n{"id":1}\n'
+    url = f"{bucket}/topics/taken/partition=0/taken+0+0000000000.json"
+    http(url, "PUT", first, {"Content-Type": "application/json"})
+    worker = connect_worker(cluster, [sink(s3, "taken", {"flush.size": 4})])
+
+    # The marker already has the failed range, and would reject any offset within it.
+    marker = re.search(r"Delete (\S+)", worker.wait_for_failure("sink"))[1]
+    http(f"{bucket}/{marker}", "DELETE")
+    change_offsets(worker, "sink", "taken", 2)
+    wait_for_commit(worker, "sink", 6)
+    lines = b"".join(objects(s3, "taken").values()).splitlines()
+    assert [json.loads(line)["id"] for line in lines] == list(range(6))
 
 
 def test_encoded_value_is_decoded_only_for_its_directory(upload):

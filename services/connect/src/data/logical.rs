@@ -133,11 +133,19 @@ pub fn decode_part(
 /// Replaces Connect's decimals with JSON numbers. As in Kafka's `JsonConverter`, Debezium's
 /// `VariableScaleDecimal` remains a struct.
 pub fn decimals_to_numbers(schema: &Schema, value: &mut Value) -> Result<(), String> {
-    let is_decimal = schema.kind == Type::Bytes && Logical::of(schema) == Some(Logical::Decimal);
-    if is_decimal && *value != Value::Null {
-        *value = Value::Number(decimal(schema, value)?.to_string());
+    fn convert(schema: &Schema, value: &mut Value, budget: &mut DigitBudget) -> Result<(), String> {
+        let is_decimal =
+            schema.kind == Type::Bytes && Logical::of(schema) == Some(Logical::Decimal);
+        if is_decimal && *value != Value::Null {
+            let text = decimal(schema, value)?.to_string();
+            budget.spend(text.len())?;
+            *value = Value::Number(text);
+        }
+        for_each_member(schema, value, |schema, value| {
+            convert(schema, value, budget)
+        })
     }
-    for_each_member(schema, value, decimals_to_numbers)
+    convert(schema, value, &mut DigitBudget::default())
 }
 
 pub fn from_base64(text: &str) -> Result<Bytes, String> {
@@ -236,4 +244,25 @@ fn scale(schema: &Schema) -> Result<Option<i64>, String> {
         )),
     };
     text.map(parse).transpose()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn digits_of_decimals_as_numbers_are_bounded() {
+        let schema = serde_json::json!({"type": "array", "items": {
+            "type": "bytes",
+            "name": "org.apache.kafka.connect.data.Decimal",
+            "parameters": {"scale": "1000"},
+        }});
+        let schema: Schema = serde_json::from_value(schema).expect("a valid schema");
+        let convert = |count| {
+            let mut value = Value::Array(vec![Value::Bytes(Bytes::from_static(&[1])); count]);
+            decimals_to_numbers(&schema, &mut value)
+        };
+        assert_eq!(convert(100), Ok(()));
+        assert!(convert(2000).is_err());
+    }
 }

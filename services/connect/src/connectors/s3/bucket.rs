@@ -112,7 +112,15 @@ impl<S: ObjectStore> Bucket<S> {
     ) -> Result<()> {
         let (topic_id, range_id) = (self.topic_id(&range.partition), range.id.to_string());
         let own = attributes([(TOPIC_ID, topic_id.clone()), (RANGE_ID, range_id.clone())]);
-        let remedy = "Move the offset past the records that the objects hold";
+        // The marker already has this range, so it would reject any offset within the range.
+        let taken = |evidence: String| {
+            let remedy = format!(
+                "Delete {} and any objects with the metadata {RANGE_ID}={range_id}, and then move \
+                 the offset past the records that the other objects hold",
+                self.marker_key(&range.partition)
+            );
+            overlap(&evidence, &remedy)
+        };
         for suffix in [
             "",
             &format!("+{topic_id}"),
@@ -130,16 +138,10 @@ impl<S: ObjectStore> Bucket<S> {
                 return Ok(());
             }
             if !self.allows_overlap {
-                return Err(overlap(
-                    &format!("another upload has written {key}"),
-                    remedy,
-                ));
+                return Err(taken(format!("another upload has written {key}")));
             }
         }
-        Err(overlap(
-            &format!("{} and its alternatives exist", key("")),
-            remedy,
-        ))
+        Err(taken(format!("{} and its alternatives exist", key(""))))
     }
 
     /// Creates an object. If the key is taken, returns the existing object's metadata instead.
@@ -267,8 +269,8 @@ fn attribute<'a>(attributes: &'a Attributes, name: &'static str) -> Option<&'a s
 fn overlap(evidence: &str, remedy: &str) -> Error {
     Error::fatal(format!(
         "{evidence}. The offsets have been reset or lost, or another connector has the same \
-         topics.dir. {remedy}, use another topics.dir, or set behavior.on.overlap=duplicate to \
-         store records twice"
+         topics.dir. {remedy}. Alternatively, use another topics.dir, or set \
+         behavior.on.overlap=duplicate to store records twice"
     ))
 }
 
