@@ -184,7 +184,7 @@ public final class JobState {
     for (FileStatus entry : entries(directory)) {
       String name = entry.getPath().getName();
       if (ownNames.contains(name) || name.matches(SNAPSHOT_PATTERN)) {
-        storage.delete(entry.getPath(), true);
+        deleteTree(entry);
       }
     }
     // The ID goes last, so that an interrupted deletion leaves no snapshot without it.
@@ -192,6 +192,19 @@ public final class JobState {
     if (entries(directory).isEmpty()) {
       storage.delete(directory, true);
     }
+  }
+
+  /**
+   * Flink's own recursive deletion in S3 skips a directory if a listing of one key is empty. With
+   * SeaweedFS, that happens if the first entry is the directory of a deleted checkpoint.
+   */
+  private static void deleteTree(FileStatus entry) throws IOException {
+    if (entry.isDir()) {
+      for (FileStatus child : entries(entry.getPath())) {
+        deleteTree(child);
+      }
+    }
+    entry.getPath().getFileSystem().delete(entry.getPath(), true);
   }
 
   /** Returns the subdirectories of a directory, which need not exist. */
