@@ -1,5 +1,7 @@
 """Input topics that lose records, gain partitions, are created again, or have transactions."""
 
+import signal
+
 from confluent_kafka import OFFSET_END, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewPartitions
 from harness import wait_until
@@ -109,6 +111,29 @@ def test_recreated_topic_is_not_read_from_the_old_offsets(cluster, sql):
     job.stop()
 
     assert copies.rows() == [(1,), (2,), (3,), (4,), (5,)]
+
+
+def test_running_job_stops_for_a_recreated_topic_that_is_longer_than_its_offset(cluster, sql):
+    create_topic(cluster, "numbers")
+    write(cluster, 1)
+    job = sql.start(PLAIN_COPY)
+    job.must_succeed = False
+    copies = sql.reader("copies")
+    copies.wait_for(1)
+
+    # The job must not see the new topic while its offset is out of range.
+    job.process.send_signal(signal.SIGSTOP)
+    try:
+        delete_topic(cluster, "numbers")
+        create_topic(cluster, "numbers")
+        write(cluster, 2, 3)
+    finally:
+        job.process.send_signal(signal.SIGCONT)
+
+    wait_until("the job fails or copies", lambda: job.process.poll() or copies.count() > 1, 120)
+    # The failed job may leave a transaction open, so the topic cannot be read to its end.
+    assert copies.count() == 1
+    assert "topic numbers was deleted and created again" in job.fail()
 
 
 def test_only_the_recreated_topic_of_a_table_is_read_again(cluster, sql):

@@ -41,8 +41,8 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   /** For each partition, the offsets that are known to hold no record. */
   private final Map<TopicPartition, Gap> gaps = new HashMap<>();
 
-  /** The topics that the consumer would follow if they were created again, with their IDs. */
-  private final Map<String, String> watchedTopicIds;
+  /** The IDs that the job's input topics had when it started, by name. */
+  private final Map<String, String> topicIds;
 
   /** The IDs of restored splits that are not read. Flink keeps a watermark for each of them. */
   private final Set<String> obsoleteSplits = new HashSet<>();
@@ -56,8 +56,8 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
       KafkaSourceReader<T> kafka,
       GapProbe probe,
       long idleTimeoutMs,
-      Map<String, String> watchedTopicIds) {
-    this.watchedTopicIds = watchedTopicIds;
+      Map<String, String> topicIds) {
+    this.topicIds = topicIds;
     this.kafka = kafka;
     this.probe = probe;
     this.idleTimeoutMs = idleTimeoutMs;
@@ -147,6 +147,7 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
 
   /** Returns normally for a partition that is yet to be read, whose start a restart looks up. */
   private void failIfRecordsAreMissing(OffsetOutOfRangeException error) {
+    failIfTopicIsRecreated();
     for (KafkaPartitionSplit split : splits()) {
       Long offset = error.offsetOutOfRangePartitions().get(split.getTopicPartition());
       if (offset != null && split.getStartingOffset() != KafkaPartitionSplit.EARLIEST_OFFSET) {
@@ -163,14 +164,11 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
 
   /** Keeps the offsets of a recreated topic from being saved with the ID of the old one. */
   private void failIfTopicIsRecreated() {
-    Set<String> topics = new HashSet<>();
-    splits().forEach(split -> topics.add(split.getTopic()));
-    topics.retainAll(watchedTopicIds.keySet());
     probe
-        .topicIds(topics)
+        .topicIds(topicIds.keySet())
         .forEach(
             (topic, id) -> {
-              if (!id.equals(watchedTopicIds.get(topic))) {
+              if (!id.equals(topicIds.get(topic))) {
                 throw new SuppressRestartsException(UserError.recreatedTopic(topic));
               }
             });

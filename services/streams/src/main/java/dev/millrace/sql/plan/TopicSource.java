@@ -88,11 +88,7 @@ record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs, Map<String, Stri
   public SourceReader<T, KafkaPartitionSplit> createReader(SourceReaderContext context)
       throws Exception {
     var reader = (KafkaSourceReader<T>) kafka.createReader(context);
-    Properties settings = clientSettings(kafka);
-    // Without this setting, the consumer fails on a recreated topic instead of following it.
-    boolean resetsOffsets = !"none".equals(settings.get("auto.offset.reset"));
-    return new TopicReader<>(
-        reader, new GapProbe(settings), idleTimeoutMs, resetsOffsets ? topicIds : Map.of());
+    return new TopicReader<>(reader, new GapProbe(clientSettings(kafka)), idleTimeoutMs, topicIds);
   }
 
   @Override
