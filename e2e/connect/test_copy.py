@@ -26,7 +26,7 @@ TRANSACTIONS_PER_KILL = 6
 SINK_WORKER = copies.CONVERTERS | {
     "consumer.session.timeout.ms": SESSION_TIMEOUT_MS,
     "consumer.heartbeat.interval.ms": 300,
-    # Small batches make a backlog last until the kill.
+    # Small batches ensure that there is still a backlog when the worker is killed.
     "consumer.max.poll.records": 50,
 }
 

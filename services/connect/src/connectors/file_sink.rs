@@ -86,7 +86,8 @@ impl Sink for FileSink {
                 batch.reject(origin, &reason)?;
             }
         }
-        // A rotation may be about to create the new file, or to give it its owner.
+        // The error is retriable, because a rotation may be about to create the new file or to set
+        // its owner.
         self.follow_path().map_err(Error::Retriable)?;
         // One write keeps the lines of several tasks apart.
         let written = match (&self.file, &self.path) {
@@ -161,7 +162,8 @@ fn append(mut file: &File, lines: &[u8]) -> io::Result<()> {
 /// Ends the file with a whole line, and returns the part of `lines` that is left to write.
 ///
 /// If a crash or a full disk has cut a line short, its record is delivered again, and completes the
-/// line. Text that starts none of `lines` may be someone else's, and only gets a newline.
+/// line. A partial line that is no prefix of any of `lines` may be from another program, so it is
+/// only ended with a newline.
 fn finish_last_line<'a>(mut file: &File, lines: &'a [u8]) -> io::Result<&'a [u8]> {
     if matches!(read_end(file, 1)?[..], [] | [b'\n']) {
         return Ok(lines);

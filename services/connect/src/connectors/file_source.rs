@@ -173,7 +173,8 @@ impl Source for FileSource {
         if !entry.partition["filename"].is_string() || !entry.offset["position"].is_u64() {
             return Err("each entry needs a filename, and a position that is not negative".into());
         }
-        // An inode would select another file, and the checksum belongs to the old position.
+        // Only the position is kept. The old inode could select a rotated file, and the old
+        // checksum belongs to the old position.
         entry.offset = json!({ "position": entry.offset["position"] });
         Ok(())
     }

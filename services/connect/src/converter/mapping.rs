@@ -16,7 +16,7 @@ pub const UUID: &str = "io.debezium.data.Uuid";
 pub const VARIABLE_DECIMAL: &str = "io.debezium.data.VariableScaleDecimal";
 
 pub const EPOCH: Date = Date::constant(1970, 1, 1);
-/// In nanoseconds.
+/// One millisecond in nanoseconds.
 pub const MILLISECOND: i128 = 1_000_000;
 pub const NANOS_PER_DAY: i128 = 86_400_000 * MILLISECOND;
 

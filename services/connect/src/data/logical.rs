@@ -14,9 +14,9 @@ use bytes::Bytes;
 pub const TIMESTAMP_NAME: &str = "org.apache.kafka.connect.data.Timestamp";
 const MICROSECOND: i128 = 1000;
 const MILLISECOND: i128 = 1_000_000;
-/// A number of up to this many characters is ordinary, and a record may have any number of them.
+/// Numbers of up to this many characters do not count toward `MAX_EXTRA_DIGITS`.
 const FREE_DIGITS: usize = 80;
-/// Bounds the further digits of one record. It holds seven of PostgreSQL's largest numbers.
+/// Bounds the digits beyond `FREE_DIGITS` in one record. Seven of PostgreSQL's largest numbers fit.
 const MAX_EXTRA_DIGITS: usize = 1 << 20;
 
 /// A logical type that is recognized by its schema's name. `Time`, `Timestamp` and `Duration` hold
@@ -238,7 +238,8 @@ fn decimal(schema: &Schema, value: &Value) -> Result<Decimal, String> {
 fn scale(schema: &Schema) -> Result<Option<i64>, String> {
     let text = (schema.parameters.as_ref()).and_then(|parameters| parameters.get("scale"));
     let parse = |text: &String| match text.parse::<i32>() {
-        // Any number of leading zeros would be parsed again for each value.
+        // The length is limited because the scale, with any leading zeros, is parsed for each
+        // value.
         Ok(scale) if text.len() <= "-2147483648".len() => Ok(scale.into()),
         _ => Err(format!(
             "the scale \"{text:.20}\" of a decimal is not a 32-bit integer"

@@ -33,8 +33,8 @@ const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// The prefix of a committed offset's metadata while the range from that offset is being written.
 /// The range's end offset and its ID follow the prefix.
 const WRITING_UNTIL: &str = "writing until ";
-/// The prefix of a committed offset's metadata if only transaction markers and aborted records lie
-/// between the offset that follows the prefix and the committed one.
+/// The prefix of the metadata `no records since OFFSET`, which says that only transaction markers
+/// and aborted records lie between `OFFSET` and the committed offset.
 const EMPTY_SINCE: &str = "no records since ";
 /// One fetch from each broker may be in memory, besides the batch that is being written.
 const FETCH_MAX_BYTES: i32 = 2 << 20;

@@ -80,7 +80,8 @@ pub async fn run(context: &TaskContext, mut source: Box<dyn Source>) -> Result<(
         let count = polled.len();
         let (count, result) = match writer.write(polled).await {
             Ok(()) => (count, Ok(())),
-            // With the offset at the bad record, a user who skips it loses no other.
+            // The records before the bad one are acknowledged, so skipping it loses no other
+            // record.
             Err((index, error @ Error::Fatal(_))) => (index, Err(error)),
             Err((_, error)) => return Err(error),
         };

@@ -36,7 +36,7 @@ pub struct Writer<'a> {
     producer: Producer,
     converters: (Converter, Converter),
     topics: HashSet<Arc<str>>,
-    /// A size that fits all of `topics`, with room for the overhead of a batch.
+    /// A size below the `max.message.bytes` of all `topics`, with room for a batch's overhead.
     safe_bytes: usize,
     sent: Vec<SentRecord>,
 }

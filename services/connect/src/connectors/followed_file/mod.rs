@@ -22,7 +22,7 @@ pub const MAX_LINE_BYTES: usize = 16 << 20;
 const SAMPLE_BYTES: usize = 4096;
 /// How long a rotated file must be quiet, because not all writers switch files at the same time.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
-/// The most files that are kept open while they wait for their turn.
+/// The maximum number of newer files that are kept open until the current file has been read.
 const MAX_SUCCESSORS: usize = 64;
 
 /// An open file, the position in it, and samples of the bytes before that position.
@@ -42,7 +42,8 @@ pub struct FollowedFile {
     path: String,
     files: FileAccess,
     current: Cursor,
-    /// The files that have had the name since, each with the time when it was noticed.
+    /// The files that took over the name after the current file, each with the time when it was
+    /// noticed.
     successors: VecDeque<(Cursor, Instant)>,
     /// Whether the last read returned the unterminated last line of a rotated file.
     is_at_last_line: bool,
@@ -174,8 +175,9 @@ fn find_renamed(path: &str, files: &FileAccess, offset: &Value) -> Option<Cursor
     let inode = offset["inode"]
         .as_u64()
         .filter(|_| offset["checksum"].is_u64())?;
-    // Whoever can write to the offsets topic must not get to read other files. And inodes are
-    // reused, while the checksum of no bytes fits every file.
+    // Write access to the offsets topic must not allow reading arbitrary files, so an unrelated
+    // name is accepted only if file access is restricted. Position 0 also needs a related name,
+    // because inodes are reused and the checksum of no bytes matches every file.
     let accepts_any_name = files.is_restricted() && offset["position"] != 0;
     let renamed = renamed::find(path.as_ref(), inode, accepts_any_name)?;
     Cursor::resume(File::open(files.resolve(renamed).ok()?).ok()?, offset).ok()?

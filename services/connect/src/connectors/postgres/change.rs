@@ -103,7 +103,8 @@ pub struct RowMapping {
 
 impl RowMapping {
     pub fn new(config: &Config) -> Result<RowMapping, SettingError> {
-        // Without a key that records can repeat, the table is a log, which keeps its rows.
+        // Plain inserts, or a primary key made of Kafka's coordinates, make the table an
+        // append-only log. Deletes and truncates then need no explicit setting.
         let is_log = config.text("insert.mode") == "insert" || config.text("pk.mode") == "kafka";
         let removes =
             |name| (is_log || config.optional(name).is_some()).then(|| config.boolean(name));

@@ -145,7 +145,7 @@ pub fn is_informative(old: &Value, field: &Data) -> bool {
         Value::Integer(number) => *number == 0,
         Value::Float(number) => *number == 0.0,
         Value::Number(_) => false,
-        // The last is a decimal in base64.
+        // `AA==` is the decimal zero in base64.
         Value::Text(text) => matches!(text.as_str(), "" | "{}" | "AA==") || is_zero_text(text),
         Value::Bytes(bytes) => matches!(bytes[..], [] | [0]),
         Value::Array(items) => items.is_empty(),

@@ -44,7 +44,7 @@ enum WriteError {
     /// The record is valid, but both writing and skipping it would corrupt the table. The task
     /// writes the records before it, and then fails.
     Stop(String),
-    /// The record is not at fault.
+    /// A failure of the task that the record did not cause, such as a lost connection.
     Task(Error),
 }
 

@@ -146,7 +146,7 @@ fn describe_missing(fields: &[String]) -> String {
 }
 
 fn from_hex(digits: &str) -> Option<Vec<u8>> {
-    // The range makes an empty text invalid.
+    // `max(1)` makes an empty text fail to parse.
     let starts = (0..digits.len().max(1)).step_by(2);
     starts
         .map(|start| u8::from_str_radix(digits.get(start..start + 2)?, 16).ok())

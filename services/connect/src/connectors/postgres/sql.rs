@@ -108,7 +108,8 @@ fn update(shape: &StatementShape, rows: &str) -> String {
         list(key, stored),
         list(key, |column| format!("given.{column}"))
     );
-    // These names cannot hide the table, whose name has no dot unless it follows a schema.
+    // The dot keeps these names from shadowing the target table, whose name has a dot only if it is
+    // qualified with a schema.
     let (given, updated) = (quote("rows.given"), quote("rows.updated"));
     let mut statement = format!("WITH {given} AS ({rows})");
     if !others.is_empty() {

@@ -97,7 +97,8 @@ impl<'a> TableCache<'a> {
     /// after all earlier rows have been written.
     pub async fn extend(&mut self, row: &Row<'_>) -> Result<(), WriteError> {
         for _ in 0..MAX_SCHEMA_CHANGE_ATTEMPTS {
-            // In this order, rows that another task wrote after it added the columns do not count.
+            // Check for rows before reading the columns. Otherwise, rows that another task wrote
+            // after adding the columns could be mistaken for rows that need a backfill.
             let has_rows =
                 self.exists(&row.table).await? && self.database.has_rows(&row.table).await?;
             self.read(&row.table).await?;
@@ -127,7 +128,8 @@ impl<'a> TableCache<'a> {
         let mut definitions = Vec::new();
         for (name, data, column_type) in &added {
             let definition = format!("{} {column_type}", quote(name));
-            // The default stays, for older records that arrive later from other partitions.
+            // The column keeps its default, for older records that arrive later from other
+            // partitions.
             let needs_proof = self.needs_confirmed_backfill && has_rows;
             match defaults::backfill(self.database, row, name, data, column_type, needs_proof)
                 .await?

@@ -1,7 +1,7 @@
 //! Maps Connect's types to PostgreSQL's. This module does no I/O.
 //!
 //! [`column_type`] chooses the type of a new column. A [`ColumnType`] describes an existing column
-//! to `values.rs`, which encodes values for it.
+//! to the module `values`, which encodes values for it.
 //!
 //! Debezium sends many types as plain strings or bytes. With `column.propagate.source.type`, their
 //! schemas also name the type of the source's column, which then refines the choice.
@@ -62,8 +62,8 @@ pub enum BaseType {
 }
 
 impl ColumnType {
-    /// Adds the facts in a type's name, which is from [`column_type`] or `sql::READ_COLUMNS`. That
-    /// query names an array and the type of its elements separately.
+    /// Refines the type with a type name from [`column_type`] or `sql::READ_COLUMNS`. That query
+    /// names an array and the type of its elements separately.
     pub fn with_name(self, name: &str) -> ColumnType {
         let base = match name.split(['(', '[']).next().unwrap_or_default() {
             "json" => BaseType::Json,
@@ -85,7 +85,7 @@ impl ColumnType {
 }
 
 impl BaseType {
-    /// Returns the name of the type if it is one of the two for JSON.
+    /// Returns `json` or `jsonb` if the column has that type.
     pub fn json_name(self) -> Option<&'static str> {
         match self {
             BaseType::Json => Some("json"),

@@ -112,7 +112,8 @@ impl<S: ObjectStore> Bucket<S> {
     ) -> Result<()> {
         let (topic_id, range_id) = (self.topic_id(&range.partition), range.id.to_string());
         let own = attributes([(TOPIC_ID, topic_id.clone()), (RANGE_ID, range_id.clone())]);
-        // The marker already has this range, so it would reject any offset within the range.
+        // The remedy includes deleting the marker, which already has this range and would reject
+        // any offset within it.
         let taken = |evidence: String| {
             let remedy = format!(
                 "Delete {} and any objects with the metadata {RANGE_ID}={range_id}, and then move \

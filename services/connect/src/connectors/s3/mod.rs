@@ -383,7 +383,7 @@ impl S3Sink {
         Ok(objects.collect())
     }
 
-    /// Appends a record's value to the content of its directory.
+    /// Appends a record's value to the content of the object for the record's directory.
     fn append(
         &self,
         directories: &mut BTreeMap<String, Vec<u8>>,

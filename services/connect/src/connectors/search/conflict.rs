@@ -51,7 +51,7 @@ pub fn current_version(error: &serde_json::Value) -> Option<u64> {
     rest.split_once(']')?.0.parse().ok()
 }
 
-/// Resolves the conflicts of one response, and remembers what it has looked up in Kafka for that.
+/// Resolves the version conflicts of one bulk response, and caches its lookups in Kafka.
 pub struct ConflictResolver<'a> {
     batch: &'a Batch<'a>,
     keeps_later_document: bool,
@@ -69,7 +69,7 @@ impl<'a> ConflictResolver<'a> {
         }
     }
 
-    /// Returns whether the action must be sent again, and changes it for that.
+    /// Returns whether the action must be sent again, and if so, updates its version or its ID.
     pub async fn resolve(
         &mut self,
         action: &mut Action<'_>,

@@ -336,8 +336,8 @@ impl SearchSink {
         Ok(Some(action))
     }
 
-    /// Dates and times remain counts, as in the IDs that other vendors' sinks have written.
-    /// Decimals do not remain bytes, which lack the scale.
+    /// Converts a key to a document ID. Dates and times remain counts, as in the IDs that other
+    /// vendors' sinks have written. Decimals are decoded, because their bytes lack the scale.
     fn to_id(&self, mut key: Data) -> Result<String, String> {
         let value = match &key.schema {
             Some(schema) if schema.kind != Type::Bytes => {
@@ -387,7 +387,8 @@ impl SearchSink {
         request.send().await.map_err(unreachable)
     }
 
-    /// Sends the actions in `first_body`, and then again those whose conflict calls for that.
+    /// Sends the actions in `first_body`, and then resends those whose version conflict requires
+    /// it.
     async fn apply(
         &self,
         batch: &Batch<'_>,

@@ -7,7 +7,7 @@
 //! - The number of *takeovers*, which lets a record replace a document whose position is higher.
 //! - The record's *position*: its offset plus a base, which is pseudorandom for each topic ID and
 //!   grows with the partition's number. The positions of two partitions are thus far apart.
-//! - Spare bits, because the server adds one to the version when someone else edits the document.
+//! - Spare bits, because the server adds one to the version when another client edits the document.
 
 use millrace_client::uuid::Uuid;
 
@@ -59,7 +59,7 @@ pub fn of_only_record(topic: Uuid, timestamp_ms: i64) -> u64 {
     (time << TOPIC_BITS | low_bits(hash(topic), TOPIC_BITS)) << SPARE_BITS
 }
 
-/// Returns whether two versions differ only by the edits of others.
+/// Returns whether two versions differ only by the edits of other clients.
 pub fn is_same_record(own: u64, current: u64) -> bool {
     own >> SPARE_BITS == current >> SPARE_BITS
 }

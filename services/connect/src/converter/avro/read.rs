@@ -62,7 +62,8 @@ fn expand(
         Kind::Union(branches) => without_null(types, branches)
             .map(|branch| (names.get(types, id, branch).0, branch))
             .collect(),
-        // A wide record can occur in many places, so its fields are not listed in vain.
+        // Check the budget before listing the fields, because a wide record can occur in many
+        // places.
         Kind::Record { .. } if !expansion.allows(&id) => return mapping::untyped(),
         Kind::Record { fields, .. } => fields
             .iter()

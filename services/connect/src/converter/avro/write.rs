@@ -46,7 +46,8 @@ fn convert(schema: &Schema, names: &mut StructNames) -> Result<Json, String> {
             json!({"type": "record", "name": name, "fields": fields})
         }
     };
-    // A record that repeats a name gets a number, which would hide a logical type.
+    // A repeated record name gets a numeric suffix. `connect.name` keeps the original name, which
+    // may identify a logical type.
     if let Some(name) = schema.name.as_ref().filter(|name| avro["name"] != **name) {
         avro["connect.name"] = json!(name);
     }

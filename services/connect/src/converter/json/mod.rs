@@ -1,7 +1,7 @@
 //! Kafka's `JsonConverter`.
 //!
 //! With `schemas.enable=true`, each key or value is an *envelope*: an object with a `schema` and a
-//! `payload`. `payload` reads the latter, and rejects it unless it matches the former.
+//! `payload`. The module `payload` reads the payload, and rejects it unless it matches the schema.
 
 mod payload;
 

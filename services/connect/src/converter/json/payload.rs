@@ -112,7 +112,7 @@ impl PayloadReader<'_> {
     fn fields(&mut self, schemas: &[Arc<Schema>]) -> Result<Value, String> {
         let adds_nulls = self.collection_depth == 0;
         let mut fields = Vec::with_capacity(if adds_nulls { schemas.len() } else { 0 });
-        // The fields that came before their turn, by their index in `schemas`.
+        // The fields that arrived ahead of the schema's order, by their index in `schemas`.
         let mut early = HashMap::new();
         let mut indexes = HashMap::new();
         while let Some(name) = self.json.next_name()? {

@@ -11,7 +11,7 @@ use crate::data::{Schema, Type, Value};
 use serde_json::Value as Json;
 use std::collections::HashMap;
 
-/// The use of a derived schema.
+/// The purpose of a derived schema: a sink reads records with it, or a source writes them.
 #[derive(Clone, Copy, PartialEq)]
 pub enum Purpose {
     /// A property is optional if it may be null or absent, and every decimal has the type `bytes`.
@@ -103,7 +103,8 @@ impl<'a> SchemaConverter<'a> {
             .as_object()
             .into_iter()
             .flat_map(|properties| properties.keys());
-        // The default is counted first, because `$ref` can lead into it and to further copies.
+        // The default is charged to the budget before recursing, because a `$ref` can point into
+        // the default and cause further copies.
         let default = self.defaults.get(&std::ptr::from_ref(node)).copied();
         let default = default.map(|default| self.expansion.charge_default(default.clone()));
         let mut schema = match keyword {

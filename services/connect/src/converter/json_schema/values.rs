@@ -9,8 +9,9 @@ use crate::converter::mapping::{self, RecordBudget};
 use crate::data::logical::Logical;
 use crate::data::{Schema, Type, Value};
 
-/// Adds each absent property that has a default. The root is a row, and gets the others as null.
-/// A nested object gets them only if it becomes a row, from `Data::into_fields`.
+/// Adds each absent property that has a default. The root object is a row, so its other absent
+/// properties are added as null. A nested object gets those nulls only if `Data::into_fields` later
+/// turns it into a row.
 pub fn complete(
     schema: &Schema,
     value: &mut Value,

@@ -107,8 +107,8 @@ pub fn value(
     read_message(message, Some(schema), &mut RecordBudget::new(payload_bytes))
 }
 
-/// Where the Connect schema ends, as in the repetitions of a recursive type, a sink could not
-/// decode decimals and times, so they become text here.
+/// Converts one message. `schema` is `None` where the Connect schema ends, as in the repetitions of
+/// a recursive type. A sink could not decode decimals and times there, so they become text.
 fn read_message(
     message: &DynamicMessage,
     schema: Option<&Schema>,

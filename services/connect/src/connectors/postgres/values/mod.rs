@@ -79,7 +79,8 @@ fn convert(
         }
         (_, Value::Bytes(bytes)) => {
             let text = bytes_text(schema, base, bytes)?;
-            // Only the leading zeros of a bit string cost nothing in the record.
+            // Charge only for the restored leading zeros of a bit string. The record's size already
+            // bounds the rest of the text.
             budget.spend(text.len().saturating_sub(8 * bytes.len()))?;
             text
         }
