@@ -110,6 +110,27 @@ def test_setting_lets_the_sink_finish_a_replay(sinks):
 
 
 @pytest.mark.expect_warnings(STOPPED)
+def test_settings_accept_missing_values(sinks):
+    first = NOTES.create(1, note="a", amount=0)
+    incomplete = {"allow.incomplete.updates": "true"}
+    required = Table(field("required", optional=False))
+    cases = {
+        "new_key": (NOTES.create(2, note=PLACEHOLDER), "upsert", incomplete),
+        "log": (NOTES.update(2, note=PLACEHOLDER), "insert", incomplete),
+        "added": (required.create(2, required="b"), "upsert", {"backfill.mode": "lenient"}),
+    }
+    for name, (record, mode, _) in cases.items():
+        sinks.add(name, [first, record], {"insert.mode": mode})
+    for name, (_, _, remedy) in cases.items():
+        assert_stopped(sinks, name, 1, "=".join(*remedy.items()))
+        sinks.worker.call("PATCH", f"/connectors/{name}/config", remedy)
+    for name in cases:
+        wait_for_commit(sinks.worker, name, 2)
+        assert sinks.column(name, "note") == {1: "a", 2: None}
+    assert sinks.column("added", "required") == {1: None, 2: "b"}
+
+
+@pytest.mark.expect_warnings(STOPPED)
 def test_truncate_needs_a_single_partition(sinks):
     records = [IDS.create(1), IDS.truncate(), IDS.create(2)]
     create_topic(sinks.cluster, "other")

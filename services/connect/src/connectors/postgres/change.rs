@@ -215,12 +215,13 @@ impl RowMapping {
         }
         self.placeholder.resolve(&mut row)?;
         if !row.unchanged.is_empty() {
-            if is_new || operation == Operation::Insert {
-                return Err(placeholder::missing_values(&row.unchanged));
+            if !is_new && operation == Operation::Upsert {
+                row.operation = Operation::Update;
             }
-            row.operation = Operation::Update;
             if self.allows_incomplete_updates {
                 row.unchanged.clear();
+            } else if row.operation != Operation::Update {
+                return Err(placeholder::incomplete_update(&row.unchanged));
             }
         }
         for (name, data) in &mut row.fields {

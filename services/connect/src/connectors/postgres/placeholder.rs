@@ -79,7 +79,7 @@ impl Placeholder {
                     data.value = old.clone();
                 }
                 _ if index < row.key_columns => {
-                    return Err(missing_values(std::slice::from_ref(name)));
+                    return Err(missing_values(name, "move the offset past this record"));
                 }
                 _ => row.unchanged.push(name.clone()),
             }
@@ -123,26 +123,21 @@ fn number(schema: Option<&Schema>, value: &Value) -> Option<f64> {
 }
 
 /// Returns the error for placeholders whose values are neither in the event nor in the table.
-pub fn missing_values(fields: &[String]) -> WriteError {
-    WriteError::Stop(describe_missing(fields))
-}
-
-/// Like [`missing_values`], for an update of an existing row.
 pub fn incomplete_update(fields: &[String]) -> WriteError {
-    WriteError::Stop(format!(
-        "{}. If Debezium is repeating events after a crash, set allow.incomplete.updates=true \
-         until the sink has caught up",
-        describe_missing(fields)
-    ))
+    missing_values(
+        &fields.join(" and "),
+        "set allow.incomplete.updates=true until the sink has caught up. Only that setting is \
+         needed if Debezium is repeating events after a crash",
+    )
 }
 
-fn describe_missing(fields: &[String]) -> String {
-    format!(
-        "Debezium sent a placeholder instead of the value of {}, and the table has no value to \
-         keep. Set REPLICA IDENTITY FULL on the source table, and take a new snapshot. If the \
-         value is real data, give Debezium and this sink another {SETTING}",
-        fields.join(" and ")
-    )
+/// `remedy` tells how to get past the record, which a new snapshot leaves in its topic.
+fn missing_values(fields: &str, remedy: &str) -> WriteError {
+    WriteError::Stop(format!(
+        "Debezium sent a placeholder instead of the value of {fields}, and the table has no value \
+         to keep. Set REPLICA IDENTITY FULL on the source table, take a new snapshot, and \
+         {remedy}. If the value is real data, give Debezium and this sink another {SETTING}"
+    ))
 }
 
 fn from_hex(digits: &str) -> Option<Vec<u8>> {

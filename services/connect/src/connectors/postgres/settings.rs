@@ -123,10 +123,10 @@ pub const SETTINGS: &[Setting] = &[
     ),
     Setting::optional(
         "backfill.mode",
-        Kind::Choice(&["inferred", "confirmed"]),
+        Kind::Choice(&["inferred", "confirmed", "lenient"]),
         "inferred",
         "`confirmed` stops at a new column of a table with rows, unless the old row of an update \
-         confirms the field's default.",
+         confirms the field's default. `lenient` never stops, and leaves unknown values `NULL`.",
     ),
     Setting::optional(
         "batch.size",

@@ -57,6 +57,7 @@ pub struct TableCache<'a> {
     evolves: bool,
     allows_rounding: bool,
     needs_confirmed_backfill: bool,
+    allows_unknown_backfill: bool,
     /// `None` for a table that does not exist.
     known: HashMap<String, Option<Columns>>,
     /// Shared by consecutive changes that have the same statement.
@@ -72,6 +73,7 @@ impl<'a> TableCache<'a> {
             evolves: is_allowed("auto.evolve"),
             allows_rounding: config.boolean("allow.rounding"),
             needs_confirmed_backfill: config.text("backfill.mode") == "confirmed",
+            allows_unknown_backfill: config.text("backfill.mode") == "lenient",
             known: HashMap::new(),
             last_shape: None,
         }
@@ -135,11 +137,12 @@ impl<'a> TableCache<'a> {
                 Backfill::Constant(value) => {
                     definitions.push(format!("{definition} DEFAULT {value}"));
                 }
-                Backfill::Unknown(reason) if has_rows => {
+                Backfill::Unknown(reason) if has_rows && !self.allows_unknown_backfill => {
                     return Err(WriteError::Stop(format!(
                         "the existing rows of table {table} have no known value for the new field \
                          {name}, because {reason}. Run ALTER TABLE {table} ADD {definition}, fill \
-                         the column if you need those values, and restart the task"
+                         the column if you need those values, and restart the task. To accept \
+                         NULL in such rows, set backfill.mode=lenient"
                     )));
                 }
                 Backfill::Null | Backfill::Unknown(_) => definitions.push(definition),
