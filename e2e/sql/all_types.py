@@ -67,7 +67,7 @@ class Column(NamedTuple):
     sql: str
     avro: str | dict
     values: list
-    # From the text of a field to its value, and back.
+    # Conversions between a field's text and its value.
     parse: Callable
     format: Callable = json.dumps
 

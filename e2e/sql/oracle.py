@@ -12,7 +12,7 @@ from .batch import SECOND, START
 PARTITIONS = 4
 CHANGES = 150
 KEYS = 25
-# Event times are less out of order than the five seconds that the watermark allows.
+# Event times are out of order by less than the five seconds that the watermark allows.
 DISORDER_MS = 4000
 END = START + timedelta(days=1)
 

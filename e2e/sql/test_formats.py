@@ -79,7 +79,7 @@ def avro_copies(client):
     for name, definition in {"avro": None, "derived": with_format("avro-confluent")}.items():
         yield Copy(name, definition, client.serialize(name, schema(types), ROWS), parse, ROWS)
 
-    # No TIME has microseconds in Flink.
+    # Flink's TIME holds only milliseconds.
     times = schema({"clock": all_types.logical("long", "time-micros")})
     rows = [{"clock": micros} for micros in extremes.TIMES_US]
     client.serialize("micros_copy", times, rows)

@@ -144,8 +144,9 @@ def test_results_equal_those_of_postgresql_after_a_kill_and_a_stop(cluster, sql,
         readers["windows"].wait_for(sum(row[0] + 10 * SECOND <= watermark for row in windows))
 
     def start(parallelism):
-        # Clicks go to several partitions only between runs. Otherwise one could overtake another.
-        # The last partition gets none, so windows close only once it is idle.
+        # Clicks go to several partitions only between runs. In a running job, one partition
+        # could advance the watermark past the clicks of another.
+        # The last partition gets no clicks, so windows close only once it is idle.
         watermark = workload.click(partitions=range(PARTITIONS - 1))
         workload.change_tables()
         job = sql.start(script, "--on-malformed", "skip", "--parallelism", parallelism)

@@ -103,7 +103,7 @@ def test_outage_of_the_broker_leaves_exact_output_or_stops_the_job(cluster, sql)
 def copy_with_slow_sink(second):
     """While the cluster `second` hangs, its sink keeps a checkpoint from completing.
 
-    Its parallelism gives it its own threads, so the first sink does its part of the checkpoint.
+    A different parallelism gives that sink its own threads, so the first sink is not blocked.
     """
     create_topic(second, "slow")
     return f"""

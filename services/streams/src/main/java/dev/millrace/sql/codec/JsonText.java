@@ -23,7 +23,10 @@ public final class JsonText {
   private static final JsonFactory FACTORY =
       JsonFactory.builder().enable(JsonReadFeature.ALLOW_UNESCAPED_CONTROL_CHARS).build();
 
-  /** A number that is not a Long. A Double would lose digits, and a BigDecimal the sign of -0.0. */
+  /**
+   * The original text of a number with a fraction or an exponent, or of -0. A Double would lose
+   * digits, and a BigDecimal the sign of -0.0.
+   */
   private static final class Literal extends Number {
     private static final long serialVersionUID = 1;
     private final String text;

@@ -41,7 +41,7 @@ public final class Numbers {
     return integer.longValue();
   }
 
-  /** Like {@link #integer}, and returns the bits of an unsigned integer. */
+  /** Like {@link #integer}, but returns the bits of an unsigned integer. */
   public static long unsigned(Object value, int bits, boolean rounds) {
     BigInteger integer = wholeNumber(value, rounds);
     if (integer.signum() < 0 || integer.bitLength() > bits) {
@@ -136,7 +136,7 @@ public final class Numbers {
   private static BigInteger wholeNumber(Object value, boolean rounds) {
     BigDecimal exact = decimal(value);
     if (value instanceof Double || value instanceof Float) {
-      // The shortest text of 2^60 ends in zeros.
+      // Use the exact binary value. The shortest text of a large double, such as 2^60, is rounded.
       exact = new BigDecimal(((Number) value).doubleValue());
     }
     BigDecimal whole = exact.setScale(0, RoundingMode.DOWN);

@@ -27,8 +27,8 @@ import org.apache.flink.table.types.logical.utils.LogicalTypeChecks;
 import org.apache.flink.table.types.logical.utils.LogicalTypeUtils;
 
 /**
- * Converts {@link Values} to Flink's internal data. Every format reads through this class, which
- * alone decides whether a value fits its column.
+ * Converts {@link Values} to Flink's internal data. The readers of all formats share this class, so
+ * the same rules decide whether a value fits its column.
  *
  * <p>Fields are matched by name. Flink's own converters for Avro match them by position, so they
  * need a table whose columns mirror one schema version.
@@ -121,7 +121,7 @@ public record RowReader(RowType type, Losses losses, boolean needsAllFields)
   }
 
   private GenericArrayData array(List<?> list, LogicalType type, boolean rounds) {
-    // Flink casts the array to that of its elements' class when it copies a row.
+    // When Flink copies a row, it casts the array to a typed one, so an Object[] would fail.
     Class<?> element = LogicalTypeUtils.toInternalConversionClass(type);
     Object[] array = (Object[]) Array.newInstance(element, list.size());
     Arrays.setAll(array, index -> convert(list.get(index), type, rounds));

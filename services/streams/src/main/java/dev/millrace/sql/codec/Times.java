@@ -63,7 +63,10 @@ public final class Times {
     return cut(value instanceof String text ? parse(text.strip(), true) : value, digits, rounds);
   }
 
-  /** Returns a timestamp without a time zone, as if it were in UTC. Text has no other offset. */
+  /**
+   * Returns a timestamp without a time zone, as if it were in UTC. Text with an offset other than
+   * UTC is rejected.
+   */
   public static Instant localTimestamp(Object value, int digits, boolean rounds) {
     return cut(value instanceof String text ? parse(text.strip(), false) : value, digits, rounds);
   }
@@ -99,8 +102,9 @@ public final class Times {
   }
 
   /**
-   * Parses the text up to {@code end} if it is a start of {@link #COMMON_FORM} with at least the
-   * seconds, and otherwise returns null. The formatter takes longer than the rest of a record.
+   * Parses the text up to {@code end} if it is a prefix of {@link #COMMON_FORM} with at least the
+   * seconds, and otherwise returns null. This is a fast path: DateTimeFormatter takes longer than
+   * parsing the rest of a record.
    */
   private static LocalDateTime parseCommonForm(String text, int end) {
     int fractionStart = COMMON_FORM.indexOf('.') + 1;

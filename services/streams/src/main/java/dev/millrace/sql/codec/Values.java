@@ -119,7 +119,7 @@ public final class Values {
     int start = data.arrayOffset() + data.position();
     String text = new String(data.array(), start, data.remaining(), charset);
     try {
-      // The strict decoder is slower, so it only tells an error from a real U+FFFD.
+      // The strict decoder is slower, so it runs only to tell invalid bytes from a real U+FFFD.
       return text.indexOf(REPLACEMENT) < 0 ? text : charset.newDecoder().decode(data).toString();
     } catch (CharacterCodingException error) {
       throw new UserError("it is not valid %s", charset);

@@ -18,7 +18,7 @@ import org.apache.flink.table.data.RowData;
 import org.apache.flink.types.RowKind;
 import org.apache.flink.util.Collector;
 
-/** The formats in which a JSON event describes changes to the rows of a database's table. */
+/** Reads the JSON change events of Debezium, Canal, Maxwell and GoldenGate as changelog rows. */
 final class ChangelogReader extends RecordReader {
   static final List<String> FORMATS =
       List.of("debezium-json", "canal-json", "maxwell-json", "ogg-json");

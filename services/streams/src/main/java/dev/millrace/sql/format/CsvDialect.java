@@ -44,8 +44,8 @@ record CsvDialect(
   }
 
   /**
-   * Whether the null literal in quotes is a value of this type. For other types it is NULL too,
-   * because some programs quote every field.
+   * Whether a quoted null literal is an ordinary value in a column of this type. In other columns
+   * it is NULL even in quotes, because some programs quote every field.
    */
   static boolean quotesMakeValue(LogicalType type) {
     return switch (type.getTypeRoot()) {

@@ -20,8 +20,8 @@ import org.apache.flink.table.data.RowData;
 import org.apache.flink.table.types.logical.RowType;
 
 /**
- * Writes a row as one line of CSV, and fails if {@link CsvReader} would read another row from it.
- * Flink's writer gives NULL and the empty string the same text.
+ * Writes a row as one line of CSV, and fails if {@link CsvReader} would read a different row from
+ * it. Flink's writer gives NULL and the empty string the same text.
  */
 record CsvWriter(RowType type, CsvDialect dialect, boolean usesExponents)
     implements SerializationSchema<RowData> {
@@ -67,7 +67,7 @@ record CsvWriter(RowType type, CsvDialect dialect, boolean usesExponents)
     return needsQuotes || (isText && !isPlain(text)) ? quote + doubled(text, quote) + quote : text;
   }
 
-  /** Whether the reader would not take all of this text, without quotes, as one field. */
+  /** Whether {@link CsvReader} would take part of this text as CSV syntax unless it is quoted. */
   private boolean looksLikeSyntax(String text, int column) {
     return text.indexOf(dialect.delimiter()) >= 0
         || text.indexOf('\n') >= 0

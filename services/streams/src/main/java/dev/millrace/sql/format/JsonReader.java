@@ -44,7 +44,7 @@ final class JsonReader extends RecordReader {
     }
   }
 
-  /** Builds no map, and skips the fields without a column, because this is the common format. */
+  /** Reads one object as a row. For speed, it builds no map and skips fields without a column. */
   private RowData readRow(JsonParser parser) throws IOException {
     if (parser.currentToken() != JsonToken.START_OBJECT) {
       throw new UserError("it is not a JSON object");

@@ -15,8 +15,9 @@ abstract class RecordReader implements DeserializationSchema<RowData> {
   final RowReader rows;
 
   /**
-   * Whether data without a row is malformed. Ignoring such a key would drop its value. In a table
-   * with a primary key, ignoring such a value would keep the old row until the next compaction.
+   * Whether a key or a value that yields no row, such as {@code []}, is malformed. Ignoring such a
+   * key would drop its value. In a table with a primary key, ignoring such a value would keep the
+   * old row until the next compaction.
    */
   final boolean needsRow;
 

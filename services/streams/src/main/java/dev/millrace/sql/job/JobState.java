@@ -195,8 +195,9 @@ public final class JobState {
   }
 
   /**
-   * Flink's own recursive deletion in S3 skips a directory if a listing of one key is empty. With
-   * SeaweedFS, that happens if the first entry is the directory of a deleted checkpoint.
+   * Deletes a file or a directory, children first. Flink's own recursive deletion in S3 skips a
+   * directory if a listing of one key is empty. With SeaweedFS, that happens if the first entry is
+   * the directory of a deleted checkpoint.
    */
   private static void deleteTree(FileStatus entry) throws IOException {
     if (entry.isDir()) {

@@ -41,7 +41,7 @@ final class ApplicationCluster {
           Map.entry("heartbeat.interval", "3s"),
           Map.entry("heartbeat.timeout", "30s"),
           Map.entry("high-availability.type", "kubernetes"),
-          // Flink reads this default of Session from the cluster's settings, not from the job's.
+          // Session sets this too, but Flink reads it from the cluster's settings, not the job's.
           Map.entry("jobmanager.execution.failover-strategy", "full"),
           Map.entry(
               "metrics.reporter.prometheus.factory.class",

@@ -32,7 +32,7 @@ final class CheckedCommitter implements Committer<KafkaCommittable> {
   /** The setting that names a checkpoint whose output may be missing. It covers no later loss. */
   static final String ACCEPT_LOSS = "millrace.accept-lost-checkpoint";
 
-  /** The most receipts of one subtask. It far exceeds the transactions in one checkpoint. */
+  /** The limit on receipt files per subtask, far above the transactions of one checkpoint. */
   private static final int MAX_RECEIPTS = 100;
 
   private final CheckedSink<?> sink;
@@ -54,7 +54,7 @@ final class CheckedCommitter implements Committer<KafkaCommittable> {
       Path file = new Path(sink.receipts(), receiptName(id));
       String receipt = transaction.getProducerId() + " " + transaction.getEpoch() + " " + id;
       if (isRestored(transaction) && StateFiles.read(file).equals(receipt)) {
-        // This lets the writer reuse the ID.
+        // Flink's writer reuses a transactional ID only after this notification.
         kafka.getBackchannel().send(TransactionFinished.successful(id));
         request.signalAlreadyCommitted();
       } else if (commit(transaction)) {
@@ -81,7 +81,7 @@ final class CheckedCommitter implements Committer<KafkaCommittable> {
     if (!attempt.hasFailed) {
       return true;
     }
-    // The failure of a running job causes a restart, which then finds out what has happened.
+    // A failed commit restarts the job. Only the restored job asks the coordinator for the outcome.
     TransactionStatus status = isRestored(transaction) ? status(transaction) : null;
     if (status == null || status == TransactionStatus.OPEN) {
       throw new IOException("cannot commit " + transaction.getTransactionalId(), attempt.error);

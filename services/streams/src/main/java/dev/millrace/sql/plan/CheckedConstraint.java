@@ -12,7 +12,10 @@ import org.apache.flink.table.runtime.operators.sink.constraint.ConstraintEnforc
 import org.apache.flink.table.runtime.operators.sink.constraint.ConstraintEnforcerExecutor;
 import org.apache.flink.table.runtime.operators.sink.constraint.EnforcerException;
 
-/** Fails the job if a row breaks a constraint of its sink, as it would after every restart. */
+/**
+ * Fails the job without a restart if a row violates a sink's constraint, such as NOT NULL. A
+ * restart would only fail at the same row.
+ */
 record CheckedConstraint(Constraint constraint) implements Constraint {
   /** Wraps the constraints of an operator, if it has any. */
   static void install(Transformation<?> operator) {

@@ -62,7 +62,9 @@ public record CheckedSink<T>(KafkaSink<T> kafka, Path receipts, String acceptedC
     }
   }
 
-  /** Returns the connector's sink. With the options sink.buffer-flush.*, it is inside another. */
+  /**
+   * Returns the connector's sink. The options sink.buffer-flush.* wrap it in a ReducingUpsertSink.
+   */
   static Object unwrap(SinkTransformation<?, ?> sink) {
     return isBuffered(sink) ? Fields.get(sink.getSink(), "wrappedSink") : sink.getSink();
   }
@@ -129,7 +131,10 @@ public record CheckedSink<T>(KafkaSink<T> kafka, Path receipts, String acceptedC
     private final Admin admin;
     private final PreparedTransactions prepared;
 
-    /** The time of the current transaction's first record, or 0. It includes a laptop's sleep. */
+    /**
+     * The time of the current transaction's first record, or 0. It is wall-clock time, so that the
+     * transaction's age includes any time for which the machine was suspended.
+     */
     private long startedAtMs;
 
     Writer(

@@ -3,8 +3,8 @@ package dev.millrace.sql.plan;
 import org.apache.flink.connector.kafka.sink.KafkaPartitioner;
 
 /**
- * Writes every record to partition 0. Without a primary key, nothing says which changes belong to
- * the same row, so only one partition keeps their order at any parallelism.
+ * Writes every record to partition 0. Without a primary key, the changes of a row cannot be routed
+ * by key, so only a single partition keeps them in order.
  */
 public final class FirstPartition<T> implements KafkaPartitioner<T> {
   private static final long serialVersionUID = 1;

@@ -136,8 +136,9 @@ final class GapProbe {
   }
 
   /**
-   * Unlike the last stable offset, a high watermark includes the records of open transactions. A
-   * partition of a deleted topic has nothing to read, so its result is below every offset.
+   * Returns the high watermark of each partition. Unlike the last stable offset, it includes the
+   * records of open transactions. A partition of a deleted topic has nothing to read, so its result
+   * is below every offset.
    */
   private Map<TopicPartition, Long> highWatermarks(Set<TopicPartition> partitions) {
     Map<TopicPartition, Long> ends = new HashMap<>();
@@ -198,7 +199,10 @@ final class GapProbe {
     return admin;
   }
 
-  /** Returns the offset of each partition's next record, or else how far one fetch has come. */
+  /**
+   * Returns the offset of each partition's next record, or the consumer's position if one fetch
+   * finds no record.
+   */
   private Map<TopicPartition, Long> nextRecords(Map<TopicPartition, Long> positions) {
     Map<TopicPartition, Long> next = new HashMap<>();
     var records = fetch(positions);

@@ -5,12 +5,12 @@ import java.util.Map;
 import org.apache.kafka.common.TopicPartition;
 
 /**
- * Decides which partitions are idle. A partition is idle if an unbroken series of probes, as long
- * as the idle timeout, has found nothing to read in it. A backlog, an open transaction, a broker
- * outage and a pause of this process all break the series.
+ * Decides which partitions are idle. A partition is idle if consecutive probes by {@link GapProbe}
+ * have found nothing to read in it for the whole idle timeout. A backlog, an open transaction, a
+ * broker outage and a pause of this process all restart that timeout.
  */
 final class IdlePartitions {
-  /** A probe says nothing about its partitions after this time. */
+  /** The age at which a probe's result is stale, and no longer shows that a partition is idle. */
   static final long MAX_PROBE_AGE_MS = 10_000;
 
   private record Silence(long offset, long sinceMs) {}

@@ -9,7 +9,7 @@ import org.apache.flink.api.common.eventtime.WatermarkOutput;
 import org.apache.flink.api.common.eventtime.WatermarkStrategy;
 
 /**
- * Emits a partition's periodic watermark only after a record. Flink takes any watermark for
+ * Emits a partition's periodic watermark only after a record. Flink treats any watermark as
  * activity, so a repeated one would wake a partition that {@link TopicReader} has marked as idle.
  */
 record RecordWatermarks<T>(WatermarkStrategy<T> base) implements WatermarkStrategy<T> {

@@ -43,7 +43,8 @@ public final class Session {
   private static final Map<String, String> DEFAULTS =
       Map.ofEntries(
           Map.entry("execution.checkpointing.incremental", "true"),
-          // A task that is not restarted keeps the transaction of the aborted checkpoint open.
+          // Restart all tasks after a failure. A task that kept running would leave the
+          // transaction of the aborted checkpoint open, where it could time out.
           Map.entry("jobmanager.execution.failover-strategy", "full"),
           Map.entry("pipeline.max-parallelism", "" + Options.MAX_PARALLELISM),
           Map.entry("pipeline.object-reuse", "true"),

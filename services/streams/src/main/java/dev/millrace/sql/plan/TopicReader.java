@@ -29,7 +29,10 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   /** A checkpoint ID that Flink never uses. The connector discards what it stores under it. */
   private static final long NO_CHECKPOINT = -1;
 
-  /** The time that the enumerator gets to assign the partitions of a recreated topic. */
+  /**
+   * The time for which obsolete splits hold back the watermark, so that the enumerator can first
+   * assign the partitions of the recreated topic.
+   */
   private static final long REASSIGNMENT_MS = 10_000;
 
   private final KafkaSourceReader<T> kafka;
@@ -41,10 +44,16 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
   /** For each partition, the offsets that are known to hold no record. */
   private final Map<TopicPartition, Gap> gaps = new HashMap<>();
 
-  /** The topics that the consumer would follow if they were created again, with their IDs. */
+  /**
+   * The topic IDs to check at each checkpoint, by name. With auto.offset.reset, the consumer would
+   * otherwise continue in a recreated topic without an error.
+   */
   private final Map<String, String> watchedTopicIds;
 
-  /** The IDs of restored splits that are not read. Flink keeps a watermark for each of them. */
+  /**
+   * The IDs of the restored splits of recreated topics, which are not read. Flink keeps a watermark
+   * for each of them.
+   */
   private final Set<String> obsoleteSplits = new HashSet<>();
 
   private CompletableFuture<GapProbe.Result> nextResult;
@@ -145,7 +154,10 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
     }
   }
 
-  /** Returns normally for a partition that is yet to be read, whose start a restart looks up. */
+  /**
+   * Fails the job without a restart if an offset is out of range. A split that still starts at
+   * EARLIEST_OFFSET is exempt, because a restart looks up its log start offset again.
+   */
   private void failIfRecordsAreMissing(OffsetOutOfRangeException error) {
     for (KafkaPartitionSplit split : splits()) {
       Long offset = error.offsetOutOfRangePartitions().get(split.getTopicPartition());
@@ -210,7 +222,8 @@ final class TopicReader<T> implements SourceReader<T, KafkaPartitionSplit> {
 
   @Override
   public void start() {
-    // Flink restarts a job after any failure in a checkpoint. This check then ends it.
+    // If this check fails during a checkpoint, Flink restarts the job regardless. Repeating the
+    // check here makes the failure final.
     failIfTopicIsRecreated();
     kafka.start();
   }

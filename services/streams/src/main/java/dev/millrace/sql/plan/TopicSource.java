@@ -56,7 +56,7 @@ record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs, Map<String, Stri
    * Forgets the partitions of recreated topics. The connector then finds them as new partitions,
    * which it reads from their beginning.
    *
-   * <p>Makes a bounded source end after a restore too. The connector tells its readers that no more
+   * <p>Also makes a restored bounded source finish. The connector tells its readers that no more
    * partitions follow only when it finds new ones, which a restored source does not.
    */
   @Override
@@ -89,7 +89,7 @@ record TopicSource<T>(KafkaSource<T> kafka, long idleTimeoutMs, Map<String, Stri
       throws Exception {
     var reader = (KafkaSourceReader<T>) kafka.createReader(context);
     Properties settings = clientSettings(kafka);
-    // Without this setting, the consumer fails on a recreated topic instead of following it.
+    // Only a consumer that resets offsets can continue in a recreated topic without an error.
     boolean resetsOffsets = !"none".equals(settings.get("auto.offset.reset"));
     return new TopicReader<>(
         reader, new GapProbe(settings), idleTimeoutMs, resetsOffsets ? topicIds : Map.of());

@@ -50,7 +50,10 @@ public final class TopicTables
   /** What a topic's records must have. {@code timeField} may be null. */
   record Requirements(String timeField, boolean needsKey) {}
 
-  /** For each table that a statement has read. Tables on the same topic may differ. */
+  /**
+   * The requirements on the records of each table that a statement has read, by table name. Tables
+   * on the same topic may have different requirements.
+   */
   final Map<String, Requirements> requirements = new HashMap<>();
 
   /** The topics that statements have read. */
@@ -88,7 +91,8 @@ public final class TopicTables
         all.putIfAbsent("scan.bounded.mode", "latest-offset");
       }
       all.putIfAbsent("scan.topic-partition-discovery.interval", DISCOVERY_INTERVAL);
-      // Accepting a loss takes the table's own option. A shared --command-config does not count.
+      // Only the table's own option may skip deleted records, because --command-config is shared.
+      // The exception is group-offsets, which needs the setting for a group without offsets.
       String reset = table.getOptions().getOrDefault("properties.auto.offset.reset", "none");
       boolean usesGroup = "group-offsets".equals(all.get("scan.startup.mode"));
       all.put(
@@ -208,7 +212,7 @@ public final class TopicTables
                       : defaultFormat(topic + "-key"));
     }
     if (valueFormat.endsWith("json")) {
-      // Keys keep Flink's shortest form, such as 1E+2. Other bytes would be another key to Kafka.
+      // Decimals in keys keep Flink's shortest form (1E+2), because Kafka compares keys as bytes.
       all.putIfAbsent("value." + valueFormat + ".encode.decimal-as-plain-number", "true");
     }
     for (String part : List.of("key", "value")) {

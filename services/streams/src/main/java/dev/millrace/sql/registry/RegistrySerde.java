@@ -133,7 +133,8 @@ public final class RegistrySerde
       if (isKey && derivedSchema == null && record.values().stream().allMatch(Objects::isNull)) {
         return null;
       }
-      // A JSON Schema may require a property that is null, and its defaults are only annotations.
+      // Removing an omitted column gives its field the default. JSON keeps the null, because a JSON
+      // Schema may require the property, and its defaults are only annotations.
       if (!isWhole && !(codec instanceof JsonCodec)) {
         omittedColumns.forEach(name -> record.remove(name, null));
       }

@@ -35,7 +35,7 @@ final class TableCopy
   private KafkaRecordDeserializationSchema<RowData> reader;
   private KafkaRecordSerializationSchema<RowData> writer;
 
-  /** {@code definition} is what follows the name in CREATE TABLE, for both tables. */
+  /** {@code definition} is the text after the name in CREATE TABLE, for both tables. */
   TableCopy(String definition) throws Exception {
     this(definition, definition);
   }

@@ -29,7 +29,7 @@ import org.junit.jupiter.params.provider.ValueSource;
 
 /** The formats without a schema read and write a value exactly, or fail. */
 class TableFormatsTest {
-  /** Each is a type and a JSON value that it cannot hold. */
+  /** Each case is a SQL type and a JSON value that the type cannot hold. */
   private static final List<String[]> MISFITS =
       """
       BIGINT | 19.99

@@ -40,7 +40,10 @@ public record AvroCodec(Schema schema, GenericDatumReader<Object> datumReader) i
     return new AvroCodec(schema, new StrictReader(schema, data));
   }
 
-  /** Avro's reader replaces invalid UTF-8, and keeps only the last entry of a repeated map key. */
+  /**
+   * A reader that rejects invalid UTF-8 and repeated map keys. Avro's own reader replaces the
+   * invalid bytes, and keeps the last entry of a key.
+   */
   private static final class StrictReader extends GenericDatumReader<Object> {
     StrictReader(Schema schema, GenericData data) {
       super(schema, schema, data);

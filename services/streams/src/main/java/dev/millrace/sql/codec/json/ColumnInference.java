@@ -23,7 +23,10 @@ import org.apache.flink.table.types.DataType;
 import org.apache.flink.table.types.logical.DecimalType;
 import org.apache.flink.table.types.logical.RowType;
 
-/** Infers a table's columns from sample JSON records. They hold every sampled value exactly. */
+/**
+ * Infers a table's columns from sample JSON records. The inferred types hold every sampled value
+ * exactly.
+ */
 public final class ColumnInference {
   /** The hidden column with each record's timestamp, which is the table's event time. */
   private static final String RECORD_TIME = "record_time";

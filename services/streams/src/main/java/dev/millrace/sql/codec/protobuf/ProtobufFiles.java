@@ -53,7 +53,7 @@ final class ProtobufFiles {
     var proto = FileDescriptorProto.parseFrom(Base64.getDecoder().decode(text));
     var imports = proto.getDependencyList().stream().filter(files::containsKey).map(files::get);
     var file = proto.toBuilder().setName(name);
-    // Otherwise, invalid UTF-8 in a proto2 string is replaced.
+    // Without this option, the parser silently replaces invalid UTF-8 in a proto2 string.
     file.getOptionsBuilder().setJavaStringCheckUtf8(true);
     try {
       // A message from any other import, such as google/type/date.proto, becomes a placeholder.

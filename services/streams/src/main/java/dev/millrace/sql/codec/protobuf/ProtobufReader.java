@@ -18,14 +18,18 @@ import java.util.LinkedHashMap;
 import java.util.List;
 import java.util.Map;
 
-/** Turns Protobuf messages into {@link Values}. Versions match fields by number. */
+/**
+ * Turns Protobuf messages into {@link Values}. Fields of different schema versions are matched by
+ * number.
+ */
 final class ProtobufReader {
   private ProtobufReader() {}
 
   static Object read(Message message, Descriptor reader) {
     Descriptor writer = message.getDescriptorForType();
     List<FieldDescriptor> fields = writer.getFields();
-    // The parser sets aside a value of the wrong wire type, and an unknown symbol of a closed enum.
+    // The parser stores a value of the wrong wire type, or an unknown symbol of a closed enum, as
+    // an unknown field. The declared field would then seem to be unset.
     for (FieldDescriptor field : fields) {
       if (message.getUnknownFields().hasField(field.getNumber())) {
         throw new UserError(

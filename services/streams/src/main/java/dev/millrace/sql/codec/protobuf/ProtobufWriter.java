@@ -60,7 +60,7 @@ record ProtobufWriter(Losses losses) {
 
   private Message.Builder writeField(Message.Builder message, FieldDescriptor field, Object value) {
     if (value == null) {
-      // Such a field is read as zero, as empty or as its declared default if it is not set.
+      // If left unset, these fields are read as zero, empty or their declared default, not NULL.
       if (!field.hasPresence() || field.hasDefaultValue()) {
         losses.checkDefault();
       }
