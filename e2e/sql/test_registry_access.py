@@ -54,7 +54,7 @@ def test_records_without_a_usable_schema_are_malformed(cluster, sql, client, sta
         first[:-1]: "ends before the end of schema",
         # The string claims a length of 2 GB.
         first[:6] + b"\x80\xff\xff\xff\x0f": "",
-        too_large: "field `n`: expected a 32-bit integer",
+        too_large: "field `n`: expected an integer of 32 bits",
     }
     produce(cluster, "items", [(None, value) for value in (first, *malformed, last)])
 
