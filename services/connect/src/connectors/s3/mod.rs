@@ -7,178 +7,27 @@
 //! adds the others. The [`Bucket`] tells such a retry from a replay.
 
 mod bucket;
+mod partitioner;
+mod settings;
 
 use super::PluginDescription;
 use super::render::{self, ON_EMBEDDED_SEPARATOR};
-use crate::data::time_format::TimeFormat;
-use crate::data::{Data, Record, Schema, Value};
+use crate::data::Record;
 use crate::error::{Error, Result, describe};
-use crate::settings::{Config, Kind, Setting, SettingError, fixed, without_vendor_package};
+use crate::settings::{Config, SettingError, fixed, without_vendor_package};
 use crate::sink::{Batch, Batching, BegunRange, Offsets, Partitions, Range, Sink, SinkRecord};
 use async_trait::async_trait;
 use bucket::{Bucket, MAX_CONCURRENT_REQUESTS};
 use futures_util::{StreamExt as _, TryStreamExt as _, stream};
-use jiff::tz::TimeZone;
 use millrace_client::TopicPartition;
 use object_store::aws::{AmazonS3, AmazonS3Builder};
 use object_store::path::{Path, PathPart};
 use object_store::{GetOptions, ObjectStore as _, RetryConfig};
+use partitioner::Partitioner;
+use settings::SETTINGS;
 use std::collections::BTreeMap;
 use std::io::Write as _;
-use std::sync::Arc;
 use std::time::Duration;
-
-const SETTINGS: &[Setting] = &[
-    Setting::required(
-        "s3.bucket.name",
-        Kind::Text,
-        "The bucket, which must exist.",
-    ),
-    Setting::optional(
-        "s3.region",
-        Kind::Text,
-        "",
-        "The bucket's region. Defaults to `AWS_REGION`, or else to us-east-1.",
-    ),
-    Setting::optional(
-        "store.url",
-        Kind::Text,
-        "",
-        "The URL of the server, unless it is Amazon's.",
-    ),
-    Setting::optional(
-        "aws.access.key.id",
-        Kind::Text,
-        "",
-        "Without a key, the environment or the pod's role provides one.",
-    ),
-    Setting::optional(
-        "aws.secret.access.key",
-        Kind::Password,
-        "",
-        "The secret of that key.",
-    ),
-    Setting::optional(
-        "topics.dir",
-        Kind::Text,
-        "topics",
-        "The prefix of all objects.",
-    ),
-    Setting::optional(
-        "format.class",
-        Kind::Text,
-        "JsonFormat",
-        "`JsonFormat` for JSON lines, or `ByteArrayFormat` for the values as they are.",
-    ),
-    Setting::optional(
-        "format.bytearray.separator",
-        Kind::Verbatim,
-        "\n",
-        "Follows each value in `ByteArrayFormat`. May have the escapes `\\n`, `\\r` and `\\t`.",
-    ),
-    Setting::optional(
-        "format.bytearray.extension",
-        Kind::Text,
-        ".bin",
-        "Ends the keys in `ByteArrayFormat`.",
-    ),
-    ON_EMBEDDED_SEPARATOR,
-    Setting::optional(
-        "json.logical.types",
-        Kind::Choice(&["text", "encoded"]),
-        "text",
-        "Whether decimals and times are text, or base64 without a scale and counts since 1970.",
-    ),
-    Setting::optional(
-        "s3.compression.type",
-        Kind::Choice(&["none", "gzip", "zstd"]),
-        "none",
-        "The compression of each object.",
-    ),
-    Setting::optional(
-        "partitioner.class",
-        Kind::Text,
-        "DefaultPartitioner",
-        "`DefaultPartitioner` (by Kafka partition), `FieldPartitioner`, `TimeBasedPartitioner`, \
-         `HourlyPartitioner` or `DailyPartitioner`.",
-    ),
-    Setting::optional(
-        "partition.field.name",
-        Kind::List,
-        "",
-        "The fields of the value for `FieldPartitioner`.",
-    ),
-    Setting::optional(
-        "path.format",
-        Kind::Text,
-        "'year'=yyyy/'month'=MM/'day'=dd/'hour'=HH",
-        "The directory for `TimeBasedPartitioner`.",
-    ),
-    Setting::optional(
-        "partition.duration.ms",
-        Kind::Number(-1, i64::MAX),
-        "-1",
-        "If positive, times are rounded down to a multiple of this.",
-    ),
-    Setting::optional(
-        "timezone",
-        Kind::Text,
-        "UTC",
-        "The time zone of the directories.",
-    ),
-    Setting::optional(
-        "timestamp.extractor",
-        Kind::Choice(&["Record", "RecordField"]),
-        "Record",
-        "Whether the time is the record's timestamp or a field.",
-    ),
-    Setting::optional(
-        "timestamp.field",
-        Kind::Text,
-        "timestamp",
-        "A field with a date, a timestamp, milliseconds since 1970, or ISO 8601 text.",
-    ),
-    Setting::optional(
-        "flush.size",
-        Kind::Number(1, 100_000_000),
-        "100000",
-        "The most records of a partition in one upload.",
-    ),
-    Setting::optional(
-        "rotate.schedule.interval.ms",
-        Kind::Number(-1, 86_400_000),
-        "60000",
-        "The longest that a record waits for its upload. -1 means a day.",
-    ),
-    Setting::optional(
-        "behavior.on.overlap",
-        Kind::Choice(&["fail", "duplicate"]),
-        "fail",
-        "Whether offsets that are already in `topics.dir` fail the task, or are stored again.",
-    ),
-    Setting::optional(
-        "s3.buffer.bytes",
-        Kind::Number(1 << 10, 1 << 32),
-        "33554432",
-        "A task uploads early when it holds this much.",
-    ),
-    Setting::optional(
-        "behavior.on.null.values",
-        Kind::Choice(&["ignore", "fail"]),
-        "fail",
-        "Whether a tombstone is skipped, or is a bad record.",
-    ),
-];
-
-/// S3 allows 1,024 bytes in a key. The rest is left for the prefix and the file's name.
-const MAX_DIRECTORY_BYTES: usize = 700;
-
-/// The rule that chooses a record's directory (`partitioner.class`).
-enum Partitioner {
-    KafkaPartition,
-    Fields(Vec<String>),
-    Time(TimeFormat),
-}
 
 /// An S3 object that is ready to be compressed and uploaded.
 struct Object<'a> {
@@ -398,7 +247,9 @@ impl S3Sink {
                 _ => Err(reason.to_owned()),
             };
         }
-        let directory = self.directory(&record, partition)?;
+        let directory = self
+            .partitioner
+            .directory(&self.config, &record, partition)?;
         let value = if self.keeps_encoding {
             record.value.value
         } else {
@@ -420,34 +271,6 @@ impl S3Sink {
         content.extend_from_slice(&bytes);
         content.extend_from_slice(separator);
         Ok(())
-    }
-
-    fn directory(&self, record: &Record, partition: i32) -> Result<String, String> {
-        let field = |name: &str| decode_field(&record.value, name);
-        let directory = match &self.partitioner {
-            Partitioner::KafkaPartition => format!("partition={partition}"),
-            Partitioner::Fields(names) => {
-                let parts = names
-                    .iter()
-                    .map(|name| Ok(render::partition_directory(name, &field(name)?)));
-                parts.collect::<Result<Vec<_>, String>>()?.join("/")
-            }
-            Partitioner::Time(format) => {
-                let time_ms = match self.config.text("timestamp.extractor") {
-                    "Record" => record.timestamp_ms.ok_or("the record has no timestamp")?,
-                    _ => to_milliseconds(&field(self.config.text("timestamp.field"))?, format)?,
-                };
-                let period_ms = self.config.number("partition.duration.ms").max(1);
-                format.format(format.floor(time_ms, period_ms as i64))?
-            }
-        };
-        if record.topic.len() + directory.len() <= MAX_DIRECTORY_BYTES {
-            Ok(format!("{}/{directory}", record.topic))
-        } else {
-            Err(format!(
-                "the record's directory is longer than {MAX_DIRECTORY_BYTES} bytes"
-            ))
-        }
     }
 
     async fn upload(&self, mut object: Object<'_>) -> Result<()> {
@@ -483,85 +306,5 @@ impl S3Sink {
                 // The values of fields are already escaped, and must not be escaped twice.
                 .map(|part| PathPart::parse(part).unwrap_or_else(|_| part.into())),
         )
-    }
-}
-
-impl Partitioner {
-    fn new(config: &Config) -> Result<Partitioner, SettingError> {
-        let time = |pattern| {
-            let zone = match config.text("timezone") {
-                "UTC" => TimeZone::UTC,
-                name => {
-                    TimeZone::get(name).map_err(|error| SettingError::new("timezone", error))?
-                }
-            };
-            TimeFormat::new("path.format", pattern, zone).map(Partitioner::Time)
-        };
-        let class = without_vendor_package(config.text("partitioner.class"));
-        let partitioner = match class {
-            "DefaultPartitioner" => Ok(Partitioner::KafkaPartition),
-            "FieldPartitioner" if config.list("partition.field.name").is_empty() => {
-                Err(SettingError::new(
-                    "partition.field.name",
-                    "FieldPartitioner requires this setting",
-                ))
-            }
-            "FieldPartitioner" => Ok(Partitioner::Fields(config.list("partition.field.name"))),
-            "TimeBasedPartitioner" => time(config.text("path.format")),
-            "HourlyPartitioner" => time("'year'=yyyy/'month'=MM/'day'=dd/'hour'=HH"),
-            "DailyPartitioner" => time("'year'=yyyy/'month'=MM/'day'=dd"),
-            _ => Err(SettingError::new(
-                "partitioner.class",
-                "expected DefaultPartitioner, FieldPartitioner, TimeBasedPartitioner, \
-                 HourlyPartitioner or DailyPartitioner",
-            )),
-        }?;
-        for (name, user) in [
-            ("partition.field.name", "FieldPartitioner"),
-            ("path.format", "TimeBasedPartitioner"),
-        ] {
-            config.forbid_unless(class == user, &[name], &format!("partitioner.class={user}"))?;
-        }
-        config.forbid_unless(
-            matches!(partitioner, Partitioner::Time(_)),
-            &["partition.duration.ms", "timezone", "timestamp.extractor"],
-            "partitioner.class partitions by time",
-        )?;
-        config.forbid_unless(
-            config.text("timestamp.extractor") == "RecordField",
-            &["timestamp.field"],
-            "timestamp.extractor=RecordField",
-        )?;
-        Ok(partitioner)
-    }
-}
-
-/// Returns the decoded field that has this name, or else this path with dots.
-fn decode_field(data: &Data, name: &str) -> Result<Value, String> {
-    type Member<'a> = (Option<&'a Arc<Schema>>, &'a Value);
-    fn member<'a>((schema, value): Member<'a>, name: &str) -> Option<Member<'a>> {
-        Some((
-            schema.and_then(|schema| schema.field(name, 0)),
-            value.get(name)?,
-        ))
-    }
-    let root = (data.schema.as_ref(), &data.value);
-    let (schema, value) = member(root, name)
-        .or_else(|| name.split('.').try_fold(root, member))
-        .ok_or_else(|| format!("the value has no field {name}"))?;
-    render::decode(Data {
-        schema: schema.cloned(),
-        value: value.clone(),
-    })
-}
-
-fn to_milliseconds(value: &Value, format: &TimeFormat) -> Result<i64, String> {
-    match value {
-        Value::Integer(milliseconds) => Ok(*milliseconds),
-        Value::Text(text) => format.parse_iso(text),
-        other => Err(format!(
-            "the time is {}; expected milliseconds or ISO 8601",
-            other.type_name()
-        )),
     }
 }

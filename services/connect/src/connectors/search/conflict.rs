@@ -6,6 +6,7 @@
 //! | A later record of another partition, by timestamp | `behavior.on.version.conflict` decides |
 //! | Anything else, such as a record of a deleted topic | The action gets a higher version |
 
+use super::action::Action;
 use super::version::{self, Version};
 use crate::error::{Error, Result};
 use crate::sink::{Batch, Partitions};
@@ -15,35 +16,8 @@ use millrace_client::consumer::{
     Consumer, ConsumerConfig, ConsumerRecord, Isolation, OffsetReset, StartPosition,
 };
 use millrace_client::uuid::Uuid;
-use serde_json::json;
 use std::collections::BTreeMap;
-use std::ops::Range;
 use std::time::Duration;
-
-/// One operation of a bulk request.
-pub struct Action<'a> {
-    pub origin: &'a ConsumerRecord,
-    pub topic_id: Uuid,
-    /// `index`, `update` or `delete`.
-    pub name: &'static str,
-    pub index: String,
-    pub id: String,
-    pub is_id_key: bool,
-    pub version: Option<u64>,
-    /// The place of the document's line in the body of the first request.
-    pub document: Range<usize>,
-}
-
-impl Action<'_> {
-    /// Appends the line that precedes the document.
-    pub fn write_header(&self, body: &mut Vec<u8>) {
-        let mut target = json!({ "_index": self.index, "_id": self.id });
-        if let Some(version) = self.version {
-            (target["version"], target["version_type"]) = (version.into(), "external".into());
-        }
-        body.extend(format!("{}\n", json!({ self.name: target })).bytes());
-    }
-}
 
 /// Extracts the document's version from the error of a conflict. The server has no field for it.
 pub fn current_version(error: &serde_json::Value) -> Option<u64> {
