@@ -158,3 +158,9 @@ pub(crate) fn tls_config(
     };
     millrace_tls::client_config(&settings).map_err(crate::error::Error::fatal)
 }
+
+/// Returns two lowercase hexadecimal digits for each byte.
+fn hex_digits(bytes: &[u8]) -> impl Iterator<Item = char> {
+    let digits = bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]);
+    digits.filter_map(|digit| char::from_digit(digit.into(), 16))
+}

@@ -4,7 +4,7 @@
 
 use super::data_ref::DataRef;
 use super::mapping::{self, MILLISECOND, NANOS_PER_DAY};
-use crate::data::decimal::significant_digits;
+use crate::data::decimal::{has_same_digits, significant_digits};
 use crate::data::logical::{self, Logical};
 use crate::data::{Schema, Type, Value};
 use bytes::Bytes;
@@ -55,15 +55,11 @@ impl DataRef<'_> {
         let mismatch = || self.mismatch(&format!("a float of {bits} bits"));
         let text = self.number().ok_or_else(mismatch)?;
         let float: T = text.parse().map_err(|_| mismatch())?;
-        // Two texts of one float cannot differ by a power of ten, so the digits decide.
-        let digits = |text: &str| {
-            let digits = String::from_iter(significant_digits(text));
-            digits.trim_end_matches('0').to_owned()
-        };
-        let wanted = digits(&text);
-        let places = wanted.len().clamp(1, MAX_FLOAT_DIGITS) - 1;
-        if digits(&format!("{float:e}")) == wanted
-            || digits(&format!("{float:.places$e}")) == wanted
+        let digits = String::from_iter(significant_digits(&text));
+        let count = digits.trim_end_matches('0').len();
+        let places = count.clamp(1, MAX_FLOAT_DIGITS) - 1;
+        if has_same_digits(&format!("{float:e}"), &text)
+            || has_same_digits(&format!("{float:.places$e}"), &text)
         {
             return Ok(float);
         }

@@ -136,13 +136,16 @@ pub fn number_value(text: &str) -> Value {
 
 /// Returns whether the JSON text of `float` has the value of `text`, from which it was parsed.
 fn is_written_as(float: f64, text: &str) -> bool {
-    let mut buffer = [0; 32];
-    // Two texts of one double cannot differ by a power of ten, so the digits decide.
-    let mut written = significant_digits(shortest_text(float, &mut buffer));
-    let mut original = significant_digits(text);
+    float.is_finite() && has_same_digits(shortest_text(float, &mut [0; 32]), text)
+}
+
+/// Returns whether two numbers have the same digits, apart from leading and trailing zeros. Two
+/// texts of one float cannot differ by a power of ten, so this tells whether they are equal.
+pub fn has_same_digits(left: &str, right: &str) -> bool {
+    let (mut left, mut right) = (significant_digits(left), significant_digits(right));
     loop {
-        match (written.next(), original.next()) {
-            (None, None) => return float.is_finite(),
+        match (left.next(), right.next()) {
+            (None, None) => return true,
             (left, right) if left.unwrap_or('0') != right.unwrap_or('0') => return false,
             _ => {}
         }

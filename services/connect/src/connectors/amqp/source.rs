@@ -9,7 +9,7 @@ use super::{
     DESTINATION, DESTINATION_TYPE, Endpoint, PASSWORD, TRUSTSTORE, TRUSTSTORE_PASSWORD, URL, USER,
     link_error,
 };
-use crate::connectors::PluginDescription;
+use crate::connectors::{PluginDescription, hex_digits};
 use crate::data::{Data, Record, Type, Value};
 use crate::error::Result;
 use crate::offsets::SourceOffset;
@@ -244,6 +244,6 @@ fn id_text(id: MessageId) -> String {
         MessageId::String(text) => text,
         MessageId::Ulong(number) => number.to_string(),
         MessageId::Uuid(id) => format!("{id:x}"),
-        MessageId::Binary(bytes) => bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+        MessageId::Binary(bytes) => hex_digits(&bytes).collect(),
     }
 }

@@ -16,6 +16,7 @@
 use super::change::Row;
 use super::defaults::is_informative;
 use super::{WriteError, sql};
+use crate::connectors::hex_digits;
 use crate::data::logical::{self, Logical};
 use crate::data::{Schema, Value};
 use crate::error::Result;
@@ -51,7 +52,7 @@ impl Placeholder {
             serde_json::json!({ &text: text }).to_string(),
             BASE64_STANDARD.encode(&bytes),
             BASE64_URL_SAFE.encode(&bytes),
-            bytes.iter().map(|byte| format!("{byte:02x}")).collect(),
+            hex_digits(&bytes).collect(),
         ];
         let uuid = (text == DEFAULT).then(|| DEFAULT_UUID.to_owned());
         Ok(Placeholder { bytes, texts, uuid })

@@ -11,6 +11,7 @@ mod tests;
 pub use json::select_expression;
 
 use super::types::{self, BaseType, ColumnType};
+use crate::connectors::hex_digits;
 use crate::data::logical::{self, DigitBudget};
 use crate::data::{Data, Schema, Value};
 
@@ -143,11 +144,7 @@ fn bytes_text(schema: Option<&Schema>, base: BaseType, bytes: &[u8]) -> Result<S
 }
 
 fn hex_text(bytes: &[u8]) -> String {
-    let digits = bytes
-        .iter()
-        .flat_map(|byte| [byte >> 4, byte & 15])
-        .filter_map(|digit| char::from_digit(digit.into(), 16));
-    "\\x".chars().chain(digits).collect()
+    "\\x".chars().chain(hex_digits(bytes)).collect()
 }
 
 /// Formats Debezium's `Bits`, which is a little-endian number without leading zeros.
