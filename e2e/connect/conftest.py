@@ -1,8 +1,11 @@
 """Fixtures that the tests of several connectors share."""
 
 import pytest
+from harness.artemis import ArtemisServer
 from harness.installed import service_class_path
+from harness.opensearch import OpenSearchServer
 from harness.postgres import PostgresServer
+from harness.s3 import S3Server
 from harness.systems import FAST_FRAMEWORK_STARTUP
 
 from .outages import Outages
@@ -25,6 +28,24 @@ def postgres(postgres_server):
     """The shared server, without the tables of earlier tests."""
     postgres_server.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
     return postgres_server
+
+
+@pytest.fixture(scope="module")
+def s3(tmp_path_factory):
+    with S3Server(tmp_path_factory.mktemp("s3"), "archive") as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def opensearch(tmp_path_factory):
+    with OpenSearchServer(tmp_path_factory.mktemp("opensearch")) as server:
+        yield server
+
+
+@pytest.fixture(scope="module")
+def artemis(tmp_path_factory):
+    with ArtemisServer(tmp_path_factory.mktemp("artemis")) as server:
+        yield server
 
 
 @pytest.fixture

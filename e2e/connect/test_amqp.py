@@ -4,19 +4,13 @@ import json
 import re
 
 import pytest
-from harness.artemis import PASSWORD, USER, ArtemisServer
+from harness.artemis import PASSWORD, USER
 from harness.clients import create_topic
 from harness.connect import BYTES_CONVERTER, STRING_CONVERTER
 
 from .outages import OUTAGE_WARNINGS, PARTITIONS
 from .records import open_reader, poll, read_messages, send
 from .task_warnings import task_failed
-
-
-@pytest.fixture(scope="module")
-def artemis(tmp_path_factory):
-    with ArtemisServer(tmp_path_factory.mktemp("artemis")) as server:
-        yield server
 
 
 @pytest.fixture

@@ -8,12 +8,9 @@ from decimal import Decimal
 from urllib.parse import unquote
 
 import pytest
-from harness.artemis import ArtemisServer
 from harness.clients import create_topic
 from harness.connect import BYTES_CONVERTER, JSON_CONVERTER, STRING_CONVERTER
 from harness.gateway import Gateway
-from harness.opensearch import OpenSearchServer
-from harness.s3 import S3Server
 from harness.server import http
 
 from . import extremes, jms_types, test_amqp, test_s3, test_search
@@ -48,24 +45,6 @@ def cluster(start_module_cluster):
 def topics(cluster, tmp_path_factory):
     with Gateway(cluster, tmp_path_factory.mktemp("gateway")) as gateway:
         yield fill_topics(cluster, gateway)
-
-
-@pytest.fixture(scope="module")
-def s3(tmp_path_factory):
-    with S3Server(tmp_path_factory.mktemp("s3"), "archive") as server:
-        yield server
-
-
-@pytest.fixture(scope="module")
-def opensearch(tmp_path_factory):
-    with OpenSearchServer(tmp_path_factory.mktemp("opensearch")) as server:
-        yield server
-
-
-@pytest.fixture(scope="module")
-def artemis(tmp_path_factory):
-    with ArtemisServer(tmp_path_factory.mktemp("artemis")) as server:
-        yield server
 
 
 @pytest.fixture

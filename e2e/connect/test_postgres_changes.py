@@ -239,7 +239,8 @@ def test_columns_that_others_change_are_noticed(sinks):
     sinks.add("orders", [("1", {"total": 7})], SCHEMALESS)
     wait_for_commit(sinks.worker, "orders", 1)
     sinks.postgres.execute(
-        "ALTER TABLE orders ALTER total DROP EXPRESSION, ADD note text; UPDATE orders SET note = 'a'"
+        "ALTER TABLE orders ALTER total DROP EXPRESSION, ADD note text; "
+        "UPDATE orders SET note = 'a'"
     )
     sinks.send("orders", [("1", {"total": 8, "note": None})])
     wait_for_commit(sinks.worker, "orders", 2)

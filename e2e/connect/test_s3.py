@@ -9,18 +9,12 @@ import pytest
 from harness.clients import create_topic
 from harness.connect import BYTES_CONVERTER
 from harness.installed import ensure_installed
-from harness.s3 import CREDENTIALS, S3Server
+from harness.s3 import CREDENTIALS
 from harness.server import http
 
 from .outages import OUTAGE_WARNINGS
 from .records import change_offsets, send, send_numbers, wait_for_commit
 from .task_warnings import task_failed, task_reconnects
-
-
-@pytest.fixture(scope="module")
-def s3(tmp_path_factory):
-    with S3Server(tmp_path_factory.mktemp("s3"), "archive") as server:
-        yield server
 
 
 def sink(s3, topic, settings):

@@ -4,7 +4,7 @@ import time
 
 import pytest
 from harness.clients import create_topic
-from harness.opensearch import ElasticsearchServer, OpenSearchServer
+from harness.opensearch import ElasticsearchServer
 
 from .outages import OUTAGE_WARNINGS, PARTITIONS
 from .records import (
@@ -17,12 +17,6 @@ from .records import (
 )
 from .rsyslog import Rsyslog
 from .task_warnings import RECORD_SKIPPED, task_failed
-
-
-@pytest.fixture(scope="module")
-def opensearch(tmp_path_factory):
-    with OpenSearchServer(tmp_path_factory.mktemp("opensearch")) as server:
-        yield server
 
 
 @pytest.fixture(scope="module")
