@@ -13,7 +13,6 @@ import java.util.concurrent.Executors;
 import java.util.concurrent.TimeUnit;
 import java.util.stream.Collectors;
 import org.apache.flink.connector.kafka.source.split.KafkaPartitionSplit;
-import org.apache.flink.util.concurrent.ExecutorThreadFactory;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.DescribeTopicsOptions;
 import org.apache.kafka.clients.admin.ListOffsetsOptions;
@@ -54,8 +53,7 @@ final class GapProbe {
   record Result(Map<TopicPartition, Gap> gaps, long startedAtMs) {}
 
   private final Properties settings = new Properties();
-  private final ExecutorService thread =
-      Executors.newSingleThreadExecutor(new ExecutorThreadFactory("gap-probe"));
+  private final ExecutorService thread = Executors.newSingleThreadExecutor(GapProbe::newThread);
 
   private Admin admin;
 
@@ -69,6 +67,17 @@ final class GapProbe {
     settings.putAll(sourceSettings);
     // One record ends a gap, so a larger fetch would be wasted.
     settings.setProperty("max.partition.fetch.bytes", "65536");
+  }
+
+  /**
+   * Creates the probe's thread, which may outlive its job. Flink's own thread factory would end the
+   * process after an error, and the job's class loader is closed when the job ends.
+   */
+  private static Thread newThread(Runnable task) {
+    Thread thread = new Thread(task, "gap-probe");
+    thread.setDaemon(true);
+    thread.setContextClassLoader(GapProbe.class.getClassLoader());
+    return thread;
   }
 
   /** Waits for the interval, and then extends the gaps as far as one fetch allows. */
@@ -100,7 +109,8 @@ final class GapProbe {
     Map<TopicPartition, Gap> extended = new HashMap<>();
     try {
       probe(gaps, extended);
-    } catch (KafkaException error) {
+    } catch (RuntimeException error) {
+      // The reader waits for this result, and Flink ends the process if such a future fails.
       lastError = error;
     }
     if (extended.size() == gaps.size()) {
