@@ -16,10 +16,12 @@ type Results<K, V> = BTreeMap<K, Result<V, Error>>;
 pub(super) type ResultsByPartition<V> = Results<TopicPartition, V>;
 
 impl Client {
-    /// Repeats `attempt`, which stores its results in `results`, for the items without a final
-    /// result. When the time is up, those items keep their last error, or else get the call's.
+    /// Retries an admin request for the items, such as topics, that have neither succeeded nor
+    /// failed with a fatal error. `attempt` sends the request, and stores each item's result in
+    /// `results`. At the timeout, an unfinished item keeps its last retriable error. An item that
+    /// never got a response gets the error of the whole request.
     ///
-    /// Returns the call's error too if no item has a final result.
+    /// Returns the error of the whole request if every item is still unfinished.
     async fn retry_items<T: Clone, K: Clone + Ord, V, F>(
         &self,
         operation_name: &str,
@@ -49,7 +51,8 @@ impl Client {
         };
         let (failed, mut results) = (unfinished(), results.lock());
         for item in &failed {
-            // An error that ended the retries says more than an item's earlier one.
+            // A fatal error of the whole request replaces the item's retriable error from an
+            // earlier attempt, because it is the reason why the retries stopped.
             if !error.is_retriable() || !results.contains_key(key(item)) {
                 results.insert(key(item).clone(), Err(error.clone()));
             }

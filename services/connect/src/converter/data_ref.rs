@@ -67,8 +67,8 @@ impl<'a> DataRef<'a> {
         Some(items.iter().map(move |value| DataRef { schema, value }))
     }
 
-    /// Returns the entries of a map or the fields of a struct. A field that only the schema has is
-    /// included with its default, or else as null.
+    /// Returns the entries of a map or the fields of a struct. If the struct's schema declares a
+    /// field that the value omits, the result has that field with its default, or else with null.
     pub fn entries(self) -> Option<impl Iterator<Item = (&'a str, DataRef<'a>)>> {
         let Value::Object(fields) = self.value else {
             return None;

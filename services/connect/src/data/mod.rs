@@ -100,9 +100,11 @@ impl Data {
         Ok(fields)
     }
 
-    /// Builds an object whose schema is a copy of `like`, without its default, in which each field
-    /// keeps the schema that it has. A map that has gained a value of another type becomes a
-    /// struct. Without `like`, or if the fields all lack a schema, the object has none.
+    /// Builds an object from fields that a transform has edited. `like` is the original object's
+    /// schema. The new schema is a copy of it, without its default, and with each field's own
+    /// schema. A map that has gained a value of another type becomes a struct.
+    ///
+    /// The result is schemaless if the original object was, or if all of its fields are.
     pub fn from_fields(like: Option<&Schema>, fields: Vec<(String, Data)>) -> Data {
         let is_typed = fields.is_empty() || fields.iter().any(|(_, data)| data.schema.is_some());
         let schema = like.filter(|_| is_typed).map(|like| {

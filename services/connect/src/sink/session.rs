@@ -171,7 +171,8 @@ impl Session<'_> {
         Ok(())
     }
 
-    /// Forgets the previous assignment. Continues from the sink's own offsets, if it has any.
+    /// Resets the task's state after a rebalance. Offsets that the sink stores in its target, as
+    /// the PostgreSQL sink does, take precedence over the consumer group's.
     async fn start_generation(&mut self) -> Result<()> {
         let assigned = Vec::from_iter(self.consumer.assignment().cloned());
         self.partitions = assigned_partitions(&self.client, &assigned).await?;

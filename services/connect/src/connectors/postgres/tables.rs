@@ -39,8 +39,11 @@ struct Column {
 }
 
 impl Column {
-    /// Returns the type as which a statement reads the values. A document can travel as a string,
-    /// which a domain must not check before the statement has parsed it.
+    /// Returns the SQL type that `json_to_recordset` declares for this column.
+    ///
+    /// For a domain over `json` or `jsonb`, that is the base type. The sink sends some documents
+    /// wrapped in a JSON string, and the domain's constraint would reject that string before the
+    /// statement has unwrapped it.
     fn parameter_type(&self) -> String {
         let ColumnType { base, is_array } = self.column_type;
         let json = base.json_name().filter(|_| !is_array);
