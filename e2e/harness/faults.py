@@ -31,7 +31,7 @@ BROKER_DOWN = (
     "inbound connection from broker failed",
     "outbound connection to broker closed",
     "closing inter-broker connection after a failed handshake.*(reset|closed|eof|Broken pipe)",
-    "stepped down to follower since quorum is not active",
+    "leaders stepped down because a majority of their replicas did not respond",
     r"cannot campaign at term \d+ since there are still \d+ pending configuration changes",
 )
 

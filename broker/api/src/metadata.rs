@@ -341,6 +341,16 @@ impl TopicMetadataBuilder<'_> {
     /// timeout.
     async fn await_elections(&self, topics: &mut [MetadataResponseTopic]) {
         let deadline = Instant::now() + ELECTION_WAIT_TIMEOUT;
+        let leaderless = topics.iter().filter_map(|entry| {
+            let topic = self.image.topic_by_id(&entry.topic_id)?;
+            let partitions = topic.partitions.iter().zip(&entry.partitions);
+            let code = ErrorCode::LeaderNotAvailable.code();
+            let leaderless = partitions.filter(move |(_, described)| described.error_code == code);
+            Some(leaderless.map(|(partition, _)| partition.group))
+        });
+        self.cluster
+            .leadership()
+            .expedite_elections(leaderless.flatten());
         for entry in topics {
             let Some(topic) = self.image.topic_by_id(&entry.topic_id) else {
                 continue;

@@ -110,20 +110,6 @@ impl Context {
         }
     }
 
-    /// Returns the local partitions that also have a replica on `broker`.
-    pub(crate) fn partitions_shared_with(&self, broker: BrokerId) -> Vec<GroupId> {
-        let Some(engine) = self.engine() else {
-            return Vec::new();
-        };
-        let partitions = engine.partitions().into_iter();
-        let is_shared = |handle: &replica::PartitionHandle| {
-            let members = handle.members();
-            members.iter().any(|(_, other)| *other == broker)
-        };
-        let shared = partitions.filter(is_shared);
-        shared.map(|handle| handle.group()).collect()
-    }
-
     /// Returns the local followers whose leader is on `broker`, each with the leader's peer id.
     pub(crate) fn followers_of(&self, broker: BrokerId) -> Vec<(replica::PartitionHandle, PeerId)> {
         let Some(engine) = self.engine() else {
@@ -140,11 +126,11 @@ impl Context {
         followers
     }
 
-    /// Wakes the quiesced groups that have a replica on `broker`, after its state has changed.
-    pub(crate) fn wake_groups_shared_with(&self, broker: BrokerId) {
+    /// Makes the ISR tracker and the quiesced groups look at the other brokers' state again.
+    pub(crate) fn liveness_changed(&self) {
         self.connectivity_changes.fetch_add(1, Ordering::Relaxed);
         if let Some(engine) = self.engine() {
-            engine.wake(&self.partitions_shared_with(broker));
+            engine.liveness_changed();
         }
     }
 }

@@ -212,6 +212,7 @@ impl Cluster {
     pub fn network(&self) -> Arc<dyn Network> {
         Arc::new(ClusterNetwork {
             context: self.components.context.clone(),
+            leadership: self.components.leadership.clone(),
             snapshot_transfer: self.components.snapshot_transfer.clone(),
             metadata_snapshots: self.components.metadata_snapshots.clone(),
         })

@@ -95,11 +95,17 @@ pub trait LogStore {
 pub trait Transport {
     fn send(&mut self, group: GroupId, messages: Vec<Message>);
     /// Returns whether the broker hosting `peer` is believed to be alive. Quiescence relies on
-    /// this, so an implementation that returns true must call [`super::worker::Worker::wake`]
+    /// this, so an implementation that returns true must call the worker's `liveness_changed`
     /// whenever the result changes, and `leader_lost` when a leader's broker goes down.
     fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
         let _ = (group, peer);
         false
+    }
+    /// Returns whether the broker hosting `peer` is up, has just been heard from, and has no raft
+    /// worker that hangs. A late message from `peer` then means that a worker is busy, and causes
+    /// no election. `liveness_changed` must be called when a worker starts to hang.
+    fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
+        self.is_up(group, peer)
     }
     /// Sends any buffered messages. Called when the worker has finished a round of work.
     fn flush(&mut self) {}

@@ -1,15 +1,27 @@
 //! Election timing: when a replica may campaign, how fast its election timer runs, and detection of
 //! leadership changes.
+//!
+//! A replica does not campaign by itself. It requests a [`LeaderChange`], which the worker starts
+//! when its election queue has room.
 
 use raft::StateRole;
+use raft::eraftpb::{Message, MessageType};
 
+use super::election_queue::Priority;
+use super::liveness::PeerLiveness;
 use super::node::Node;
 use super::ready::WritePipeline;
-use millrace_common::ports::{GroupLog, PeerId};
+use millrace_common::ports::{GroupLog, PeerId, Transport};
 
 /// While a replica is waiting for votes, only one tick in this many counts. The election is still
 /// retried eventually if the votes were lost.
 const VOTE_WAIT_TICK_DIVISOR: u32 = 4;
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum LeaderChange {
+    Campaign,
+    TransferTo(PeerId),
+}
 
 /// The role, term and leader of a replica, as last observed.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,6 +39,9 @@ pub(super) struct ElectionTimer {
     leadership_changes: u64,
     /// Number of ticks spent waiting for votes.
     vote_wait_ticks: u32,
+    /// The change that waits to be started. A new term or leader cancels it.
+    pub(super) requested: Option<LeaderChange>,
+    pub(super) priority: Priority,
 }
 
 impl ElectionTimer {
@@ -37,13 +52,43 @@ impl ElectionTimer {
         }
     }
 
-    /// Returns whether this tick is passed on to raft.
-    pub(super) fn admit_tick(
+    /// Advances the election timer of a replica that is not the leader, and requests an election
+    /// when it expires. `elapsed` is the number of ticks since the previous call.
+    pub(super) fn tick(
         &mut self,
-        node: &Node<impl GroupLog>,
+        node: &mut Node<impl GroupLog>,
+        elapsed: usize,
         writes: &WritePipeline,
-    ) -> bool {
-        if !node.is_leader() && !may_campaign(node, writes) {
+        liveness: &mut PeerLiveness,
+        transport: &mut impl Transport,
+    ) {
+        if !self.admit_tick(node, writes) {
+            return;
+        }
+        let lease_ticks = node.raft.election_timeout();
+        let ticks = if node.raft.election_elapsed == 0 {
+            // The timer was reset at an unknown time since the previous call.
+            1
+        } else if node.raft.leader_id == raft::INVALID_ID {
+            elapsed
+        } else {
+            // The leader gets time to answer a probe before its lease ends.
+            elapsed.min(lease_ticks.div_ceil(2))
+        };
+        let is_excused = liveness.tick_follower(node, ticks, transport);
+        let raft = &mut node.raft;
+        raft.election_elapsed += ticks;
+        if is_excused {
+            // Within the lease, raft also ignores other replicas' requests for votes.
+            raft.election_elapsed = raft.election_elapsed.min(lease_ticks - 1);
+        } else if raft.pass_election_timeout() && raft.promotable() {
+            self.requested = Some(LeaderChange::Campaign);
+        }
+    }
+
+    /// Returns whether this tick counts.
+    fn admit_tick(&mut self, node: &Node<impl GroupLog>, writes: &WritePipeline) -> bool {
+        if !may_campaign(node, writes) {
             return false;
         }
         if !awaits_votes(node, writes) {
@@ -77,7 +122,33 @@ impl ElectionTimer {
         raft.set_randomized_election_timeout(raft.election_timeout() + draw as usize);
 
         let key = |seen: LeadershipState| (seen.state == StateRole::Leader, seen.term, seen.leader);
-        before.map(key) != Some(key(leadership))
+        if before.map(key) == Some(key(leadership)) {
+            return false;
+        }
+        self.requested = None;
+        if self.priority == Priority::Requested && leadership.leader != raft::INVALID_ID {
+            self.priority = Priority::Normal;
+        }
+        true
+    }
+}
+
+/// Returns whether a pre-vote request makes this replica give up its leader or its own campaign.
+///
+/// A request from the leader shows that it has stepped down. Of two replicas that campaign at once,
+/// the one with the higher peer ID gives up if the other can win. Both would otherwise vote for
+/// themselves, and two survivors of three would have no leader until the next timeout.
+pub(super) fn yields_to(node: &Node<impl GroupLog>, message: &Message) -> bool {
+    let raft = &node.raft;
+    if message.get_msg_type() != MessageType::MsgRequestPreVote || message.term <= raft.term {
+        return false;
+    }
+    match raft.state {
+        StateRole::Follower => message.from == raft.leader_id,
+        StateRole::PreCandidate => {
+            message.from < raft.id && raft.raft_log.is_up_to_date(message.index, message.log_term)
+        }
+        StateRole::Candidate | StateRole::Leader => false,
     }
 }
 

@@ -3,11 +3,15 @@
 
 use std::sync::Arc;
 
-use raft::eraftpb::{ConfChangeV2, ConfState, EntryType, Message, Snapshot, SnapshotMetadata};
+use raft::eraftpb::{
+    ConfChangeV2, ConfState, EntryType, Message, MessageType, Snapshot, SnapshotMetadata,
+};
 use raft::{GetEntriesContext, StateRole};
 
 use super::batch::LogBatch;
-use super::election::{ElectionTimer, awaits_votes, may_campaign};
+use super::election::{ElectionTimer, LeaderChange, awaits_votes, may_campaign, yields_to};
+use super::election_queue::Priority;
+use super::liveness::{self, PeerLiveness};
 use super::membership::{Membership, MembershipChangeError};
 use super::message::{Inbox, is_acceptable};
 use super::node::{Node, ReplicaFault};
@@ -18,23 +22,16 @@ use super::ready::WritePipeline;
 use super::reply::{RaftError, Reply};
 use super::settings::RaftSettings;
 use super::status::RaftStatus;
+use super::tick_schedule::TickMode;
 use super::worker::GroupConfig;
 use millrace_common::ports::{Ack, GroupLog, PeerId, StateMachine, Transport};
-
-/// How often a group is ticked.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum TickMode {
-    Active,
-    /// One tick in `QUIESCED_TICK_DIVISOR`.
-    Quiesced,
-    Disabled,
-}
 
 /// The local replica of one raft group.
 pub(super) struct RaftGroup<L: GroupLog, S: StateMachine> {
     pub(super) node: Node<L>,
     pub(super) machine: S,
-    election: ElectionTimer,
+    pub(super) election: ElectionTimer,
+    liveness: PeerLiveness,
     proposals: Proposals<S>,
     reads: ReadIndexWaiters<S::Rejection>,
     membership: Membership,
@@ -53,6 +50,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         RaftGroup {
             machine,
             election: ElectionTimer::new(config.seed),
+            liveness: PeerLiveness::default(),
             proposals: Proposals::new(settings),
             reads: ReadIndexWaiters::new(settings.max_waiters),
             membership: Membership::new(config.membership_index),
@@ -100,30 +98,109 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         self.proposals.has_prepared() && !self.writes.is_empty() && !self.node.has_ready()
     }
 
-    /// Returns how often this group must be ticked. A leader with no other replicas needs no ticks:
+    fn has_waiters(&self) -> bool {
+        self.proposals.waiters.len() + self.reads.len() > 0
+    }
+
+    /// Returns whether this group must be ticked. A leader with no other replicas needs no ticks:
     /// it sends no heartbeats, cannot lose its quorum, and faces no elections.
     pub(super) fn required_tick_mode(&self) -> TickMode {
-        if self.fault.is_some() || self.node.is_sole_replica_leader() {
-            TickMode::Disabled
-        } else if self.node.quiescence.is_quiesced() {
-            TickMode::Quiesced
+        let needs_ticks = if self.fault.is_some() {
+            self.liveness.is_resigning()
         } else {
-            TickMode::Active
+            !self.node.quiescence.is_quiesced()
+                && !self.node.is_sole_replica_leader()
+                && self.election.requested != Some(LeaderChange::Campaign)
+        };
+        if !needs_ticks {
+            TickMode::Disabled
+        } else if self.has_waiters() || self.election.priority < Priority::Normal {
+            TickMode::Urgent
+        } else {
+            TickMode::Normal
         }
     }
 
-    pub(super) fn tick(&mut self, transport: &mut impl Transport) -> Result<(), ReplicaFault> {
-        self.writes.tick(&self.node, transport);
-        if !self.election.admit_tick(&self.node, &self.writes) {
-            return Ok(());
+    /// Handles the group's turn, `elapsed` ticks after its previous one. Returns whether the leader
+    /// has stepped down. Unlike other events, this also applies to an offline replica.
+    pub(super) fn tick(
+        &mut self,
+        elapsed: usize,
+        transport: &mut impl Transport,
+    ) -> Result<bool, ReplicaFault> {
+        if self.fault.is_some() {
+            self.liveness.tick_offline(&self.node, elapsed, transport);
+            return Ok(false);
         }
+        self.propose_prepared()?;
+        self.writes.tick(&self.node, transport);
+        if !self.node.is_leader() {
+            let (node, liveness) = (&mut self.node, &mut self.liveness);
+            self.election
+                .tick(node, elapsed, &self.writes, liveness, transport);
+            return Ok(false);
+        }
+        self.count_idle_ticks(elapsed, transport);
+        if !self.node.quiescence.is_quiesced() {
+            self.tick_leader(elapsed, transport)?;
+        }
+        Ok(!self.node.is_leader())
+    }
+
+    fn count_idle_ticks(&mut self, ticks: usize, transport: &impl Transport) {
+        let is_settled = self.has_nothing_pending() && self.membership.is_confirmed(&self.node);
+        if self.has_waiters() || !is_settled {
+            self.node.quiescence.wake();
+        } else {
+            quiescence::tick_idle_leader(&mut self.node, ticks, &self.liveness, transport);
+        }
+    }
+
+    fn tick_leader(
+        &mut self,
+        elapsed: usize,
+        transport: &impl Transport,
+    ) -> Result<(), ReplicaFault> {
+        let raft = &mut self.node.raft;
+        // Raft adds one tick itself. The cap leaves two turns, and so one heartbeat, between two
+        // quorum checks.
+        raft.election_elapsed += elapsed.min(raft.election_timeout().div_ceil(2)) - 1;
+        let is_check_due = raft.election_elapsed + 1 >= raft.election_timeout();
+        let skips_check = is_check_due && self.liveness.skips_quorum_check(&self.node, transport);
+        self.node.raft.check_quorum = !skips_check;
         self.node.tick();
+        self.node.raft.check_quorum = true;
         self.check_state_change()?;
-        self.membership.propose_confirmation(&mut self.node)?;
-        let has_waiters = self.proposals.waiters.len() + self.reads.len() > 0;
-        let is_busy = has_waiters || !self.has_nothing_pending();
-        quiescence::tick(&mut self.node, is_busy, transport);
-        Ok(())
+        self.membership.propose_confirmation(&mut self.node)
+    }
+
+    /// See [`quiescence::recheck`].
+    pub(super) fn recheck_quiescence(&mut self, transport: &impl Transport) {
+        quiescence::recheck(&mut self.node, &self.liveness, transport);
+    }
+
+    /// Returns whether this replica is campaigning, or is handing over its leadership.
+    pub(super) fn is_changing_leader(&self) -> bool {
+        let raft = &self.node.raft;
+        self.fault.is_none()
+            && match raft.state {
+                StateRole::PreCandidate | StateRole::Candidate => true,
+                StateRole::Leader => raft.lead_transferee.is_some(),
+                StateRole::Follower => false,
+            }
+    }
+
+    /// Starts the election or transfer that has been waiting in the worker's queue.
+    pub(super) fn start_leader_change(&mut self) -> Result<(), ReplicaFault> {
+        self.node.quiescence.wake();
+        match self.election.requested.take() {
+            Some(LeaderChange::Campaign) => self.campaign(),
+            Some(LeaderChange::TransferTo(peer)) => {
+                self.node.transfer_leader(peer);
+                self.check_state_change()
+            }
+            None => Ok(()),
+        }
     }
 
     /// Makes a sole voter the leader as soon as it has applied all committed entries, without
@@ -140,20 +217,19 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     }
 
     pub(super) fn leader_lost(&mut self, leader: PeerId) -> Result<(), ReplicaFault> {
-        let raft = &mut self.node.raft;
+        let raft = &self.node.raft;
         if raft.leader_id == leader && raft.state == StateRole::Follower {
-            // Forgetting the leader ends the lease that would keep this replica from voting.
-            let term = raft.term;
-            raft.become_follower(term, raft::INVALID_ID);
+            self.node.forget_leader();
         }
         self.check_state_change()
     }
 
-    pub(super) fn campaign(&mut self) -> Result<(), ReplicaFault> {
+    fn campaign(&mut self) -> Result<(), ReplicaFault> {
         if may_campaign(&self.node, &self.writes)
             && self.node.is_voter()
             && !awaits_votes(&self.node, &self.writes)
         {
+            self.node.raft.election_elapsed = 0;
             // `campaign` can only fail with proposal errors, which do not apply here.
             let _ = self.node.campaign();
         }
@@ -210,16 +286,27 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     pub(super) fn message(
         &mut self,
         mut message: Message,
-        transport: &impl Transport,
+        transport: &mut impl Transport,
     ) -> Result<bool, ReplicaFault> {
         if !is_acceptable(&self.node, &self.writes, &message) {
             return Ok(false);
+        }
+        let (sender, kind) = (message.from, message.get_msg_type());
+        if kind == liveness::UNAVAILABLE {
+            return self.peer_unavailable(&message).map(|()| true);
+        }
+        self.liveness.mark_online(sender);
+        if kind == liveness::PROBE {
+            self.answer_probe(&message, transport);
+            return Ok(true);
+        }
+        if yields_to(&self.node, &message) {
+            self.node.forget_leader();
         }
         let is_quiesce_request = quiescence::take_marker(&mut message);
         if !is_quiesce_request && !quiescence::is_idle_response(&self.node, &message) {
             self.node.quiescence.wake();
         }
-        let leader = message.from;
         let Some(message) = self.inbox.admit(&self.node, &self.writes, message)? else {
             return Ok(true);
         };
@@ -227,10 +314,59 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         let _ = self.node.step(message);
         self.check_state_change()?;
         self.proposals.waiters.complete(&self.node);
+        if kind == MessageType::MsgRequestPreVote {
+            // The sender does not know this leader, which may not get another tick for a while.
+            self.node.send_heartbeat(sender);
+        } else if sender == self.node.raft.leader_id {
+            self.election.requested = None;
+        }
         if is_quiesce_request && !self.writes.awaits_snapshot(&self.node) {
-            quiescence::quiesce_follower(&mut self.node, leader, transport);
+            quiescence::quiesce_follower(&mut self.node, sender, transport);
         }
         Ok(true)
+    }
+
+    pub(super) fn message_while_offline(
+        &mut self,
+        message: &Message,
+        transport: &mut impl Transport,
+    ) {
+        self.liveness
+            .message_while_offline(&self.node, message, transport);
+    }
+
+    fn answer_probe(&mut self, probe: &Message, transport: &mut impl Transport) {
+        if !self.node.is_leader() {
+            return liveness::respond_unavailable(&self.node, probe, transport);
+        }
+        // A probe shows that the group has been idle. Quiescing it now prevents further probes.
+        let was_quiesced = self.node.quiescence.is_quiesced();
+        if !was_quiesced {
+            self.count_idle_ticks(self.node.raft.election_timeout() / 2, transport);
+        }
+        // Quiescing has already sent a heartbeat to every follower.
+        if was_quiesced == self.node.quiescence.is_quiesced() {
+            self.node.send_heartbeat(probe.from);
+        }
+    }
+
+    fn peer_unavailable(&mut self, notice: &Message) -> Result<(), ReplicaFault> {
+        if notice.term != self.node.raft.term {
+            return Ok(());
+        }
+        if notice.from == self.node.raft.leader_id {
+            self.leader_lost(notice.from)?;
+            self.request_campaign();
+        } else if self.node.is_leader() && self.liveness.mark_offline(&mut self.node, notice.from) {
+            self.node.quiescence.wake();
+        }
+        Ok(())
+    }
+
+    pub(super) fn request_campaign(&mut self) {
+        if !self.node.is_leader() && self.node.is_voter() {
+            self.election.requested = Some(LeaderChange::Campaign);
+        }
     }
 
     /// Handles one ready, if there is one.
@@ -365,6 +501,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
             return Ok(());
         }
         let (term, leader) = (self.node.raft.term, self.node.raft.leader_id);
+        self.liveness = PeerLiveness::default();
         // Waiters also fail if this replica is the leader again in a later term, because entries
         // proposed in the earlier term may have been overwritten.
         self.proposals
@@ -388,12 +525,13 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         Ok(())
     }
 
-    /// Takes the replica offline: all waiters fail, and it sends no more messages.
-    pub(super) fn go_offline(&mut self, fault: ReplicaFault) {
+    /// Takes the replica offline: all waiters fail, and it only sends unavailability notices.
+    pub(super) fn go_offline(&mut self, fault: ReplicaFault, transport: &mut impl Transport) {
         if self.fault.is_some() {
             return;
         }
-        tracing::error!(group = %self.node.group(), fault = %fault.0, "taking replica offline");
+        self.liveness.announce_offline(&self.node, transport);
+        self.election.requested = None;
         self.proposals
             .waiters
             .fail(|| RaftError::Faulty(fault.0.clone()));
@@ -408,7 +546,13 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     }
 
     /// Closes the replica, and withdraws its write from the open batch.
-    pub(super) fn close(self, batch: &mut LogBatch) -> (L, S) {
+    pub(super) fn close(self, batch: &mut LogBatch, transport: &mut impl Transport) -> (L, S) {
+        if self.fault.is_none() && self.node.is_leader() && self.node.quiescence.is_quiesced() {
+            // An unmarked heartbeat wakes the followers. An unavailability notice would start
+            // elections in every partition of a topic that is being deleted.
+            let followers = self.node.other_peers();
+            liveness::send_to(&self.node, MessageType::MsgHeartbeat, followers, transport);
+        }
         self.writes.withdraw(batch);
         (self.node.into_log(), self.machine)
     }

@@ -12,18 +12,23 @@
 //! - `ready`: writing raft's `Ready`, and holding messages until the write is durable.
 //! - `heartbeat_responses`: responding to heartbeats while a write is pending.
 //! - `read_index`: confirming leadership before a read.
-//! - `quiescence`: slowing down the ticks of idle groups.
+//! - `liveness`: telling a busy peer from a failed one.
+//! - `quiescence`: stopping the ticks of idle groups.
 //! - `membership`: membership changes.
 //! - `guard`: keeping log errors from causing panics inside the `raft` crate.
+//!
+//! `tick_schedule` and `election_queue` bound the work that a worker starts for all its groups.
 //!
 //! **Invariant:** a vote, an append response or a client acknowledgement is sent only after the
 //! write it depends on is durable.
 
 mod batch;
 mod election;
+mod election_queue;
 mod group;
 mod guard;
 mod heartbeat_responses;
+mod liveness;
 mod logger;
 mod membership;
 mod message;
@@ -37,16 +42,20 @@ pub mod reply;
 pub mod runtime;
 pub mod settings;
 mod slots;
+mod stats;
 mod status;
+mod tick_schedule;
 mod waiters;
 pub mod worker;
 
 #[cfg(test)]
 mod tests;
 
+pub use election_queue::Priority;
 pub use guard::OpenError;
 pub use membership::MembershipChangeError;
 pub use reply::{RaftError, Reply};
 pub use settings::RaftSettings;
+pub use stats::WorkerStats;
 pub use status::{PeerProgress, RaftRole, RaftStatus};
 pub use worker::{Delivery, GroupConfig, Worker};

@@ -2,10 +2,18 @@
 //! formatted.
 
 use std::fmt::{Arguments, Write};
+use std::sync::LazyLock;
 
 use slog::{Drain, KV, Key, Level, Logger, Never, OwnedKVList, Record, Serializer, o};
 
+use millrace_common::log_limiter::LogLimiter;
 use millrace_common::ports::GroupId;
+
+/// The start of raft's warning about a failed quorum check. The worker logs a summary instead.
+const STEP_DOWN_WARNING: &str = "stepped down to follower";
+
+/// Shared by all groups, because they tend to have the same problem at the same time.
+static LIMITER: LazyLock<LogLimiter> = LazyLock::new(LogLimiter::default);
 
 struct WarningDrain;
 
@@ -26,11 +34,19 @@ impl Drain for WarningDrain {
         if !record.level().is_at_least(Level::Warning) {
             return Ok(());
         }
+        let text = record.msg().to_string();
+        if text.starts_with(STEP_DOWN_WARNING) {
+            return Ok(());
+        }
+        let Some(suppressed) = LIMITER.try_acquire() else {
+            return Ok(());
+        };
+        let suppressed = (suppressed > 0).then_some(suppressed);
         let mut fields = Fields(String::new());
         // A field that fails to serialize is skipped, and the warning is still logged.
         let _ = values.serialize(record, &mut fields);
         let _ = record.kv().serialize(record, &mut fields);
-        tracing::warn!(target: "raft", "{}{}", record.msg(), fields.0);
+        tracing::warn!(target: "raft", suppressed, "{text}{}", fields.0);
         Ok(())
     }
 

@@ -3,6 +3,7 @@
 use raft::eraftpb::{Message, MessageType};
 
 use super::election::may_campaign;
+use super::liveness;
 use super::node::{Node, ReplicaFault};
 use super::ready::WritePipeline;
 use millrace_common::ports::GroupLog;
@@ -94,14 +95,14 @@ pub(super) fn is_acceptable(
     }
     match message.get_msg_type() {
         MessageType::MsgHup
-        | MessageType::MsgBeat
-        | MessageType::MsgUnreachable
         | MessageType::MsgSnapStatus
         | MessageType::MsgCheckQuorum
         | MessageType::MsgPropose
         | MessageType::MsgReadIndex
         | MessageType::MsgReadIndexResp
         | MessageType::MsgTransferLeader => false,
+        // The group handles these two itself.
+        liveness::PROBE | liveness::UNAVAILABLE => true,
         MessageType::MsgTimeoutNow => may_campaign(node, writes),
         MessageType::MsgSnapshot => !message.get_snapshot().is_empty(),
         MessageType::MsgAppend => {

@@ -5,7 +5,7 @@ use std::ops::{Deref, DerefMut};
 use std::sync::Arc;
 
 use raft::eraftpb::{Entry, Message, MessageType};
-use raft::{RawNode, StateRole};
+use raft::{Progress, RawNode, StateRole};
 
 use super::guard::{GuardedLog, OpenError};
 use super::logger;
@@ -78,6 +78,49 @@ impl<L: GroupLog> Node<L> {
         self.is_leader() && self.raft.prs().iter().len() == 1
     }
 
+    /// Returns the other members of the group, in ascending order.
+    pub(super) fn other_peers(&self) -> Vec<PeerId> {
+        let mut peers: Vec<PeerId> = self.raft.prs().iter().map(|(peer, _)| *peer).collect();
+        peers.retain(|peer| *peer != self.peer());
+        peers.sort_unstable();
+        peers
+    }
+
+    /// Returns whether this replica and the peers for which `counts` holds are a majority.
+    pub(super) fn has_majority(&self, counts: impl Fn(PeerId, &Progress) -> bool) -> bool {
+        let members = self.raft.prs().iter();
+        let counted =
+            members.filter(|(peer, progress)| **peer == self.peer() || counts(**peer, progress));
+        let counted = counted.map(|(peer, _)| *peer).collect();
+        self.raft.prs().has_quorum(&counted)
+    }
+
+    /// Returns a message from this replica in its current term.
+    pub(super) fn new_message(&self, kind: MessageType, to: PeerId) -> Message {
+        let mut message = Message::default();
+        message.set_msg_type(kind);
+        (message.from, message.to, message.term) = (self.peer(), to, self.raft.term);
+        message
+    }
+
+    /// Queues a heartbeat for one member, if this replica is the leader. Raft can only send
+    /// heartbeats to all members, of which the metadata group has one on every node.
+    pub(super) fn send_heartbeat(&mut self, to: PeerId) {
+        if self.is_leader()
+            && let Some(progress) = self.raft.prs().get(to)
+        {
+            let mut heartbeat = self.new_message(MessageType::MsgHeartbeat, to);
+            heartbeat.commit = progress.matched.min(self.raft.raft_log.committed);
+            self.raft.msgs.push(heartbeat);
+        }
+    }
+
+    /// Becomes a follower without a leader. That ends the lease which keeps a follower from voting.
+    pub(super) fn forget_leader(&mut self) {
+        let term = self.raft.term;
+        self.raft.become_follower(term, raft::INVALID_ID);
+    }
+
     /// Fails if the log has recorded a fault. Must be called after every call into raft, before the
     /// result is used.
     pub(super) fn check_log(&self) -> Result<(), ReplicaFault> {
@@ -134,8 +177,7 @@ impl<L: GroupLog> Node<L> {
         {
             raft.send_timeout_now(successor);
         }
-        let term = raft.term;
-        raft.become_follower(term, raft::INVALID_ID);
+        self.forget_leader();
     }
 
     pub(super) fn into_log(self) -> L {

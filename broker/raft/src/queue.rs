@@ -9,6 +9,10 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// Small raft messages may fill the queue to this multiple of its capacity. An overloaded worker
+/// thus rejects new commands while the writes and elections that it has started can still finish.
+const RESERVE_FACTOR: usize = 8;
+
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the worker's queue is full")]
 pub struct QueueFull;
@@ -26,6 +30,7 @@ struct State<E> {
     /// awake.
     wake_at: usize,
     is_closed: bool,
+    rejected: u64,
 }
 
 pub(super) struct EventQueue<E> {
@@ -44,6 +49,7 @@ impl<E> EventQueue<E> {
                 events: VecDeque::new(),
                 wake_at: 0,
                 is_closed: false,
+                rejected: 0,
             }),
             arrived: Condvar::new(),
             max_events,
@@ -54,10 +60,25 @@ impl<E> EventQueue<E> {
         self.state.lock().events.len()
     }
 
+    /// Returns the number of events that did not fit into the queue.
+    pub(super) fn rejected(&self) -> u64 {
+        self.state.lock().rejected
+    }
+
+    /// Returns whether the reader has fallen far behind.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.len() > self.max_events / 4
+    }
+
     /// Queues an event, or returns it if the queue is full. The event is dropped if the reader is
     /// gone.
     pub(super) fn push(&self, event: E, urgency: Urgency) -> Result<(), E> {
         self.add(event, urgency, self.max_events)
+    }
+
+    /// Like [`EventQueue::push`], but may also use the reserve.
+    pub(super) fn push_reserved(&self, event: E, urgency: Urgency) -> Result<(), E> {
+        self.add(event, urgency, self.max_events * RESERVE_FACTOR)
     }
 
     pub(super) fn force_push(&self, event: E, urgency: Urgency) {
@@ -73,6 +94,7 @@ impl<E> EventQueue<E> {
             return Ok(());
         }
         if state.events.len() >= max_events {
+            state.rejected += 1;
             return Err(event);
         }
         state.events.push_back(event);
@@ -166,6 +188,15 @@ mod tests {
         assert_eq!(queue.push(2, Urgency::Immediate), Err(2));
         queue.force_push(3, Urgency::Immediate);
         assert_eq!(take(&reader, 9), [1, 3]);
+    }
+
+    #[test]
+    fn reserve_is_bounded() {
+        let (queue, _reader) = queue(1);
+        queue.push(0, Urgency::Immediate).unwrap();
+        let accepted = (0..99).filter(|n| queue.push_reserved(*n, Urgency::Immediate).is_ok());
+        assert_eq!(accepted.count(), RESERVE_FACTOR - 1);
+        assert_eq!(queue.rejected(), 100 - RESERVE_FACTOR as u64);
     }
 
     #[test]

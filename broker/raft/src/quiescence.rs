@@ -1,23 +1,23 @@
-//! Quiescence: idle raft groups tick at a fraction of the normal rate.
+//! Quiescence: an idle raft group gets no ticks and sends no messages.
 //!
 //! When its followers have the whole log and know that it is committed, a leader quiesces and
-//! announces that with a marked heartbeat. A follower that receives one quiesces too. A quiesced
-//! group gets one tick in [`QUIESCED_TICK_DIVISOR`], so timeouts still resolve any failure, only
-//! later. Any activity wakes the group: a command, a leadership change, or a message other than the
-//! idle heartbeat exchange. Failure detection is done per broker instead: the caller invokes
-//! [`super::worker::Worker::wake`] when a broker comes up or goes down, and `leader_lost`.
+//! announces that with a marked heartbeat. A follower that receives one quiesces too. A follower
+//! that misses it probes the leader, and gets another.
 //!
-//! **Invariant:** a leader quiesces only if it can reach a majority, and a follower only if it
-//! knows the leader's commit index.
+//! Any activity wakes the group: a command, a leadership change, or a message other than the idle
+//! heartbeat exchange. No timeout runs in a quiesced group, so every failure must be reported to
+//! it. The caller reports brokers that come and go with [`super::worker::Worker::liveness_changed`]
+//! and `leader_lost`, and a replica that goes offline sends a notice (see `liveness`).
+//!
+//! **Invariant:** a leader is quiesced only while it can reach a majority, and a follower only
+//! while it knows the leader's commit index and is connected to the leader's broker.
 
-use raft::StateRole;
 use raft::eraftpb::{Message, MessageType};
+use raft::{Progress, StateRole};
 
+use super::liveness::PeerLiveness;
 use super::node::Node;
-use millrace_common::ports::{GroupLog, Transport};
-
-/// A quiesced group gets one tick in this many.
-pub(super) const QUIESCED_TICK_DIVISOR: usize = 32;
+use millrace_common::ports::{GroupLog, PeerId, Transport};
 
 /// Marks a heartbeat as a request to quiesce. It uses the context field, which otherwise carries
 /// read index requests; none is pending while a group is quiesced.
@@ -27,7 +27,7 @@ const QUIESCE_MARKER: &[u8] = b"quiesce";
 #[derive(Debug, Default)]
 pub(super) struct Quiescence {
     is_quiesced: bool,
-    idle_ticks: u32,
+    idle_ticks: usize,
     quiesce_after_ticks: u32,
 }
 
@@ -49,19 +49,44 @@ impl Quiescence {
     }
 }
 
-/// Called on every tick. Quiesces a leader that has been idle long enough, and tells its followers.
-pub(super) fn tick(node: &mut Node<impl GroupLog>, is_busy: bool, transport: &impl Transport) {
-    if node.quiescence.is_quiesced || !node.is_leader() {
-        return;
-    }
-    if is_busy || !can_quiesce(node, transport) {
-        node.quiescence.idle_ticks = 0;
-        return;
-    }
-    node.quiescence.idle_ticks += 1;
-    if node.quiescence.idle_ticks >= node.quiescence.quiesce_after_ticks {
+/// Counts `ticks` in which a leader had nothing to do. If it has been idle long enough, quiesces it
+/// and tells its followers.
+pub(super) fn tick_idle_leader(
+    node: &mut Node<impl GroupLog>,
+    ticks: usize,
+    liveness: &PeerLiveness,
+    transport: &impl Transport,
+) {
+    let state = &mut node.quiescence;
+    state.idle_ticks = state.idle_ticks.saturating_add(ticks);
+    let is_due = !state.is_quiesced && state.idle_ticks >= state.quiesce_after_ticks as usize;
+    if is_due && can_quiesce(node, liveness, transport) {
         node.quiescence.is_quiesced = true;
         node.ping();
+    }
+}
+
+/// Wakes a quiesced replica if the brokers that are now up no longer allow it to be quiesced.
+pub(super) fn recheck(
+    node: &mut Node<impl GroupLog>,
+    liveness: &PeerLiveness,
+    transport: &impl Transport,
+) {
+    if !node.quiescence.is_quiesced {
+        return;
+    }
+    let (group, leader) = (node.group(), node.raft.leader_id);
+    let stays_quiesced = if node.is_leader() {
+        // The quorum check, which would clear these flags, does not run while quiesced.
+        for (peer, progress) in node.raft.mut_prs().iter_mut() {
+            progress.recent_active &= *peer == leader || transport.is_up(group, *peer);
+        }
+        can_quiesce(node, liveness, transport)
+    } else {
+        transport.is_responsive(group, leader)
+    };
+    if !stays_quiesced {
+        node.quiescence.wake();
     }
 }
 
@@ -82,25 +107,27 @@ pub(super) fn is_idle_response(node: &Node<impl GroupLog>, message: &Message) ->
         && message.commit >= node.raft.raft_log.committed
 }
 
-/// Returns whether no transfer is pending, every live replica has the whole log and knows that it
-/// is committed, and the live replicas form a majority.
-fn can_quiesce(node: &Node<impl GroupLog>, transport: &impl Transport) -> bool {
+/// Returns whether no transfer is pending, every replica on a live broker has the whole log and
+/// knows that it is committed, and the working replicas form a majority.
+fn can_quiesce(
+    node: &Node<impl GroupLog>,
+    liveness: &PeerLiveness,
+    transport: &impl Transport,
+) -> bool {
     let (raft, log) = (&node.raft, &node.raft.raft_log);
     let last = log.last_index();
-    let is_done = [log.persisted, log.committed, log.applied] == [last; 3];
-    let is_alive = |peer| peer == raft.id || transport.is_up(node.group(), peer);
-    let mut alive = raft.prs().iter().filter(|(peer, _)| is_alive(**peer));
+    let is_up = |peer| transport.is_up(node.group(), peer);
+    let needs_attention = |peer: PeerId, progress: &Progress| {
+        let is_caught_up = progress.committed_index >= last && progress.matched == last;
+        // The group's status would otherwise show this follower as inactive for good.
+        let has_responded = progress.recent_active || liveness.is_offline(peer);
+        peer != raft.id && !(is_caught_up && has_responded) && is_up(peer)
+    };
+    let mut members = raft.prs().iter();
     raft.lead_transferee.is_none()
-        && is_done
-        && alive.all(|(peer, progress)| {
-            let is_caught_up = progress.committed_index >= last && progress.matched == last;
-            *peer == raft.id || is_caught_up
-        })
-        && {
-            let peers = raft.prs().iter().map(|(peer, _)| *peer);
-            let alive = peers.filter(|peer| is_alive(*peer)).collect();
-            raft.prs().has_quorum(&alive)
-        }
+        && [log.persisted, log.committed, log.applied] == [last; 3]
+        && !members.any(|(peer, progress)| needs_attention(*peer, progress))
+        && node.has_majority(|peer, _| !liveness.is_offline(peer) && is_up(peer))
 }
 
 /// While quiesced, marks the heartbeats to followers that are being sent the full commit index.
@@ -129,22 +156,4 @@ pub(super) fn quiesce_follower(
     if follows && is_fully_committed && transport.is_up(node.group(), leader) {
         node.quiescence.is_quiesced = true;
     }
-}
-
-/// Builds the unmarked heartbeats that a quiesced leader sends before it goes offline. They
-/// wake its followers, so that these time out as quickly as active followers would.
-pub(super) fn wakeup_messages(node: &Node<impl GroupLog>) -> Vec<Message> {
-    let raft = &node.raft;
-
-    let others = raft.prs().iter().filter(|(peer, _)| **peer != raft.id);
-    others
-        .map(|(peer, _)| {
-            let mut message = Message::default();
-            message.set_msg_type(MessageType::MsgHeartbeat);
-            message.from = raft.id;
-            message.to = *peer;
-            message.term = raft.term;
-            message
-        })
-        .collect()
 }

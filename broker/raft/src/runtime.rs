@@ -5,6 +5,7 @@ use std::sync::Arc;
 use std::thread::JoinHandle;
 use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use raft::SnapshotStatus;
 use raft::eraftpb::{ConfChangeV2, ConfState, Message};
 
@@ -12,6 +13,7 @@ use super::membership::MembershipChangeError;
 pub use super::queue::QueueFull;
 use super::queue::{EventQueue, QueueReader, Urgency};
 use super::reply::{RaftError, Reply};
+use super::stats::WorkerStats;
 use super::worker::{Delivery, Worker};
 use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{Ack, GroupId, LogStore, PeerId, StateMachine, Transport};
@@ -25,12 +27,20 @@ const MAX_EVENTS_PER_RUN: usize = 1024;
 const MIN_BATCH_EVENTS: usize = 128;
 const BATCH_LINGER: Duration = Duration::from_millis(1);
 
+/// A raft message with at most this many entry bytes may use the queue's reserve.
+const SMALL_MESSAGE_BYTES: usize = 512;
+
+/// While the queue has a backlog, ticks are this many times further apart. The unread messages may
+/// be the ones that the timeouts are waiting for, and new heartbeats would add to the backlog.
+pub(super) const BACKLOG_TICK_FACTOR: u32 = 10;
+
 #[derive(Clone, Debug)]
 pub struct RuntimeSettings {
     /// The thread name.
     pub name: String,
-    /// Capacity of the event queue. When it is full, commands fail as overloaded and peer messages
-    /// are dropped, which raft tolerates. Log completions are always accepted.
+    /// Capacity of the event queue. When it is full, commands fail as overloaded and large peer
+    /// messages are dropped, which raft tolerates. Small messages have a reserve beyond it, and log
+    /// completions are always accepted.
     pub max_queued_events: usize,
     pub tick: Duration,
 }
@@ -111,8 +121,18 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
     }
 
     pub fn message(&self, group: GroupId, message: Message) -> Result<(), QueueFull> {
+        let entries = message.entries.iter();
+        let bytes: usize = entries
+            .map(|entry| size_of_val(entry) + entry.data.len())
+            .sum();
+        let is_small = bytes <= SMALL_MESSAGE_BYTES && !message.has_snapshot();
         let message = Box::new(message);
-        self.push(Event::Message { group, message })
+        let event = Event::Message { group, message };
+        if !is_small {
+            return self.push(event);
+        }
+        let pushed = self.events.push_reserved(event, Urgency::Immediate);
+        pushed.map_err(|_| QueueFull)
     }
 
     /// Reports a completed batch from a log writer thread. This bypasses the queue limit: a lost
@@ -178,6 +198,11 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
         self.events.len()
     }
 
+    /// Returns the number of commands, messages and calls that did not fit into the queue.
+    pub fn rejected(&self) -> u64 {
+        self.events.rejected()
+    }
+
     fn push(&self, event: Event<L, S, T>) -> Result<(), QueueFull> {
         self.events
             .push(event, Urgency::Immediate)
@@ -189,6 +214,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> WorkerHandle<L, S, T> {
 pub struct WorkerThread<L: LogStore, S: StateMachine, T: Transport> {
     handle: WorkerHandle<L, S, T>,
     timer: StepTimer,
+    stats: Arc<Mutex<WorkerStats>>,
     thread: Option<JoinHandle<()>>,
 }
 
@@ -216,15 +242,25 @@ where
         let (worker_handle, reader, tick) = (handle.clone(), QueueReader(queue), settings.tick);
         let timer = StepTimer::new(&settings.name);
         let thread_timer = timer.clone();
+        let stats = Arc::<Mutex<WorkerStats>>::default();
+        let thread_stats = stats.clone();
         let thread = std::thread::Builder::new()
             .name(settings.name.clone())
             .spawn(move || {
                 let reader = reader;
-                run(make(worker_handle), &reader, tick, &thread_timer, unknown);
+                run(
+                    make(worker_handle),
+                    &reader,
+                    tick,
+                    &thread_timer,
+                    &thread_stats,
+                    unknown,
+                );
             })?;
         Ok(WorkerThread {
             handle,
             timer,
+            stats,
             thread: Some(thread),
         })
     }
@@ -237,6 +273,11 @@ where
     /// wait for log writes.
     pub fn timer(&self) -> StepTimer {
         self.timer.clone()
+    }
+
+    /// Returns the worker's counters as of its last tick.
+    pub fn stats(&self) -> WorkerStats {
+        *self.stats.lock()
     }
 
     /// Stops the worker after its current work and joins the thread. Pending replies fail with
@@ -262,6 +303,7 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
     reader: &QueueReader<Event<L, S, T>>,
     tick: Duration,
     timer: &StepTimer,
+    stats: &Mutex<WorkerStats>,
     mut unknown: impl FnMut(GroupId, Message),
 ) {
     let mut next_tick = Instant::now() + tick;
@@ -303,8 +345,10 @@ fn run<L: LogStore, S: StateMachine, T: Transport>(
         // before the elapsed time does. Missed ticks are skipped, because catching up would turn a
         // pause into an election.
         let now = Instant::now();
-        if now >= next_tick {
+        let is_overdue = now >= next_tick + tick * (BACKLOG_TICK_FACTOR - 1);
+        if is_overdue || (now >= next_tick && !reader.0.has_backlog()) {
             worker.tick();
+            *stats.lock() = worker.stats();
             next_tick = now + tick;
         }
         has_more = worker.run_ready();

@@ -8,12 +8,18 @@ use millrace_common::ports::PeerId;
 #[derive(Clone, Debug)]
 pub struct RaftSettings {
     /// A follower campaigns after hearing from no leader for one to two times this long. A leader
-    /// steps down after not hearing from a quorum for this long.
+    /// steps down after not hearing from a quorum for this long. Both wait longer for a peer whose
+    /// broker is responsive.
     pub election_ticks: usize,
     /// The heartbeat interval. It must be well below `election_ticks` to tolerate lost messages.
     pub heartbeat_ticks: usize,
     /// A leader whose followers are caught up quiesces the group after this many idle ticks.
     pub quiesce_after_ticks: u32,
+    /// Maximum number of urgent groups, and of other groups, that one tick reaches. If more are
+    /// awake, they take turns.
+    pub max_groups_per_tick: usize,
+    /// Maximum number of elections and leader transfers that a worker runs at once.
+    pub max_elections: usize,
     /// Maximum size of an append message. A larger entry is sent on its own.
     pub max_append_bytes: u64,
     /// Maximum number of unacknowledged append messages per follower. Together with
@@ -47,6 +53,8 @@ impl Default for RaftSettings {
             election_ticks: 10,
             heartbeat_ticks: 2,
             quiesce_after_ticks: 5,
+            max_groups_per_tick: 512,
+            max_elections: 512,
             max_append_bytes: 1 << 20,
             max_appends_in_flight: 64,
             max_uncommitted_bytes: 16 << 20,

@@ -48,6 +48,11 @@ impl<G> GroupSlots<G> {
         self.slot_indexes.len()
     }
 
+    /// Returns the number of slots, including free ones. It never decreases.
+    pub(super) fn slot_count(&self) -> usize {
+        self.groups.len()
+    }
+
     pub(super) fn slot(&self, id: GroupId) -> Option<usize> {
         self.slot_indexes.get(&id).copied()
     }
@@ -88,10 +93,6 @@ impl<G> GroupSlots<G> {
     /// Iterates over the groups in an arbitrary but deterministic order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &G> {
         self.groups.iter().flatten()
-    }
-
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut G> {
-        self.groups.iter_mut().flatten()
     }
 }
 

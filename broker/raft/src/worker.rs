@@ -4,27 +4,33 @@
 //! [`Worker::persisted`]). After a series of events, [`Worker::run_ready`] processes raft's readies
 //! and submits the writes of all groups to the log as one batch.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use raft::SnapshotStatus;
 use raft::eraftpb::{ConfChangeV2, ConfState, Message};
 
 use super::batch::LogBatch;
-use super::group::{RaftGroup, TickMode};
+use super::election::LeaderChange;
+use super::election_queue::{ElectionQueue, Priority};
+use super::group::RaftGroup;
 use super::guard::OpenError;
 use super::membership::MembershipChangeError;
 use super::node::{Node, ReplicaFault};
-use super::quiescence::{QUIESCED_TICK_DIVISOR, wakeup_messages};
 use super::reply::{RaftError, Reply};
 use super::settings::RaftSettings;
 use super::slots::GroupSlots;
+use super::stats::{Summary, WorkerStats};
 use super::status::RaftStatus;
+use super::tick_schedule::{TickMode, TickSchedule};
 use millrace_common::ports::{Ack, GroupId, GroupLog, LogStore, PeerId, StateMachine, Transport};
 
 /// Maximum number of passes that `run_ready` makes over the groups before it returns to accept new
 /// events. `RaftSettings::max_apply_bytes` bounds what a group applies in one pass.
 const MAX_PASSES: usize = 32;
+
+/// Maximum number of groups that one `run_ready` checks after a broker's liveness has changed.
+const MAX_RECHECKS_PER_RUN: usize = 1024;
 
 /// With this many groups active at once, the worker's CPU is the bottleneck, and an entry costs
 /// about the same regardless of its size. A group's commands then accumulate in its next entry
@@ -83,19 +89,6 @@ struct ScheduledGroup<L: GroupLog, S: StateMachine> {
     incarnation: u64,
     /// Whether the group is queued for `Worker::run_ready`.
     is_dirty: bool,
-    /// The tick mode under which the group is currently scheduled.
-    tick_mode: TickMode,
-}
-
-impl<L: GroupLog, S: StateMachine> ScheduledGroup<L, S> {
-    /// Takes an online replica offline. A quiesced leader first wakes its followers.
-    fn go_offline(&mut self, transport: &mut impl Transport, fault: ReplicaFault) {
-        let node = &self.replica.node;
-        if self.tick_mode == TickMode::Quiesced && node.is_leader() {
-            transport.send(node.group(), wakeup_messages(node));
-        }
-        self.replica.go_offline(fault);
-    }
 }
 
 /// Owns a set of raft groups that share one log store and one transport.
@@ -105,11 +98,12 @@ pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
     transport: T,
     groups: GroupSlots<ScheduledGroup<L::Log, S>>,
     incarnations: u64,
-    /// Slots of the groups that get every tick.
-    active: BTreeSet<usize>,
-    /// Slots of the quiesced groups, bucketed by the tick on which they are due.
-    quiesced: [BTreeSet<usize>; QUIESCED_TICK_DIVISOR],
-    ticks: usize,
+    ticks: TickSchedule,
+    elections: ElectionQueue,
+    /// The slot that was checked last after a change in liveness, and the number still to check.
+    recheck_cursor: usize,
+    rechecks_left: usize,
+    summary: Summary,
     /// Slots of the groups that may have work to do, without duplicates.
     dirty: Vec<usize>,
     /// Dirty groups whose work is deferred until the log completes a batch.
@@ -124,14 +118,16 @@ pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
 impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     pub fn new(settings: RaftSettings, store: L, transport: T) -> Self {
         Worker {
+            elections: ElectionQueue::new(settings.max_elections),
             settings,
             store,
             transport,
             groups: GroupSlots::new(),
             incarnations: 0,
-            active: BTreeSet::new(),
-            quiesced: Default::default(),
-            ticks: 0,
+            ticks: TickSchedule::default(),
+            recheck_cursor: 0,
+            rechecks_left: 0,
+            summary: Summary::default(),
             dirty: Vec::new(),
             deferred: Vec::new(),
             open_batch: LogBatch::new(1),
@@ -164,7 +160,6 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             replica: RaftGroup::new(node, machine, config, &self.settings),
             incarnation: self.incarnations,
             is_dirty: false,
-            tick_mode: TickMode::Disabled,
         };
         let slot = self.groups.insert(config.group, group);
         self.with_slot(slot, |group, _| {
@@ -178,9 +173,13 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// [`RaftError::Stopped`].
     pub fn remove(&mut self, group: GroupId) -> Option<(L::Log, S)> {
         let (slot, group) = self.groups.remove(group)?;
-        self.active.remove(&slot);
-        self.quiesced[slot % QUIESCED_TICK_DIVISOR].remove(&slot);
-        Some(group.replica.close(&mut self.open_batch))
+        self.ticks.set_mode(slot, TickMode::Disabled);
+        self.elections.remove(slot);
+        Some(
+            group
+                .replica
+                .close(&mut self.open_batch, &mut self.transport),
+        )
     }
 
     /// Like `remove`, but only if the replica is idle: its whole log is durable, all committed
@@ -220,7 +219,21 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// Returns the number of quiesced groups.
     #[cfg(test)]
     pub(super) fn quiesced(&self) -> usize {
-        self.quiesced.iter().map(BTreeSet::len).sum()
+        let online = self
+            .groups
+            .iter()
+            .filter(|group| group.replica.fault().is_none());
+        online
+            .filter(|group| group.replica.node.quiescence.is_quiesced())
+            .count()
+    }
+
+    pub fn stats(&self) -> WorkerStats {
+        WorkerStats {
+            awake_groups: self.ticks.awake_count(),
+            waiting_elections: self.elections.waiting_count(),
+            ..self.summary.stats
+        }
     }
 
     /// Returns the reason if the whole worker is offline.
@@ -258,6 +271,15 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         let Some(slot) = self.groups.slot(group) else {
             return Delivery::UnknownGroup(message);
         };
+        if let Some(group) = self.groups.at_mut(slot)
+            && group.replica.fault().is_some()
+        {
+            group
+                .replica
+                .message_while_offline(&message, &mut self.transport);
+            self.after_event(slot, Ok(()));
+            return Delivery::Dropped;
+        }
         // Drop it as the network might. The leader will resend the entries.
         if !message.entries.is_empty() && self.is_full() {
             return Delivery::Dropped;
@@ -272,22 +294,52 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         delivery
     }
 
-    /// Ticks all active groups, and the quiesced groups that are due.
+    /// Ticks the groups that are awake, or some of them if there are too many.
     pub fn tick(&mut self) {
-        self.ticks = self.ticks.wrapping_add(1);
-        let quiesced = &self.quiesced[self.ticks % QUIESCED_TICK_DIVISOR];
-        let groups: Vec<usize> = self.active.iter().chain(quiesced).copied().collect();
-        for group in groups {
-            self.with_slot(group, |group, transport| group.tick(transport));
+        for (slot, elapsed) in self.ticks.advance(self.settings.max_groups_per_tick) {
+            let Some(group) = self.groups.at_mut(slot) else {
+                continue;
+            };
+            let result = group.replica.tick(elapsed, &mut self.transport);
+            if let Ok(true) = result {
+                self.summary.count_step_down(group.replica.node.group());
+            }
+            self.after_event(slot, result.map(|_| ()));
         }
+        for slot in self.elections.expire(self.ticks.now()) {
+            self.after_event(slot, Ok(()));
+        }
+        self.start_elections();
+        self.summary.stats = self.stats();
+        self.summary.log_if_due(self.ticks.now());
     }
 
-    /// Wakes the given groups, after a broker that hosts some of their replicas came up or went
-    /// down. Unknown groups are skipped.
+    /// Wakes the given groups. Unknown groups are skipped.
     pub fn wake(&mut self, groups: impl IntoIterator<Item = GroupId>) {
         for group in groups {
             self.with_id(group, |_, _| Ok(()));
         }
+    }
+
+    /// Reports that a broker came up, went down, or has a worker that hangs. The following calls of
+    /// `run_ready` check every quiesced group, and wake those that have something to do.
+    pub fn liveness_changed(&mut self) {
+        self.rechecks_left = self.groups.slot_count();
+    }
+
+    /// Returns the status of the groups that this worker leads and that are awake, followed by that
+    /// of the groups in `quiesced` that it leads and that are not.
+    pub fn awake_leader_statuses<'a>(
+        &'a self,
+        quiesced: &'a [GroupId],
+    ) -> impl Iterator<Item = (GroupId, RaftStatus)> + 'a {
+        let others = quiesced.iter().filter_map(|group| self.groups.slot(*group));
+        let others = others.filter(|slot| !self.ticks.is_awake(*slot));
+        self.ticks.awake().chain(others).filter_map(|slot| {
+            let replica = &self.groups.at(slot)?.replica;
+            let node = &replica.node;
+            node.is_leader().then(|| (node.group(), replica.status()))
+        })
     }
 
     /// Returns the status of a group that this worker leads. A quiesced group returns `None` unless
@@ -330,23 +382,41 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         });
     }
 
-    /// Starts a leadership transfer to `to`. Commands are rejected until it completes or an
-    /// election timeout passes; `status` shows the outcome. Ignored unless this replica is the
-    /// leader and `to` is another voter.
+    /// Starts a leadership transfer to `to`, once the election queue has room. Commands are then
+    /// rejected until it completes or an election timeout passes; `status` shows the outcome.
+    /// Ignored unless this replica is the leader and `to` is another voter.
     pub fn transfer_leader(&mut self, group: GroupId, to: PeerId) {
         self.with_id(group, |group, _| {
             // A follower would forward the request to its leader.
-            if !group.node.is_leader() {
-                return Ok(());
+            if group.node.is_leader() {
+                group.election.requested = Some(LeaderChange::TransferTo(to));
             }
-            group.node.transfer_leader(to);
-            group.check_state_change()
+            Ok(())
         });
+        self.start_elections();
     }
 
-    /// Starts an election without waiting for the election timeout.
+    /// Starts an election once the election queue has room, without waiting for the timeout.
     pub fn campaign(&mut self, group: GroupId) {
-        self.with_id(group, |group, _| group.campaign());
+        self.with_id(group, |group, _| {
+            group.request_campaign();
+            Ok(())
+        });
+        self.start_elections();
+    }
+
+    /// Moves a group forward in the election queue and the tick schedule. [`Priority::Requested`]
+    /// only applies while the group has no leader.
+    pub fn prioritize(&mut self, group: GroupId, priority: Priority) {
+        let Some(slot) = self.groups.slot(group) else {
+            return;
+        };
+        self.with_slot(slot, |group, _| {
+            if priority != Priority::Requested || group.node.raft.leader_id == raft::INVALID_ID {
+                group.election.priority = priority.min(group.election.priority);
+            }
+            Ok(())
+        });
     }
 
     /// Reports that the broker hosting `leader` is down. A follower of that leader forgets it and
@@ -409,7 +479,9 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// Processes the readies of all dirty groups. Returns true if work remains, in which case the
     /// caller should deliver pending events and call again.
     pub fn run_ready(&mut self) -> bool {
+        self.recheck_some_groups();
         for _ in 0..MAX_PASSES {
+            self.start_elections();
             if self.dirty.is_empty() {
                 break;
             }
@@ -429,7 +501,26 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         }
         self.submit();
         self.transport.flush();
-        !self.dirty.is_empty()
+        !self.dirty.is_empty() || self.rechecks_left > 0
+    }
+
+    fn recheck_some_groups(&mut self) {
+        for _ in 0..self.rechecks_left.min(MAX_RECHECKS_PER_RUN) {
+            self.rechecks_left -= 1;
+            self.recheck_cursor = (self.recheck_cursor + 1) % self.groups.slot_count();
+            self.with_slot(self.recheck_cursor, |group, transport| {
+                group.recheck_quiescence(transport);
+                Ok(())
+            });
+        }
+    }
+
+    /// Starts waiting elections and leader transfers until the limit is reached.
+    fn start_elections(&mut self) {
+        while let Some(slot) = self.elections.start_next(self.ticks.now()) {
+            self.summary.stats.started_elections += 1;
+            self.with_slot(slot, |group, _| group.start_leader_change());
+        }
     }
 
     /// Returns whether the maximum number of batches is in flight, so that new writes have to wait.
@@ -539,34 +630,24 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     }
 
     /// Updates a group's scheduling after an event: takes it offline on a fault, marks it dirty if
-    /// it has work, and adjusts its tick mode.
+    /// it has work, and adjusts its tick mode and its place in the election queue.
     fn after_event(&mut self, slot: usize, result: Result<(), ReplicaFault>) {
         let Some(group) = self.groups.at_mut(slot) else {
             return;
         };
         if let Err(fault) = result {
-            (self.on_fault)(group.replica.node.group(), &fault.0);
-            group.go_offline(&mut self.transport, fault);
-        } else if !group.is_dirty && group.replica.can_advance() {
+            let id = group.replica.node.group();
+            tracing::error!(group = %id, fault = %fault.0, "taking replica offline");
+            (self.on_fault)(id, &fault.0);
+            group.replica.go_offline(fault, &mut self.transport);
+        } else if !group.is_dirty && group.replica.fault().is_none() && group.replica.can_advance()
+        {
             group.is_dirty = true;
             self.dirty.push(slot);
         }
-        let tick_mode = group.replica.required_tick_mode();
-        let before = std::mem::replace(&mut group.tick_mode, tick_mode);
-        if before == tick_mode {
-            return;
-        }
-        let quiesced = &mut self.quiesced[slot % QUIESCED_TICK_DIVISOR];
-        match before {
-            TickMode::Active => self.active.remove(&slot),
-            TickMode::Quiesced => quiesced.remove(&slot),
-            TickMode::Disabled => true,
-        };
-        match tick_mode {
-            TickMode::Active => self.active.insert(slot),
-            TickMode::Quiesced => quiesced.insert(slot),
-            TickMode::Disabled => true,
-        };
+        self.ticks
+            .set_mode(slot, group.replica.required_tick_mode());
+        update_election_queue(&mut self.elections, slot, &group.replica, &self.transport);
     }
 
     fn go_offline(&mut self, reason: &str) {
@@ -577,16 +658,46 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             "taking raft worker offline"
         );
         self.offline = Some(fault.clone());
-        self.active.clear();
-        self.quiesced = Default::default();
         self.dirty.clear();
         self.deferred.clear();
         self.in_flight.clear();
-        let is_online = |group: &&mut ScheduledGroup<L::Log, S>| group.replica.fault().is_none();
-        for group in self.groups.iter_mut().filter(is_online) {
-            (self.on_fault)(group.replica.node.group(), reason);
-            group.go_offline(&mut self.transport, ReplicaFault(fault.clone()));
+        for slot in 0..self.groups.slot_count() {
+            if let Some(group) = self.groups.at_mut(slot)
+                && group.replica.fault().is_none()
+            {
+                (self.on_fault)(group.replica.node.group(), reason);
+                group
+                    .replica
+                    .go_offline(ReplicaFault(fault.clone()), &mut self.transport);
+                self.after_event(slot, Ok(()));
+            }
         }
         self.transport.flush();
+    }
+}
+
+/// Queues the change of leader that a replica has requested, or frees its place in the queue.
+fn update_election_queue<L: GroupLog, S: StateMachine>(
+    queue: &mut ElectionQueue,
+    slot: usize,
+    replica: &RaftGroup<L, S>,
+    transport: &impl Transport,
+) {
+    let is_running = queue.is_running(slot) && replica.is_changing_leader();
+    let (node, priority) = (&replica.node, replica.election.priority);
+    if replica.election.requested.is_none() {
+        if !is_running {
+            queue.remove(slot);
+        }
+        return;
+    }
+    // While other groups are waiting, a running election is not restarted.
+    if (is_running && queue.waiting_count() > 0) || queue.is_waiting(slot, priority) {
+        return;
+    }
+    if node.is_leader() || node.has_majority(|peer, _| transport.is_up(node.group(), peer)) {
+        queue.push(slot, priority);
+    } else {
+        queue.push(slot, Priority::NoMajority);
     }
 }

@@ -7,17 +7,19 @@ use super::{Engine, Error};
 use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{GroupId, LogStore, PeerId, StateMachine, Transport};
 use millrace_metadata::{self as metadata, BrokerId};
-use millrace_raft::{MembershipChangeError, RaftStatus, Reply, Worker};
+use millrace_raft::{MembershipChangeError, Priority, RaftStatus, Reply, Worker};
 use raft::SnapshotStatus;
 use raft::eraftpb::{ConfChangeV2, ConfState, Message};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// A leadership operation that a raft worker performs on one of its groups.
-enum LeadershipOp {
+#[derive(Clone, Copy, Debug)]
+pub enum LeadershipOp {
     Transfer(PeerId),
     Campaign,
     LeaderLost(PeerId),
+    Prioritize(Priority),
 }
 
 impl LeadershipOp {
@@ -30,6 +32,7 @@ impl LeadershipOp {
             LeadershipOp::Transfer(to) => worker.transfer_leader(group, to),
             LeadershipOp::Campaign => worker.campaign(group),
             LeadershipOp::LeaderLost(leader) => worker.leader_lost(group, leader),
+            LeadershipOp::Prioritize(priority) => worker.prioritize(group, priority),
         }
     }
 }
@@ -117,11 +120,54 @@ impl Engine {
         }
     }
 
-    /// Wakes quiesced groups after a broker that hosts one of their replicas connects or
-    /// disconnects.
+    /// Applies operations to many partitions, with one event for each worker. A worker whose queue
+    /// is full drops them, unless they report a lost leader, which a quiesced follower has no other
+    /// way to notice.
+    pub fn apply_leadership_ops(&self, ops: &[(GroupId, LeadershipOp)]) {
+        let is_loss = |(_, op): &(GroupId, LeadershipOp)| matches!(op, LeadershipOp::LeaderLost(_));
+        let hosts = self.log_dirs.iter().map(|dir| &dir.host);
+        for (raft, ops) in hosts.flat_map(|host| host.split_by_worker(ops, |(group, _)| *group)) {
+            let has_losses = ops.iter().any(is_loss);
+            let apply = move |worker: &mut RaftWorker| {
+                ops.into_iter()
+                    .for_each(|(group, op)| op.apply(group, worker));
+            };
+            if has_losses {
+                raft.force_call(apply);
+            } else {
+                let _ = raft.call(apply);
+            }
+        }
+    }
+
+    /// Wakes quiesced groups, unless their worker's queue is full.
     pub fn wake(&self, groups: &[GroupId]) {
-        for dir in &self.log_dirs {
-            dir.host.wake(groups);
+        let hosts = self.log_dirs.iter().map(|dir| &dir.host);
+        for (raft, groups) in hosts.flat_map(|host| host.split_by_worker(groups, |group| *group)) {
+            let _ = raft.call(move |worker| worker.wake(groups));
+        }
+    }
+
+    /// See [`Worker::liveness_changed`].
+    pub fn liveness_changed(&self) {
+        for raft in self.log_dirs.iter().flat_map(|dir| dir.host.raft_handles()) {
+            raft.force_call(RaftWorker::liveness_changed);
+        }
+    }
+
+    /// Calls `report` with the raft status of each replicated group that is led locally, and is
+    /// either awake or listed in `quiesced`. A worker with a full queue reports nothing.
+    pub fn query_awake_leaders(
+        &self,
+        quiesced: Arc<[GroupId]>,
+        report: impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static,
+    ) {
+        for raft in self.log_dirs.iter().flat_map(|dir| dir.host.raft_handles()) {
+            let (quiesced, mut report) = (quiesced.clone(), report.clone());
+            let _ = raft.call(move |worker| {
+                let statuses = worker.awake_leader_statuses(&quiesced);
+                statuses.for_each(|(group, status)| report(group, status));
+            });
         }
     }
 

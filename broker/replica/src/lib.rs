@@ -46,6 +46,7 @@ mod unpin;
 pub use backpressure::{Backpressure, MAX_BACKPRESSURE_DELAY};
 pub use catch_up::ImportError;
 pub use deferred_read::{DeferredRead, DeferredReadError, next_offset};
+pub use groups::LeadershipOp;
 pub use handle::{AppendError, PartitionHandle, ReadError};
 pub use maintenance::MaintenanceOptions;
 pub use network::{Network, NoNetwork, RaftTransport, SharedNetwork};
@@ -205,6 +206,10 @@ pub struct LogDirStatus {
     pub has_failed: bool,
     /// The number of events queued for the raft workers.
     pub queued_events: usize,
+    /// The number of events that did not fit into their queues.
+    pub rejected_events: u64,
+    /// The sum over the raft workers.
+    pub raft: millrace_raft::WorkerStats,
     pub tail_cache_bytes: usize,
     pub block_cache_bytes: usize,
 }

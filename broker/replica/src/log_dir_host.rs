@@ -119,6 +119,8 @@ impl LogDirHost {
                 .iter()
                 .map(|worker| worker.handle().queued())
                 .sum(),
+            rejected_events: self.raft_handles().map(|raft| raft.rejected()).sum(),
+            raft: self.workers.iter().map(WorkerThread::stats).sum(),
         }
     }
 
@@ -538,13 +540,23 @@ impl LogDirHost {
         }
     }
 
-    /// See [`super::Engine::wake`]. If a worker's queue is full, its groups are busy and need no
-    /// wakeup.
-    pub fn wake(&self, groups: &[GroupId]) {
-        for runtime in &self.workers {
-            let groups = groups.to_vec();
-            let _ = runtime.handle().call(move |worker| worker.wake(groups));
+    pub fn raft_handles(&self) -> impl Iterator<Item = RaftHandle> {
+        self.workers.iter().map(WorkerThread::handle)
+    }
+
+    /// Returns each worker with the items of the groups that it would host. Workers without any
+    /// items are left out.
+    pub fn split_by_worker<I: Copy>(
+        &self,
+        items: &[I],
+        group_of: fn(&I) -> GroupId,
+    ) -> Vec<(RaftHandle, Vec<I>)> {
+        let mut split = Vec::from_iter(self.raft_handles().map(|raft| (raft, Vec::new())));
+        for item in items {
+            split[self.worker_of(group_of(item))].1.push(*item);
         }
+        split.retain(|(_, items)| !items.is_empty());
+        split
     }
 
     /// See [`super::Engine::query_leaders`].

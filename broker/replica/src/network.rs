@@ -56,6 +56,10 @@ impl Transport for WorkerTransport {
     fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
         self.0.is_up(group, peer)
     }
+
+    fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
+        self.0.is_responsive(group, peer)
+    }
 }
 
 /// Wraps a [`Network`] so that it can be a field of [`EngineOptions`].

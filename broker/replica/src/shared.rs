@@ -105,6 +105,8 @@ impl SharedPartition {
             let group = self.group;
             host.call(group, move |worker| {
                 worker.transport().set_route(group, &members);
+                // A quiesced follower would not notice that its leader's replica is gone.
+                worker.wake([group]);
             });
         }
     }

@@ -128,7 +128,7 @@ impl PeerHandler for Dispatcher {
         self.cluster.context.up.lock().insert(broker, info);
         self.cluster.context.update_metadata_routes();
         self.cluster.leadership.announce_leaders_to(broker);
-        self.cluster.context.wake_groups_shared_with(broker);
+        self.cluster.context.liveness_changed();
     }
 
     fn on_down(&self, broker: BrokerId) {
@@ -158,7 +158,7 @@ impl PeerHandler for Dispatcher {
 
     fn on_keepalive(&self, from: BrokerId, body: Bytes) {
         if self.cluster.leadership.health.on_keepalive(from, &body) {
-            self.cluster.context.wake_groups_shared_with(from);
+            self.cluster.context.liveness_changed();
         }
     }
 

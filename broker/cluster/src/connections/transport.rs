@@ -3,6 +3,7 @@
 use super::dispatcher;
 use super::metadata_snapshot::MetadataSnapshots;
 use crate::context::Context;
+use crate::leadership::Leadership;
 use crate::snapshot::{ResponseFuture, SnapshotTransfer, SnapshotTransport};
 use bytes::Bytes;
 use millrace_common::ports::{GroupId, PeerId, Transport};
@@ -16,6 +17,7 @@ use std::time::Duration;
 /// Provides the engine with raft transports over the peer connections.
 pub(crate) struct ClusterNetwork {
     pub context: Arc<Context>,
+    pub leadership: Arc<Leadership>,
     pub snapshot_transfer: SnapshotTransfer,
     pub metadata_snapshots: Arc<MetadataSnapshots>,
 }
@@ -26,7 +28,8 @@ impl Network for ClusterNetwork {
             transport: self.context.peers().transport(Lane::Bulk),
             snapshot_transfer: Some(self.snapshot_transfer.clone()),
             metadata_snapshots: None,
-            liveness: Some(self.context.clone()),
+            leadership: self.leadership.clone(),
+            may_quiesce: true,
         })
     }
 
@@ -38,7 +41,8 @@ impl Network for ClusterNetwork {
             metadata_snapshots: Some(self.metadata_snapshots.clone()),
             // The metadata group never quiesces: it is a single group, and everything depends on
             // it.
-            liveness: None,
+            may_quiesce: false,
+            leadership: self.leadership.clone(),
         })
     }
 }
@@ -49,8 +53,9 @@ struct ClusterTransport {
     snapshot_transfer: Option<SnapshotTransfer>,
     /// Handles metadata snapshots that do not fit in a frame.
     metadata_snapshots: Option<Arc<MetadataSnapshots>>,
-    /// The source of broker liveness. Groups can quiesce only if it is set.
-    liveness: Option<Arc<Context>>,
+    /// The source of broker liveness.
+    leadership: Arc<Leadership>,
+    may_quiesce: bool,
 }
 
 impl Transport for ClusterTransport {
@@ -74,11 +79,13 @@ impl Transport for ClusterTransport {
     }
 
     fn is_up(&self, group: GroupId, peer: PeerId) -> bool {
-        let Some(liveness) = &self.liveness else {
-            return false;
-        };
         let broker = self.transport.broker_of(group, peer);
-        broker.is_some_and(|broker| liveness.is_up(broker))
+        self.may_quiesce && broker.is_some_and(|broker| self.leadership.context.is_up(broker))
+    }
+
+    fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
+        let broker = self.transport.broker_of(group, peer);
+        broker.is_some_and(|broker| self.leadership.is_responsive(broker))
     }
 }
 

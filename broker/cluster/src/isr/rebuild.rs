@@ -24,6 +24,8 @@ use uuid::Uuid;
 /// How often to check for corrupt replicas, and how long a leader may take to respond.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time for a leader that has just woken up to exchange a heartbeat with its followers.
+const HEARTBEAT_WAIT: Duration = Duration::from_millis(300);
 
 /// The maximum number of consecutive rebuilds of a partition on this broker. Repeated corruption
 /// points to a faulty disk or memory, not to the partition.
@@ -273,6 +275,9 @@ impl IsrManager {
         let Some(engine) = self.context.engine() else {
             return Vec::new();
         };
+        // A quiesced leader's view of its followers may be stale until they answer a heartbeat.
+        engine.wake(&Vec::from_iter(replicas.iter().map(|(group, _)| *group)));
+        tokio::time::sleep(HEARTBEAT_WAIT).await;
         let mut statuses = leader_statuses(&engine, replicas);
         let mut approved = Vec::new();
         // A worker that hangs on its disk must not block the rebuilds in other directories.
@@ -294,11 +299,8 @@ fn leader_statuses(
     engine: &Engine,
     replicas: &[(GroupId, PeerId)],
 ) -> mpsc::UnboundedReceiver<(GroupId, RaftStatus)> {
-    let groups: Vec<GroupId> = replicas.iter().map(|(group, _)| *group).collect();
-    // Wake the groups, because a quiesced leader's view of its followers may be stale.
-    engine.wake(&groups);
     let (sender, statuses) = mpsc::unbounded_channel();
-    let groups = groups.into_iter().map(|group| (group, true));
+    let groups = replicas.iter().map(|(group, _)| (*group, true));
     engine.query_leaders(&Arc::new(groups.collect()), move |group, status| {
         let _ = sender.send((group, status));
     });

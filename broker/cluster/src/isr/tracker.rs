@@ -9,6 +9,7 @@ use super::members;
 use super::planner::{MembershipPlanner, MembershipStep};
 use super::reconfigure::MetadataRefresh;
 use crate::context::Context;
+use crate::leadership::elections::scaled_interval;
 use crate::leadership::leaders::LeaderAndIsr;
 use crate::statuses::WORKER_TIMEOUT;
 use millrace_common::ports::{GroupId, PeerId};
@@ -22,16 +23,14 @@ use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 use tokio::sync::mpsc;
 
-/// How often follower progress is checked.
+/// How often follower progress is checked, with few and with very many groups awake.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
+const MAX_CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Follower progress for one partition that this broker leads.
 struct IsrTracker {
     /// The replicas according to the metadata.
     members: Arc<[(PeerId, BrokerId)]>,
-    /// True if, at the last check, the raft membership matched `members` and all live replicas were
-    /// in sync. The ISR then cannot change while the group is idle.
-    is_settled: bool,
     term: u64,
     /// The leader's last log index at the previous check.
     last_index: u64,
@@ -47,7 +46,6 @@ impl IsrTracker {
     fn new(members: Arc<[(PeerId, BrokerId)]>, term: u64) -> IsrTracker {
         IsrTracker {
             members,
-            is_settled: false,
             term,
             last_index: 0,
             caught_up: HashMap::new(),
@@ -86,10 +84,10 @@ impl IsrTracker {
 struct LedPartitions {
     members: HashMap<GroupId, Arc<[(PeerId, BrokerId)]>>,
     trackers: HashMap<GroupId, IsrTracker>,
-    /// Each group, and whether to check it even if it is quiesced.
-    to_query: Arc<Vec<(GroupId, bool)>>,
-    /// Whether `to_query` has no such group, and no tracker has become unsettled since.
-    is_settled: bool,
+    /// The groups to check even if they are quiesced. A group is settled if, at its last check, the
+    /// raft membership matched the metadata and all live replicas were in sync. Its ISR then cannot
+    /// change while it is quiesced and the same brokers are up.
+    unsettled: HashSet<GroupId>,
     /// The context's counters at the last listing.
     connectivity_changes: u64,
     replica_changes: u64,
@@ -97,11 +95,11 @@ struct LedPartitions {
 }
 
 impl LedPartitions {
-    fn refresh(&mut self, context: &Context, engine: &Engine, image: &MetadataImage) {
+    fn refresh(&mut self, context: &Context, engine: &Engine) {
         let connectivity_changes = context.connectivity_changes.load(Ordering::Relaxed);
         let replica_changes = context.replica_changes.load(Ordering::Acquire);
         let same_brokers_up = connectivity_changes == self.connectivity_changes;
-        if self.is_settled && same_brokers_up && replica_changes == self.replica_changes {
+        if same_brokers_up && replica_changes == self.replica_changes {
             return;
         }
         (self.connectivity_changes, self.replica_changes) = (connectivity_changes, replica_changes);
@@ -114,18 +112,23 @@ impl LedPartitions {
             .collect();
         self.trackers
             .retain(|group, _| self.members.contains_key(group));
-        let reassigned =
-            HashSet::<GroupId>::from_iter(image.topics.reassigning().map(|it| it.group));
-        // A quiesced group needs checking only if something outside it has changed.
-        let to_query = self.members.iter().map(|(group, members)| {
+        let unsettled = self.members.iter().filter(|(group, members)| {
             let tracker = self.trackers.get(group);
-            let is_settled = same_brokers_up
-                && tracker.is_some_and(|tracker| tracker.is_settled && tracker.members == *members)
-                && !reassigned.contains(group);
-            (*group, !is_settled)
+            !same_brokers_up
+                || self.unsettled.contains(group)
+                || tracker.is_none_or(|tracker| tracker.members != **members)
         });
-        self.to_query = Arc::new(to_query.collect());
-        self.is_settled = self.to_query.iter().all(|(_, is_forced)| !is_forced);
+        self.unsettled = unsettled.map(|(group, _)| *group).collect();
+    }
+
+    /// Returns the groups to check even if they are quiesced.
+    fn forced_checks(&mut self, image: &MetadataImage) -> Arc<[GroupId]> {
+        let reassigned = image.topics.reassigning().map(|partition| partition.group);
+        let led = reassigned.filter(|group| self.members.contains_key(group));
+        self.unsettled.extend(led);
+        // Iterating over a set takes as long as its capacity, even if it is empty.
+        self.unsettled.shrink_to_fit();
+        self.unsettled.iter().copied().collect()
     }
 }
 
@@ -134,32 +137,36 @@ impl IsrManager {
         let this = self.clone();
         self.context.tasks.spawn(async move {
             let mut led = LedPartitions::default();
+            let mut interval = CHECK_INTERVAL;
             loop {
                 tokio::select! {
                     () = this.context.stop.cancelled() => return,
-                    () = tokio::time::sleep(CHECK_INTERVAL) => {}
+                    () = tokio::time::sleep(interval) => {}
                 }
-                this.check_followers(&mut led).await;
+                let checked = this.check_followers(&mut led).await;
+                interval = scaled_interval(CHECK_INTERVAL, checked).min(MAX_CHECK_INTERVAL);
             }
         });
     }
 
     /// Updates the ISR and drives membership changes for the partitions led by this broker.
-    async fn check_followers(&self, led: &mut LedPartitions) {
+    /// Returns the number of partitions checked.
+    async fn check_followers(&self, led: &mut LedPartitions) -> usize {
         let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
         else {
-            return;
+            return 0;
         };
         let fresh_as_of = led.metadata_refresh.fresh_as_of();
         let image = metadata.image();
-        led.refresh(&self.context, &engine, &image);
+        led.refresh(&self.context, &engine);
         let (sender, mut statuses) = mpsc::unbounded_channel();
-        engine.query_leaders(&led.to_query, move |group, status| {
+        engine.query_awake_leaders(led.forced_checks(&image), move |group, status| {
             let _ = sender.send((group, status));
         });
         let now = Instant::now();
         let mut updates = Vec::new();
         let mut waits = Vec::new();
+        let mut checked = 0;
         // A worker that hangs on its disk must not stop ISR updates for the other directories.
         while let Ok(Some((group, status))) =
             tokio::time::timeout(WORKER_TIMEOUT, statuses.recv()).await
@@ -174,7 +181,8 @@ impl IsrManager {
             if tracker.term != status.term {
                 *tracker = IsrTracker::new(members.clone(), status.term);
             }
-            tracker.is_settled = false;
+            checked += 1;
+            led.unsettled.insert(group);
             // Use the image instead of `members`, which may come from an older image and list
             // replicas that are about to be deleted.
             let Some(partition) = image.partition_of(group) else {
@@ -212,7 +220,9 @@ impl IsrManager {
                 let alive = members
                     .iter()
                     .filter(|(_, broker)| self.context.is_up(*broker));
-                tracker.is_settled = is_converged && alive.count() == in_sync.len();
+                if is_converged && alive.count() == in_sync.len() {
+                    led.unsettled.remove(&group);
+                }
                 let leader = LeaderAndIsr {
                     term: status.term,
                     broker: self.context.me,
@@ -220,10 +230,10 @@ impl IsrManager {
                 };
                 updates.push((group, leader));
             }
-            led.is_settled &= tracker.is_settled;
         }
         *self.context.reassignment_waits.lock() = waits;
         self.leadership.update_isr(updates);
+        checked
     }
 }
 

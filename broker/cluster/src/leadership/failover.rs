@@ -3,7 +3,7 @@
 //! transfers its leaderships first.
 
 use super::Leadership;
-use super::election_slots::is_own_slot;
+use super::elections::scaled_interval;
 use crate::isr::members::delays_shutdown;
 use crate::statuses::MAX_STATUS_REQUESTS;
 use futures_util::{StreamExt as _, stream};
@@ -11,19 +11,9 @@ use millrace_common::ports::PeerId;
 use millrace_metadata::{self as metadata, BrokerId, GROUP};
 use millrace_partition::Role;
 use millrace_raft as raft;
-use millrace_replica::{Engine, PartitionHandle};
+use millrace_replica::{Engine, LeadershipOp, PartitionHandle};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
-
-/// The length of one election slot.
-const ELECTION_SLOT_DURATION: Duration = Duration::from_millis(50);
-
-/// After this many slots, elections are left to raft's timeouts.
-const MAX_ELECTION_SLOTS: usize = 60;
-
-/// For a new partition, this many slots are reserved for the preferred replica while its broker is
-/// up, because clients can see which replica led first.
-const PREFERRED_LEADER_SLOTS: usize = 10;
 
 /// How long a broker that is shutting down waits for its leaderships to be taken over, and how
 /// often it checks.
@@ -50,16 +40,6 @@ pub(crate) enum TransferTargets {
 }
 
 impl Leadership {
-    /// Runs elections for newly created groups, favoring the preferred replica, until each has a
-    /// leader. Failover does not cover them, because they have no leader to lose.
-    pub fn elect_initial_leaders(self: &Arc<Self>, new: Vec<PartitionHandle>) {
-        if !new.is_empty() {
-            self.context
-                .tasks
-                .spawn(run_elections(self.clone(), new, PREFERRED_LEADER_SLOTS));
-        }
-    }
-
     /// Performs a controlled shutdown. Transfers every leadership that has an eligible target,
     /// waits to be demoted where a majority depends on its vote, and gives clients time to learn
     /// about the new leaders from this broker.
@@ -107,7 +87,7 @@ impl Leadership {
                 );
                 return;
             }
-            tokio::time::sleep(LEADER_TRANSFER_POLL_INTERVAL).await;
+            tokio::time::sleep(scaled_interval(LEADER_TRANSFER_POLL_INTERVAL, led)).await;
         }
     }
 
@@ -156,11 +136,11 @@ impl Leadership {
         let Some(engine) = self.context.engine() else {
             return;
         };
-        self.context.wake_groups_shared_with(broker);
         let followers = self.context.followers_of(broker);
-        for (handle, leader) in &followers {
-            engine.leader_lost(handle.group(), *leader);
-        }
+        let lost = followers.iter();
+        let lost = lost.map(|(handle, leader)| (handle.group(), LeadershipOp::LeaderLost(*leader)));
+        engine.apply_leadership_ops(&Vec::from_iter(lost));
+        self.context.liveness_changed();
         let handles: Vec<PartitionHandle> =
             followers.into_iter().map(|(handle, _)| handle).collect();
         if !handles.is_empty() {
@@ -169,10 +149,8 @@ impl Leadership {
                 partitions = handles.len(),
                 "leader's broker is down; starting elections"
             );
-            self.context
-                .tasks
-                .spawn(run_elections(self.clone(), handles, 0));
         }
+        self.spawn_elections(handles, 0);
         let members = self.context.metadata_members();
         let lost: Vec<PeerId> = members
             .iter()
@@ -183,18 +161,7 @@ impl Leadership {
         }
         self.context
             .tasks
-            .spawn(run_metadata_election(self.clone()));
-    }
-
-    fn has_live_leader(&self, handle: &PartitionHandle) -> bool {
-        match handle.positions().role {
-            Role::Leader => true,
-            Role::Leaderless => false,
-            Role::Follower { leader } => {
-                let broker = handle.broker_of(leader);
-                broker.is_some_and(|broker| self.context.up.lock().contains_key(&broker))
-            }
-        }
+            .spawn(self.clone().run_metadata_election());
     }
 
     /// Returns the number of partitions matching `filter` that are led here and have an eligible
@@ -208,6 +175,7 @@ impl Leadership {
         targets: TransferTargets,
     ) -> usize {
         let mut led = 0;
+        let mut transfers = Vec::new();
         for handle in engine.partitions() {
             if handle.positions().role != Role::Leader || !filter(&handle) {
                 continue;
@@ -230,10 +198,11 @@ impl Leadership {
             }
             led += 1;
             if let Some(attempt) = attempt {
-                engine
-                    .transfer_leadership(handle.group(), candidates[attempt % candidates.len()].0);
+                let (target, _) = candidates[attempt % candidates.len()];
+                transfers.push((handle.group(), LeadershipOp::Transfer(target)));
             }
         }
+        engine.apply_leadership_ops(&transfers);
         led
     }
 
@@ -279,61 +248,5 @@ impl Leadership {
             engine.transfer_leadership(GROUP, candidates[attempt % candidates.len()].peer);
         }
         true
-    }
-}
-
-async fn run_elections(
-    this: Arc<Leadership>,
-    mut handles: Vec<PartitionHandle>,
-    reserved_slots: usize,
-) {
-    let Some(engine) = this.context.engine() else {
-        return;
-    };
-    for slot in 0..MAX_ELECTION_SLOTS {
-        handles.retain(|handle| !this.has_live_leader(handle));
-        if handles.is_empty() || this.context.stop.is_cancelled() {
-            return;
-        }
-        for handle in &handles {
-            let members = handle.members();
-            let alive: Vec<PeerId> = members
-                .iter()
-                .filter(|(_, broker)| this.context.is_up(*broker))
-                .map(|(peer, _)| *peer)
-                .collect();
-            if is_own_slot(slot, reserved_slots, &alive, handle.peer()) {
-                engine.campaign(handle.group());
-            }
-        }
-        tokio::time::sleep(ELECTION_SLOT_DURATION).await;
-    }
-}
-
-async fn run_metadata_election(this: Arc<Leadership>) {
-    let (Some(engine), Some(metadata)) = (this.context.engine(), this.context.metadata.get())
-    else {
-        return;
-    };
-    for slot in 0..MAX_ELECTION_SLOTS {
-        let Some(status) = metadata.status().await else {
-            return;
-        };
-        if this.context.stop.is_cancelled() {
-            return;
-        }
-        let has_live_leader =
-            status.leader == status.peer || this.context.is_connected(status.leader);
-        if has_live_leader || !status.membership.voters.contains(&status.peer) {
-            return;
-        }
-        let voters = status.membership.voters.iter().copied();
-        let alive = voters.filter(|peer| *peer == status.peer || this.context.is_connected(*peer));
-        let mut alive: Vec<PeerId> = alive.collect();
-        alive.sort_unstable();
-        if is_own_slot(slot, 0, &alive, status.peer) {
-            engine.campaign(GROUP);
-        }
-        tokio::time::sleep(ELECTION_SLOT_DURATION).await;
     }
 }

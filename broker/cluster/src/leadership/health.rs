@@ -1,6 +1,9 @@
 //! Disk health monitoring. A stalled or full disk counts as a failure even though its broker is
 //! alive. Its leaderships are transferred to other brokers and do not return until it has been
 //! healthy for a while.
+//!
+//! A raft worker that hangs cannot transfer its leaderships. The broker reports it instead, and the
+//! other brokers then apply raft's timeouts to this broker's replicas.
 
 use super::Leadership;
 use super::failover::TransferTargets;
@@ -12,7 +15,7 @@ use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::{Duration, Instant};
 
 /// How often the disks are checked.
@@ -25,6 +28,9 @@ pub(crate) const STALL_THRESHOLD: Duration = Duration::from_secs(1);
 /// slow, and a transfer costs more syncs than waiting, so leadership only moves to brokers that
 /// have been healthy for a while.
 const HANG_THRESHOLD: Duration = Duration::from_secs(5);
+
+/// A raft worker is hung when one step has taken this long. A busy worker keeps finishing steps.
+const HUNG_STEP_THRESHOLD: Duration = Duration::from_secs(3);
 
 /// A disk that stalled may stall again, so other brokers are preferred as leaders for this long.
 const RECOVERY_PERIOD: Duration = Duration::from_secs(30);
@@ -43,6 +49,9 @@ struct HealthReport {
     is_leaving: bool,
     /// The broker is starting, and may have lost replicas that the metadata still lists.
     may_have_losses: bool,
+    /// The number of raft workers that hang, plus one if a write hangs.
+    #[serde(default)]
+    hung_threads: usize,
 }
 
 #[derive(Debug, Default)]
@@ -54,6 +63,9 @@ pub(crate) struct DiskHealth {
     is_leaving: AtomicBool,
     /// The latest report of each other broker that is slow.
     slow: Mutex<BTreeMap<BrokerId, HealthReport>>,
+    hung_threads: AtomicUsize,
+    /// The other brokers that report hung threads, with their number.
+    hung: Mutex<BTreeMap<BrokerId, usize>>,
     /// The metadata has replaced all replicas that this broker lacked at startup.
     are_losses_recorded: AtomicBool,
     /// The brokers that have connected with a new disk, until they have recorded their losses.
@@ -85,7 +97,8 @@ impl DiskHealth {
         let is_leaving = self.is_leaving.load(Ordering::Relaxed);
         let is_slow = self.slow_until.lock().is_some() || is_leaving;
         let may_have_losses = !self.are_losses_recorded.load(Ordering::Relaxed);
-        if !is_slow && !may_have_losses {
+        let hung_threads = self.hung_threads.load(Ordering::Relaxed);
+        if !is_slow && !may_have_losses && hung_threads == 0 {
             return Bytes::new();
         }
         encode(&HealthReport {
@@ -93,11 +106,12 @@ impl DiskHealth {
             is_slow,
             is_leaving,
             may_have_losses,
+            hung_threads,
         })
     }
 
     /// Processes a keepalive from another broker. Returns true the first time it reports that it is
-    /// shutting down.
+    /// shutting down, and when its number of hung threads changes.
     pub(crate) fn on_keepalive(&self, from: BrokerId, body: &[u8]) -> bool {
         let report = match body {
             [] => Some(HealthReport::default()),
@@ -114,11 +128,21 @@ impl DiskHealth {
         } else {
             self.slow.lock().remove(&from)
         };
-        report.is_leaving && !before.is_some_and(|before| before.is_leaving)
+        let hung_before = match report.hung_threads {
+            0 => self.hung.lock().remove(&from),
+            count => self.hung.lock().insert(from, count),
+        };
+        hung_before.unwrap_or(0) != report.hung_threads
+            || (report.is_leaving && !before.is_some_and(|before| before.is_leaving))
     }
 
     pub(crate) fn on_broker_down(&self, broker: BrokerId) {
         self.slow.lock().remove(&broker);
+        self.hung.lock().remove(&broker);
+    }
+
+    fn has_hung_threads(&self, broker: BrokerId) -> bool {
+        self.hung.lock().contains_key(&broker)
     }
 
     /// Returns true if other brokers should be preferred over `broker` as leaders.
@@ -162,6 +186,11 @@ impl DiskHealth {
 }
 
 impl Leadership {
+    /// Returns true if `broker` is known to be working, although it may be busy.
+    pub(crate) fn is_responsive(&self, broker: BrokerId) -> bool {
+        self.context.is_up(broker) && !self.health.has_hung_threads(broker)
+    }
+
     pub(crate) fn spawn_disk_monitor(self: &Arc<Self>) {
         let this = self.clone();
         self.context.tasks.spawn(async move {
@@ -184,6 +213,15 @@ impl Leadership {
             return;
         };
         let write_duration = engine.current_write_duration();
+        let steps = engine
+            .worker_timers()
+            .into_iter()
+            .map(|timer| timer.elapsed());
+        let hung_workers = steps.filter(|step| *step >= HUNG_STEP_THRESHOLD).count();
+        let hung_threads = hung_workers + usize::from(write_duration >= HANG_THRESHOLD);
+        self.health
+            .hung_threads
+            .store(hung_threads, Ordering::Relaxed);
         let (is_stalled, is_full) = (write_duration >= STALL_THRESHOLD, !engine.has_free_space());
         if self.health.update(is_stalled || is_full, Instant::now()) {
             if is_stalled || is_full {
@@ -263,6 +301,19 @@ mod tests {
         );
         assert!(!other.on_keepalive(7, &health.keepalive_payload()));
         assert!(other.is_slow(7) && !other.is_stuck(7) && other.is_leaving(7, 1));
+    }
+
+    #[test]
+    fn each_change_in_hung_threads_is_reported_once() {
+        let (health, other) = (DiskHealth::default(), DiskHealth::default());
+        health.mark_losses_recorded();
+        let report = |count| {
+            health.hung_threads.store(count, Ordering::Relaxed);
+            let is_change = other.on_keepalive(7, &health.keepalive_payload());
+            (is_change, other.has_hung_threads(7))
+        };
+        let expected = [(true, true), (false, true), (true, true), (true, false)];
+        assert_eq!([1, 1, 2, 0].map(report), expected);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 //! leaders, and unclean elections.
 
 pub mod election_slots;
+pub(crate) mod elections;
 mod failover;
 pub(crate) mod health;
 pub(crate) mod leaders;
@@ -21,7 +22,7 @@ use tokio::sync::Semaphore;
 
 /// This broker's knowledge of partition leaders, and the tasks that move leadership.
 pub struct Leadership {
-    context: Arc<Context>,
+    pub(crate) context: Arc<Context>,
     /// The random id of this run of the broker process.
     incarnation: u64,
     pub(crate) leaders: LeaderCache,

@@ -253,6 +253,16 @@ metrics! {
     RAFT_QUEUE: Gauge "millrace_raft_queued_events" ["directory"]
         "Events queued for the raft worker threads. When a queue is full, produce requests are \
          rejected as overloaded.",
+    RAFT_REJECTED: Counter "millrace_raft_rejected_events" ["directory"]
+        "Writes and raft messages that a worker dropped because its queue was full.",
+    RAFT_AWAKE: Gauge "millrace_raft_awake_groups" ["directory"]
+        "Replicas that are not quiesced. Only these use CPU while no requests arrive.",
+    RAFT_WAITING_ELECTIONS: Gauge "millrace_raft_waiting_elections" ["directory"]
+        "Elections and leader transfers that are waiting for others to end.",
+    RAFT_ELECTIONS: Counter "millrace_raft_started_elections" ["directory"]
+        "Elections and leader transfers that replicas on this broker have started.",
+    RAFT_STEP_DOWNS: Counter "millrace_raft_step_downs" ["directory"]
+        "Leaders on this broker that stepped down because a majority did not respond.",
     BROKERS: Gauge "millrace_brokers" ["state"]
         "Brokers in the cluster as seen by this broker, including itself, by state: up or down."
         ; "kafka.controller:type=KafkaController,name=ActiveBrokerCount and FencedBrokerCount",

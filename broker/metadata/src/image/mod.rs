@@ -14,7 +14,7 @@ mod topic;
 pub use broker::{Broker, Endpoint};
 pub use config_resource::ConfigResource;
 pub use partition::Partition;
-pub use topic::{Topic, is_internal};
+pub use topic::{INTERNAL_TOPICS, Topic, is_internal};
 
 use crate::acls::Acls;
 use crate::change::{BrokerStateRecord, ObservedProgress};

@@ -51,10 +51,14 @@ impl Topic {
     }
 }
 
+/// The topics in which the coordinators store their state.
+pub const INTERNAL_TOPICS: [&str; 3] = [
+    "__consumer_offsets",
+    "__transaction_state",
+    "__share_group_state",
+];
+
 /// Returns whether `name` is an internal topic.
 pub fn is_internal(name: &str) -> bool {
-    matches!(
-        name,
-        "__consumer_offsets" | "__transaction_state" | "__share_group_state"
-    )
+    INTERNAL_TOPICS.contains(&name)
 }

@@ -71,14 +71,14 @@ fn a_follower_that_has_not_synced_does_not_count() {
     let response = cluster.append(1, "a", 1);
     let node = cluster.node(1);
     super::network::sync_all(&mut node.worker, &node.disk);
-    let messages = std::mem::take(&mut *cluster.wire.0.borrow_mut());
+    let messages = std::mem::take(&mut *cluster.wire.sent.borrow_mut());
     for (_, message) in messages {
         cluster.deliver(message);
     }
     while cluster.worker(2).run_ready() {}
     assert_eq!(cluster.node(2).disk.pending(), 1);
     assert!(
-        cluster.wire.0.borrow().is_empty(),
+        cluster.wire.sent.borrow().is_empty(),
         "no response before the sync"
     );
     assert_eq!(response.get(), None);
@@ -97,7 +97,7 @@ fn follower_with_hung_disk_holds_one_heartbeat_response() {
             let node = cluster.node(peer);
             super::network::sync_all(&mut node.worker, &node.disk);
         }
-        let messages = std::mem::take(&mut *cluster.wire.0.borrow_mut());
+        let messages = std::mem::take(&mut *cluster.wire.sent.borrow_mut());
         assert!(messages.iter().all(|(_, message)| message.from != 2));
         for (_, message) in messages {
             cluster.deliver(message);
@@ -105,10 +105,10 @@ fn follower_with_hung_disk_holds_one_heartbeat_response() {
         while cluster.worker(2).run_ready() {}
     }
     assert_eq!(cluster.leaders(), [1]);
-    cluster.wire.0.borrow_mut().clear();
+    cluster.wire.sent.borrow_mut().clear();
     let node = cluster.node(2);
     super::network::sync_all(&mut node.worker, &node.disk);
-    let responses = std::mem::take(&mut *cluster.wire.0.borrow_mut());
+    let responses = std::mem::take(&mut *cluster.wire.sent.borrow_mut());
     let kinds = responses.iter().map(|(_, message)| message.get_msg_type());
     let heartbeat_responses = kinds.filter(|kind| *kind == MessageType::MsgHeartbeatResponse);
     assert_eq!(heartbeat_responses.count(), 1);
@@ -125,7 +125,7 @@ fn tick_with_slow_followers(cluster: &mut Cluster) {
         for peer in [2, 3] {
             while cluster.worker(peer).run_ready() {}
         }
-        let messages = std::mem::take(&mut *cluster.wire.0.borrow_mut());
+        let messages = std::mem::take(&mut *cluster.wire.sent.borrow_mut());
         for (_, message) in messages {
             cluster.deliver(message);
         }
@@ -171,7 +171,7 @@ fn a_leader_sends_before_its_own_sync_and_may_be_last_to_persist() {
     while cluster.worker(1).run_ready() {}
     assert_eq!(cluster.node(1).disk.pending(), 1);
     for _ in 0..4 {
-        let messages = std::mem::take(&mut *cluster.wire.0.borrow_mut());
+        let messages = std::mem::take(&mut *cluster.wire.sent.borrow_mut());
         for (_, message) in messages {
             cluster.deliver(message);
         }
@@ -200,7 +200,7 @@ fn sole_voter_sends_nothing_until_its_term_is_durable() {
     while cluster.worker(1).run_ready() {}
     assert_eq!(cluster.status(1).role, RaftRole::Leader);
     assert_eq!(cluster.status(1).membership.learners, [2]);
-    assert!(cluster.wire.0.borrow().is_empty());
+    assert!(cluster.wire.sent.borrow().is_empty());
     cluster.settle();
     let response = cluster.append(1, "a", 1);
     cluster.tick(3);
@@ -255,7 +255,7 @@ fn new_leader_receives_its_unapplied_entries() {
     cluster.append(1, "a", 1);
     // Replicas 2 and 3 persist the entry, but never learn that it is committed.
     while cluster.worker(1).run_ready() {}
-    let messages = std::mem::take(&mut *cluster.wire.0.borrow_mut());
+    let messages = std::mem::take(&mut *cluster.wire.sent.borrow_mut());
     for (_, message) in messages {
         cluster.deliver(message);
     }
@@ -263,7 +263,7 @@ fn new_leader_receives_its_unapplied_entries() {
         let node = cluster.node(peer);
         super::network::sync_all(&mut node.worker, &node.disk);
     }
-    cluster.wire.0.borrow_mut().clear();
+    cluster.wire.sent.borrow_mut().clear();
     cluster.partitioned.insert(1);
     cluster.tick(60);
     let leader = cluster.leaders()[0];
@@ -514,7 +514,7 @@ fn overloaded_follower_drops_appends_and_catches_up_later() {
         cluster.append(1, &text, 2);
         let node = cluster.node(1);
         sync_all(&mut node.worker, &node.disk);
-        let messages = std::mem::take(&mut *cluster.wire.0.borrow_mut());
+        let messages = std::mem::take(&mut *cluster.wire.sent.borrow_mut());
         let mut messages = messages.into_iter().map(|(_, message)| message);
         messages
             .find(|message| message.to == 2)

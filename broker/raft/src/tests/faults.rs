@@ -166,7 +166,7 @@ fn a_candidate_that_cannot_read_its_log_sends_nothing() {
     cluster.settle();
     assert!(matches!(cluster.status(2).role, RaftRole::Offline(_)));
     cluster.worker(2).campaign(GROUP);
-    assert!(cluster.wire.0.borrow().is_empty());
+    assert!(cluster.wire.sent.borrow().is_empty());
     assert_eq!(cluster.leaders(), [1]);
 }
 

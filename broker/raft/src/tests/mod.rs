@@ -3,8 +3,10 @@
 mod cluster;
 mod faults;
 mod ledger;
+mod liveness;
 mod memory;
 mod network;
+mod overload;
 mod quiescence;
 mod read_index;
 mod runtime;

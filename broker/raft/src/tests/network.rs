@@ -22,20 +22,26 @@ use millrace_common::ports::{Ack, GroupId, PeerId, Transport};
 pub(super) const GROUP: GroupId = GroupId(7);
 
 #[derive(Clone, Default)]
-pub(super) struct FakeTransport(
-    pub Rc<RefCell<Vec<(GroupId, Message)>>>,
+pub(super) struct FakeTransport {
+    pub sent: Rc<RefCell<Vec<(GroupId, Message)>>>,
     /// The peers whose brokers are reported as alive.
-    pub Rc<RefCell<BTreeSet<PeerId>>>,
-);
+    pub up: Rc<RefCell<BTreeSet<PeerId>>>,
+    /// The peers whose brokers report a hung worker.
+    pub hung: Rc<RefCell<BTreeSet<PeerId>>>,
+}
 
 impl Transport for FakeTransport {
     fn send(&mut self, group: GroupId, messages: Vec<Message>) {
-        let mut wire = self.0.borrow_mut();
+        let mut wire = self.sent.borrow_mut();
         wire.extend(messages.into_iter().map(|message| (group, message)));
     }
 
     fn is_up(&self, _group: GroupId, peer: PeerId) -> bool {
-        self.1.borrow().contains(&peer)
+        self.up.borrow().contains(&peer)
+    }
+
+    fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
+        self.is_up(group, peer) && !self.hung.borrow().contains(&peer)
     }
 }
 
@@ -200,7 +206,7 @@ impl Cluster {
             for node in self.nodes.values_mut() {
                 sync_all(&mut node.worker, &node.disk);
             }
-            let messages = std::mem::take(&mut *self.wire.0.borrow_mut());
+            let messages = std::mem::take(&mut *self.wire.sent.borrow_mut());
             if messages.is_empty() {
                 return;
             }

@@ -1,20 +1,9 @@
 //! Tests of quiescence.
 
+use super::liveness::cluster;
 use super::network::{Cluster, GROUP};
-use crate::RaftRole;
 
 const PEERS: [u64; 3] = [1, 2, 3];
-
-/// Longer than the longest election timeout of a quiesced group.
-const LONG: usize = 32 * 25;
-
-/// Returns three replicas led by peer 1, with all brokers reported as alive.
-fn cluster() -> Cluster {
-    let mut cluster = Cluster::new(&PEERS, &[]);
-    cluster.wire.1.borrow_mut().extend(PEERS);
-    cluster.elect(1);
-    cluster
-}
 
 fn quiesced(cluster: &Cluster) -> Vec<u64> {
     let is_quiesced = |peer: &u64| cluster.nodes[peer].worker.quiesced() == 1;
@@ -29,7 +18,7 @@ fn messages_in(cluster: &mut Cluster, ticks: usize) -> usize {
             node.worker.tick();
             while node.worker.run_ready() {}
         }
-        messages += cluster.wire.0.borrow().len();
+        messages += cluster.wire.sent.borrow().len();
         cluster.settle();
     }
     messages
@@ -41,13 +30,17 @@ fn idle_group_quiesces_and_keeps_its_leader() {
     let term = cluster.status(1).term;
     cluster.tick(20);
     assert_eq!(quiesced(&cluster), PEERS);
-    let messages = messages_in(&mut cluster, LONG);
-    // One heartbeat per follower on every second tick that the quiesced leader gets.
-    assert!((20..=30).contains(&messages), "{messages} messages");
+    assert_eq!(messages_in(&mut cluster, 1_000), 0);
+    assert_eq!(
+        PEERS.map(|peer| cluster.worker(peer).stats().awake_groups),
+        [0; 3]
+    );
     assert_eq!(quiesced(&cluster), PEERS);
     assert_eq!((cluster.leaders(), cluster.status(1).term), (vec![1], term));
     assert!(cluster.worker(1).leader_status(GROUP, false).is_none());
     assert!(cluster.worker(1).leader_status(GROUP, true).is_some());
+    assert_eq!(cluster.worker(1).awake_leader_statuses(&[]).count(), 0);
+    assert_eq!(cluster.worker(1).awake_leader_statuses(&[GROUP]).count(), 1);
 }
 
 #[test]
@@ -90,14 +83,14 @@ fn lagging_follower_keeps_leader_active() {
 fn down_follower_does_not_block_quiescence_and_catches_up_later() {
     let mut cluster = cluster();
     cluster.partitioned.insert(3);
-    cluster.wire.1.borrow_mut().remove(&3);
+    cluster.wire.up.borrow_mut().remove(&3);
     cluster.append(1, "a", 2);
     cluster.tick(50);
     assert_eq!(quiesced(&cluster), [1, 2]);
     cluster.partitioned.clear();
-    cluster.wire.1.borrow_mut().insert(3);
+    cluster.wire.up.borrow_mut().insert(3);
     for peer in PEERS {
-        cluster.worker(peer).wake([GROUP]);
+        cluster.worker(peer).liveness_changed();
     }
     cluster.tick(50);
     assert_eq!(cluster.ledger(3).commands(), ["a"]);
@@ -110,8 +103,8 @@ fn quiesced_leader_steps_down_after_losing_its_majority() {
     let mut cluster = cluster();
     cluster.tick(20);
     cluster.partitioned.extend([2, 3]);
-    cluster.wire.1.borrow_mut().clear();
-    cluster.worker(1).wake([GROUP]);
+    cluster.wire.up.borrow_mut().clear();
+    cluster.worker(1).liveness_changed();
     cluster.tick(25);
     assert!(!cluster.leaders().contains(&1));
 }
@@ -121,34 +114,13 @@ fn followers_elect_new_leader_promptly_after_leader_lost() {
     let mut cluster = cluster();
     cluster.tick(20);
     cluster.partitioned.insert(1);
-    cluster.wire.1.borrow_mut().remove(&1);
+    cluster.wire.up.borrow_mut().remove(&1);
     for peer in [2, 3] {
-        cluster.worker(peer).wake([GROUP]);
+        cluster.worker(peer).liveness_changed();
         cluster.worker(peer).leader_lost(GROUP, 1);
     }
     cluster.tick(25);
     assert!(cluster.leaders().iter().any(|leader| *leader != 1));
-}
-
-#[test]
-fn quiesced_followers_eventually_time_out_without_notification() {
-    let mut cluster = cluster();
-    cluster.tick(20);
-    cluster.partitioned.insert(1);
-    cluster.tick(LONG);
-    assert!(cluster.leaders().iter().any(|leader| *leader != 1));
-}
-
-#[test]
-fn leader_going_offline_wakes_its_followers() {
-    let mut cluster = cluster();
-    cluster.tick(20);
-    cluster.worker(1).take_offline(GROUP, "damaged");
-    cluster.settle();
-    assert!(quiesced(&cluster).is_empty());
-    cluster.tick(25);
-    assert!(matches!(cluster.status(1).role, RaftRole::Offline(_)));
-    assert_eq!(cluster.leaders().len(), 1);
 }
 
 #[test]

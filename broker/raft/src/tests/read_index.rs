@@ -57,7 +57,7 @@ fn lost_read_index_request_is_retried() {
 #[test]
 fn read_index_request_wakes_quiesced_group() {
     let mut cluster = Cluster::new(&PEERS, &[]);
-    cluster.wire.1.borrow_mut().extend(PEERS);
+    cluster.wire.up.borrow_mut().extend(PEERS);
     cluster.elect(1);
     cluster.tick(50);
     assert_eq!(cluster.nodes[&1].worker.quiesced(), 1);

@@ -128,7 +128,10 @@ fn full_queue_rejects_commands_but_accepts_completions() {
             Err(RaftError::Overloaded)
         );
     }
-    assert_eq!(handle.message(GROUP, Default::default()), Err(QueueFull));
+    let mut message = raft::eraftpb::Message::default();
+    assert_eq!(handle.message(GROUP, message.clone()), Ok(()), "small");
+    message.mut_entries().push_default().data = vec![0; 1024].into();
+    assert_eq!(handle.message(GROUP, message), Err(QueueFull));
     handle.persisted(77, Ok::<(), String>(()));
     release.send(()).unwrap();
     for response in &responses[..3] {

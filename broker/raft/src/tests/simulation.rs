@@ -82,7 +82,7 @@ impl Simulation {
     }
 
     fn take(&mut self) -> Option<raft::eraftpb::Message> {
-        let wire = self.cluster.wire.0.clone();
+        let wire = self.cluster.wire.sent.clone();
         let mut wire = wire.borrow_mut();
         if wire.is_empty() {
             return None;
@@ -128,7 +128,7 @@ impl Simulation {
         if let Some(message) = self.take() {
             if message.get_msg_type() != MessageType::MsgSnapshot {
                 let copy = (GROUP, message.clone());
-                self.cluster.wire.0.borrow_mut().push(copy);
+                self.cluster.wire.sent.borrow_mut().push(copy);
             }
             self.cluster.deliver(message);
         }

@@ -385,6 +385,23 @@ fn directories(families: &mut Vec<MetricFamily>, broker: &Broker) {
         each(&table::RAFT_QUEUE, |directory| {
             Some(MetricValue::Integer(directory.queued_events as u64))
         }),
+        each(&table::RAFT_REJECTED, |directory| {
+            Some(MetricValue::Integer(directory.rejected_events))
+        }),
+        each(&table::RAFT_AWAKE, |directory| {
+            Some(MetricValue::Integer(directory.raft.awake_groups as u64))
+        }),
+        each(&table::RAFT_WAITING_ELECTIONS, |directory| {
+            Some(MetricValue::Integer(
+                directory.raft.waiting_elections as u64,
+            ))
+        }),
+        each(&table::RAFT_ELECTIONS, |directory| {
+            Some(MetricValue::Integer(directory.raft.started_elections))
+        }),
+        each(&table::RAFT_STEP_DOWNS, |directory| {
+            Some(MetricValue::Integer(directory.raft.step_downs))
+        }),
     ]);
 }
 

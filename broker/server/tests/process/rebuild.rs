@@ -292,3 +292,28 @@ async fn corrupt_replica_is_abandoned_and_rebuilt() {
         server.stop().await;
     }
 }
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn quiesced_partition_fails_over_when_the_worker_of_its_leader_hangs() {
+    let harness = Harness::start().await;
+    harness.create_sealed_topic("idle", 1).await;
+    harness.make_leader(0, "idle").await;
+    let is_quiesced = |n: usize| {
+        let directories = harness.server(n).broker.replicas.engine().directories();
+        directories[0].raft.awake_groups == 0
+    };
+    let all_quiesced = || (0..BROKERS).all(is_quiesced);
+    harness.wait_until("quiescence", all_quiesced).await;
+
+    let replica = |n| harness.replica(n, "idle").expect("the replica exists");
+    let pause = millrace_replica::test_util::pause_worker(&replica(0));
+    let has_new_leader = || (1..BROKERS).any(|n| replica(n).positions().is_serving_leader());
+    harness.wait_until("a new leader", has_new_leader).await;
+
+    drop(pause);
+    harness.produce("idle", 1..2).await;
+    harness.wait_all_in_sync("idle").await;
+    for server in harness.servers.into_iter().flatten() {
+        server.stop().await;
+    }
+}

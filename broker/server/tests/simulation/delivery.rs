@@ -158,17 +158,12 @@ impl World {
         let visible = locations.filter(|(_, (_, destination))| is_visible(*destination));
         let visible: BTreeSet<(GroupId, PeerId)> =
             visible.map(|(peer, (group, _))| (*group, *peer)).collect();
-        let groups: Vec<GroupId> = self.brokers[broker]
-            .local_replicas
-            .keys()
-            .copied()
-            .collect();
         let running = self.running(broker);
         let before = running.visible_peers.replace(visible.clone());
         if before == visible {
             return Ok(());
         }
-        running.worker.wake(groups.clone());
+        running.worker.liveness_changed();
         for (group, lost) in before.difference(&visible) {
             running.worker.leader_lost(*group, *lost);
         }

@@ -150,6 +150,8 @@ pub struct Plan {
     pub batches_in_flight: usize,
     pub small_batches_in_flight: usize,
     pub quiet_ticks: u32,
+    /// How many groups a worker ticks at once, and how many elections it runs at once.
+    pub worker_limit: usize,
     pub append_bytes: u64,
     pub balancer: Option<BalancerPlan>,
     pub injected_bug: Option<InjectedBug>,
@@ -338,6 +340,7 @@ impl Plan {
             batches_in_flight: rng.random_range(1..=4),
             small_batches_in_flight: [0, 8][rng.random_range(0..2)],
             quiet_ticks: rng.random_range(1..=5),
+            worker_limit: [1, 2, 512, 512][rng.random_range(0..4)],
             append_bytes: [600, 4 << 10, 1 << 20][rng.random_range(0..3)],
             balancer: has_balancer.then(|| BalancerPlan {
                 first_drainable: rng.random_range(0..brokers),

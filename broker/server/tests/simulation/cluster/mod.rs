@@ -174,7 +174,6 @@ impl World {
                 }
             }
         }
-        self.running(broker).worker.wake(groups);
         self.drive_worker(broker)
     }
 
@@ -188,8 +187,12 @@ impl World {
             });
             matching.map(|(peer, _)| (*group, *peer))
         });
-        let visible = visible.collect();
-        self.running(broker).visible_peers.replace(visible);
+        let visible: std::collections::BTreeSet<_> = visible.collect();
+        let running = self.running(broker);
+        if *running.visible_peers.borrow() != visible {
+            running.visible_peers.replace(visible);
+            running.worker.liveness_changed();
+        }
     }
 }
 

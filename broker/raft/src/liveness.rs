@@ -1,0 +1,187 @@
+//! Tells a busy peer from a failed one.
+//!
+//! Raft treats a late message as a failure. On an overloaded broker that starts elections, which
+//! add to the load. Here the liveness of the peer's broker decides instead, as CockroachDB's store
+//! liveness does: while [`Transport::is_responsive`] holds, a follower does not campaign against
+//! its leader, and a leader counts the follower toward its quorum check.
+//!
+//! A replica can also fail on a live broker. Two messages detect that:
+//!
+//! - A **probe** asks the leader for a heartbeat. A follower sends one when heartbeats are overdue.
+//! - An **unavailability notice** says that a replica is offline, or is not the leader that a probe
+//!   took it for. A leader that goes offline repeats it until a follower campaigns.
+//!
+//! If a responsive broker answers nothing for [`MAX_SILENT_TICKS`], raft's timeouts apply again.
+//!
+//! **Invariant:** this module only delays or starts elections. Raft is safe under any timing, so
+//! wrong information about a broker cannot lose or expose a record.
+
+use raft::eraftpb::{Message, MessageType};
+
+use super::node::Node;
+use millrace_common::ports::{GroupLog, PeerId, Transport};
+
+/// Raft uses these two types only locally, so a release that does not know them drops them.
+pub(super) const PROBE: MessageType = MessageType::MsgBeat;
+pub(super) const UNAVAILABLE: MessageType = MessageType::MsgUnreachable;
+
+/// For how long a responsive broker excuses the silence of its replica.
+pub(super) const MAX_SILENT_TICKS: usize = 300;
+
+/// The interval at which an unanswered probe or notice is repeated.
+const REPEAT_TICKS: usize = 20;
+
+/// One replica's knowledge of whether its peers work.
+#[derive(Default)]
+pub(super) struct PeerLiveness {
+    /// For how long a follower has not heard from its leader, or a leader from a majority.
+    silent_ticks: usize,
+    /// Leader only: the followers whose last message was an unavailability notice.
+    offline_peers: Vec<PeerId>,
+    /// Whether this replica went offline as the leader, and has seen no election since.
+    is_resigning: bool,
+}
+
+impl PeerLiveness {
+    pub(super) fn is_offline(&self, peer: PeerId) -> bool {
+        self.offline_peers.contains(&peer)
+    }
+
+    pub(super) fn is_resigning(&self) -> bool {
+        self.is_resigning
+    }
+
+    /// Counts `ticks` in which a follower has received no heartbeat, and probes if one is overdue.
+    /// Returns whether the leader's broker excuses the silence.
+    pub(super) fn tick_follower(
+        &mut self,
+        node: &Node<impl GroupLog>,
+        ticks: usize,
+        transport: &mut impl Transport,
+    ) -> bool {
+        let (raft, leader) = (&node.raft, node.raft.leader_id);
+        if raft.election_elapsed == 0 {
+            self.silent_ticks = 0;
+        }
+        let first_probe_at = raft.election_timeout() / 2;
+        let probes_due = |ticks: usize| Some(ticks.checked_sub(first_probe_at)? / REPEAT_TICKS);
+        let is_probe_due = probes_due(self.silent_ticks) < probes_due(self.silent_ticks + ticks);
+        self.silent_ticks += ticks;
+        if leader == raft::INVALID_ID {
+            // A voter finds a quiesced leader by campaigning. A learner has to ask the voters.
+            if is_probe_due && !node.is_voter() {
+                let voters = raft.prs().conf().to_conf_state().voters;
+                send_to(node, PROBE, voters, transport);
+            }
+            return false;
+        }
+        if is_probe_due {
+            send_to(node, PROBE, [leader], transport);
+        }
+        self.silent_ticks >= first_probe_at
+            && self.silent_ticks < MAX_SILENT_TICKS
+            && transport.is_responsive(node.group(), leader)
+    }
+
+    /// Returns whether a leader skips the quorum check that is due, because the check would fail
+    /// only for followers whose brokers are responsive.
+    pub(super) fn skips_quorum_check(
+        &mut self,
+        node: &Node<impl GroupLog>,
+        transport: &impl Transport,
+    ) -> bool {
+        if node.has_majority(|_, progress| progress.recent_active) {
+            self.silent_ticks = 0;
+            return false;
+        }
+        self.silent_ticks += node.raft.election_timeout();
+        let is_excused =
+            |peer| !self.is_offline(peer) && transport.is_responsive(node.group(), peer);
+        self.silent_ticks < MAX_SILENT_TICKS
+            && node.has_majority(|peer, progress| progress.recent_active || is_excused(peer))
+    }
+
+    /// Records a follower's unavailability notice on the leader. Returns whether it is new.
+    pub(super) fn mark_offline(&mut self, node: &mut Node<impl GroupLog>, peer: PeerId) -> bool {
+        let Some(progress) = node.raft.mut_prs().get_mut(peer) else {
+            return false;
+        };
+        progress.recent_active = false;
+        let is_new = !self.is_offline(peer);
+        if is_new {
+            self.offline_peers.push(peer);
+        }
+        is_new
+    }
+
+    pub(super) fn mark_online(&mut self, peer: PeerId) {
+        self.offline_peers.retain(|offline| *offline != peer);
+    }
+
+    /// Tells the peers that rely on this replica that it has gone offline.
+    pub(super) fn announce_offline(
+        &mut self,
+        node: &Node<impl GroupLog>,
+        transport: &mut impl Transport,
+    ) {
+        self.is_resigning = node.is_leader() && !node.is_sole_voter();
+        self.silent_ticks = 0;
+        if self.is_resigning {
+            send_to(node, UNAVAILABLE, node.other_peers(), transport);
+        } else if !node.is_leader() && node.raft.leader_id != raft::INVALID_ID {
+            send_to(node, UNAVAILABLE, [node.raft.leader_id], transport);
+        }
+    }
+
+    /// Repeats an offline leader's notice. Its quiesced followers would not miss its heartbeats.
+    pub(super) fn tick_offline(
+        &mut self,
+        node: &Node<impl GroupLog>,
+        ticks: usize,
+        transport: &mut impl Transport,
+    ) {
+        self.silent_ticks += ticks;
+        if self.is_resigning && self.silent_ticks >= REPEAT_TICKS {
+            self.announce_offline(node, transport);
+        }
+    }
+
+    /// Handles a message for a replica that is offline.
+    pub(super) fn message_while_offline(
+        &mut self,
+        node: &Node<impl GroupLog>,
+        message: &Message,
+        transport: &mut impl Transport,
+    ) {
+        if message.to != node.peer() {
+            return;
+        }
+        self.is_resigning &= message.term <= node.raft.term;
+        if matches!(message.get_msg_type(), PROBE | MessageType::MsgHeartbeat) {
+            respond_unavailable(node, message, transport);
+        }
+    }
+}
+
+/// Responds to `request` with an unavailability notice in the sender's own term.
+pub(super) fn respond_unavailable(
+    node: &Node<impl GroupLog>,
+    request: &Message,
+    transport: &mut impl Transport,
+) {
+    let mut notice = node.new_message(UNAVAILABLE, request.from);
+    notice.term = request.term;
+    transport.send(node.group(), vec![notice]);
+}
+
+/// Sends a message without content to each of `peers`. It promises nothing about the log or the
+/// term, so it does not wait for pending writes.
+pub(super) fn send_to(
+    node: &Node<impl GroupLog>,
+    kind: MessageType,
+    peers: impl IntoIterator<Item = PeerId>,
+    transport: &mut impl Transport,
+) {
+    let messages = peers.into_iter().map(|peer| node.new_message(kind, peer));
+    transport.send(node.group(), messages.collect());
+}

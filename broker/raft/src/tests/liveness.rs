@@ -1,0 +1,150 @@
+//! Tests of replicas that are late, or have failed, on brokers that are up.
+
+use super::network::{Cluster, GROUP};
+use crate::RaftRole;
+use crate::liveness::MAX_SILENT_TICKS;
+
+const PEERS: [u64; 3] = [1, 2, 3];
+
+/// Longer than the longest election timeout.
+const TIMEOUT_TICKS: usize = 25;
+
+/// Returns three replicas led by peer 1, with all brokers reported as alive.
+pub(super) fn cluster() -> Cluster {
+    let mut cluster = Cluster::new(&PEERS, &[]);
+    cluster.wire.up.borrow_mut().extend(PEERS);
+    cluster.elect(1);
+    cluster
+}
+
+pub(super) fn quiesced_cluster() -> Cluster {
+    let mut cluster = cluster();
+    cluster.tick(20);
+    cluster
+}
+
+fn has_other_leader(cluster: &Cluster) -> bool {
+    cluster.leaders().iter().any(|leader| *leader != 1)
+}
+
+fn report_hung(cluster: &mut Cluster, peer: u64) {
+    cluster.wire.hung.borrow_mut().insert(peer);
+    for peer in PEERS {
+        cluster.worker(peer).liveness_changed();
+    }
+}
+
+#[test]
+fn silence_on_a_responsive_broker_is_excused_for_a_limited_time() {
+    let mut cluster = cluster();
+    cluster.partitioned.insert(1);
+    cluster.append(1, "a", 2);
+    cluster.tick(MAX_SILENT_TICKS - TIMEOUT_TICKS);
+    assert_eq!(cluster.leaders(), [1]);
+    assert_eq!(PEERS.map(|peer| cluster.status(peer).leader), [1; 3]);
+    cluster.tick(3 * TIMEOUT_TICKS);
+    assert!(has_other_leader(&cluster) && !cluster.leaders().contains(&1));
+    assert_eq!(cluster.worker(1).stats().step_downs, 1);
+}
+
+#[test]
+fn leader_that_gets_no_ticks_keeps_its_followers_by_answering_probes() {
+    let mut cluster = cluster();
+    for _ in 0..2 * MAX_SILENT_TICKS {
+        cluster.worker(2).tick();
+        cluster.worker(3).tick();
+        cluster.settle();
+    }
+    assert_eq!((cluster.leaders(), cluster.status(2).term), (vec![1], 1));
+}
+
+#[test]
+fn quiesced_followers_replace_a_leader_whose_worker_hangs() {
+    let mut cluster = quiesced_cluster();
+    cluster.partitioned.insert(1);
+    report_hung(&mut cluster, 1);
+    cluster.tick(TIMEOUT_TICKS);
+    assert!(has_other_leader(&cluster));
+}
+
+#[test]
+fn leader_stays_if_another_worker_of_its_broker_hangs() {
+    let mut cluster = quiesced_cluster();
+    report_hung(&mut cluster, 1);
+    cluster.tick(4 * TIMEOUT_TICKS);
+    assert_eq!((cluster.leaders(), cluster.status(2).term), (vec![1], 1));
+}
+
+#[test]
+fn offline_leader_is_replaced_at_once() {
+    let mut cluster = quiesced_cluster();
+    cluster.worker(1).take_offline(GROUP, "damaged");
+    cluster.settle();
+    assert!(matches!(cluster.status(1).role, RaftRole::Offline(_)));
+    assert!(has_other_leader(&cluster));
+    assert_eq!(cluster.worker(1).stats().awake_groups, 0);
+}
+
+#[test]
+fn leader_of_a_failed_worker_repeats_a_lost_notice() {
+    let mut cluster = quiesced_cluster();
+    cluster.partitioned.insert(1);
+    cluster.worker(1).persisted(0, Err("the disk failed"));
+    cluster.tick(100);
+    cluster.partitioned.clear();
+    cluster.tick(TIMEOUT_TICKS);
+    assert!(has_other_leader(&cluster));
+}
+
+#[test]
+fn quiesced_leader_steps_down_when_its_followers_go_offline() {
+    let mut cluster = quiesced_cluster();
+    cluster.worker(2).take_offline(GROUP, "damaged");
+    cluster.tick(TIMEOUT_TICKS);
+    assert_eq!(cluster.worker(1).quiesced(), 1);
+    assert!(!cluster.status(1).progress[1].is_active);
+    cluster.worker(3).take_offline(GROUP, "damaged");
+    cluster.tick(TIMEOUT_TICKS);
+    assert!(cluster.leaders().is_empty());
+}
+
+#[test]
+fn quiesced_followers_vote_when_their_leader_campaigns_after_a_restart() {
+    let mut cluster = quiesced_cluster();
+    cluster.crash(1);
+    cluster.elect(1);
+}
+
+#[test]
+fn followers_of_a_closed_leader_do_not_stay_quiesced() {
+    let mut cluster = quiesced_cluster();
+    cluster.worker(1).remove(GROUP);
+    cluster.nodes.remove(&1);
+    cluster.tick(MAX_SILENT_TICKS + TIMEOUT_TICKS);
+    assert!(has_other_leader(&cluster));
+}
+
+#[test]
+fn restarted_learner_finds_its_quiesced_leader() {
+    let mut cluster = cluster();
+    cluster.change(1, &[(raft::eraftpb::ConfChangeType::AddLearnerNode, 3)]);
+    cluster.tick(20);
+    cluster.crash(3);
+    cluster.tick(TIMEOUT_TICKS);
+    assert_eq!(
+        (cluster.status(3).leader, cluster.worker(3).quiesced()),
+        (1, 1)
+    );
+}
+
+#[test]
+fn two_survivors_that_campaign_at_once_do_not_split_the_vote() {
+    let mut cluster = quiesced_cluster();
+    cluster.partitioned.insert(1);
+    for peer in [2, 3] {
+        cluster.worker(peer).leader_lost(GROUP, 1);
+        cluster.worker(peer).campaign(GROUP);
+    }
+    cluster.settle();
+    assert!(cluster.leaders().contains(&2));
+}
