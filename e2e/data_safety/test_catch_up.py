@@ -1,11 +1,9 @@
 """A replica that returns after its leader has sealed or compacted ends up with the same records."""
 
 import itertools
-import re
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
-from urllib.request import urlopen
 
 import pytest
 from confluent_kafka import Consumer, KafkaError, Producer, TopicPartition
@@ -13,6 +11,7 @@ from harness import wait_until
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, create_topic, produce
 from harness.faults import BROKER_DOWN, TWO_REPLICAS
+from harness.metrics import metric
 from harness.tools import run
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka has no snapshot transfer")
@@ -79,15 +78,6 @@ class Partition:
                     assert message.error().code() == KafkaError._PARTITION_EOF
                     return keys
                 keys.append(message.key())
-
-
-def metric(node, name):
-    """Returns the sum of a metric's samples."""
-    url = f"http://{node.settings['millrace.metrics.listener']}/metrics"
-    with urlopen(url, timeout=TIMEOUT_S) as response:
-        values = re.findall(rf"^{name}(?:\{{.*\}})? (\S+)", response.read().decode(), re.M)
-    assert values, f"there is no metric {name}"
-    return sum(map(float, values))
 
 
 def wait_until_sealed(node):

@@ -10,9 +10,10 @@ from harness import wait_until
 from harness.admin import Admin
 from harness.clients import TIMEOUT_S, create_topic, produce, read_from_start
 from harness.faults import BROKER_DOWN, DISK_REPLACED, MOVE_INTERRUPTED, TWO_REPLICAS
+from harness.metrics import metric
 from harness.wait import assert_stays
 
-from .test_catch_up import EAGER_COMPACTION, SETTINGS, metric
+from .test_catch_up import EAGER_COMPACTION, SETTINGS
 
 pytestmark = pytest.mark.millrace_only("Apache Kafka has no /cluster-health")
 
