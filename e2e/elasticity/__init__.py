@@ -1,1 +1,1 @@
-"""Balancing, draining, membership changes and dedicated controllers."""
+"""Balancing, draining, membership changes, dedicated controllers and larger clusters."""
