@@ -32,6 +32,24 @@ def cpu_s(*pids):
     return ticks / os.sysconf("SC_CLK_TCK")
 
 
+def cpu_percentages(pids, seconds):
+    """Measures for `seconds`, and returns each process's CPU use as a percentage of one core."""
+    started, before_s = time.monotonic(), [cpu_s(pid) for pid in pids]
+    time.sleep(seconds)
+    used_s = [cpu_s(pid) - earlier_s for pid, earlier_s in zip(pids, before_s)]
+    elapsed_s = time.monotonic() - started
+    return [100 * process_s / elapsed_s for process_s in used_s]
+
+
+def socket_count(pid):
+    count = 0
+    for descriptor in Path(f"/proc/{pid}/fd").iterdir():
+        # The process may close a file meanwhile.
+        with suppress(FileNotFoundError):
+            count += os.readlink(descriptor).startswith("socket:")
+    return count
+
+
 def memory_mib(pid, field="VmRSS"):
     return int(re.search(rf"{field}:\s*(\d+)", Path(f"/proc/{pid}/status").read_text())[1]) / 1024
 

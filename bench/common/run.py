@@ -47,7 +47,16 @@ class Run:
             yield from alternate(items, number)
 
     @contextmanager
-    def cluster(self, system_name, nodes=1, settings=None, node_settings=None, kind=Cluster):
+    def cluster(
+        self,
+        system_name,
+        nodes=1,
+        settings=None,
+        node_settings=None,
+        kind=Cluster,
+        controllers=0,
+        serves_metrics=False,
+    ):
         """Starts a cluster. At the end of the block, it is killed and its data is deleted."""
         if system_name == "kafka":
             # As in kafka-server-start.sh: a fixed heap, the G1 collector and both JIT compilers.
@@ -55,14 +64,17 @@ class Run:
             system = Kafka(server_options=[*heap, "-XX:+UseG1GC", "-Djava.awt.headless=true"])
         else:
             system, settings = Millrace(), MILLRACE_SETTINGS | (settings or {})
+            if serves_metrics:
+                # The harness then gives each node a port.
+                del settings["millrace.metrics.listener"]
         directory = self.directory / f"{next(self._cluster_numbers)}-{system_name}"
         node_settings = node_settings or (_multi_broker_settings if nodes > 1 else None)
         arguments = {"nodes": nodes, "settings": settings, "node_settings": node_settings}
         with ExitStack() as cleanup:
             if self.options.namespaces:
                 arguments["network"] = cleanup.enter_context(Namespaces(range(1, nodes + 1)))
-            cluster = kind(system, directory, **arguments)
-            for node in cluster.nodes.values():
+            cluster = kind(system, directory, controllers=controllers, **arguments)
+            for node in all_nodes(cluster):
                 cleanup.callback(shutil.rmtree, node.settings["log.dirs"], ignore_errors=True)
             cleanup.enter_context(cluster)
             log(f"{system_name} listens on {cluster.bootstrap} and has the PIDs {pids(cluster)}")
@@ -86,6 +98,11 @@ class Run:
         """Returns {round: value}, where `combine` reduces the values of a round to one."""
         rounds = self.samples.get((case, system, measure), {})
         return {number: combine(values) for number, values in rounds.items()}
+
+
+def all_nodes(cluster):
+    """Returns the dedicated controllers and the brokers."""
+    return [*cluster.controllers.values(), *cluster.nodes.values()]
 
 
 def pids(*clusters):
