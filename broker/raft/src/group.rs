@@ -209,6 +209,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         if !self.node.is_leader()
             && self.node.is_sole_voter()
             && may_campaign(&self.node, &self.writes)
+            && !awaits_votes(&self.node, &self.writes)
             && !self.node.has_ready()
         {
             self.campaign()?;
@@ -225,10 +226,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     }
 
     fn campaign(&mut self) -> Result<(), ReplicaFault> {
-        if may_campaign(&self.node, &self.writes)
-            && self.node.is_voter()
-            && !awaits_votes(&self.node, &self.writes)
-        {
+        if may_campaign(&self.node, &self.writes) && self.node.is_voter() {
             self.node.raft.election_elapsed = 0;
             // `campaign` can only fail with proposal errors, which do not apply here.
             let _ = self.node.campaign();
@@ -363,8 +361,10 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         Ok(())
     }
 
+    /// Requests an election before the timeout, unless that would discard votes still being synced.
     pub(super) fn request_campaign(&mut self) {
-        if !self.node.is_leader() && self.node.is_voter() {
+        let node = &self.node;
+        if !node.is_leader() && node.is_voter() && !awaits_votes(node, &self.writes) {
             self.election.requested = Some(LeaderChange::Campaign);
         }
     }

@@ -50,12 +50,13 @@ fn silence_on_a_responsive_broker_is_excused_for_a_limited_time() {
 #[test]
 fn leader_that_gets_no_ticks_keeps_its_followers_by_answering_probes() {
     let mut cluster = cluster();
+    let term = cluster.status(1).term;
     for _ in 0..2 * MAX_SILENT_TICKS {
         cluster.worker(2).tick();
         cluster.worker(3).tick();
         cluster.settle();
     }
-    assert_eq!((cluster.leaders(), cluster.status(2).term), (vec![1], 1));
+    assert_eq!((cluster.leaders(), cluster.status(2).term), (vec![1], term));
 }
 
 #[test]
@@ -70,9 +71,10 @@ fn quiesced_followers_replace_a_leader_whose_worker_hangs() {
 #[test]
 fn leader_stays_if_another_worker_of_its_broker_hangs() {
     let mut cluster = quiesced_cluster();
+    let term = cluster.status(1).term;
     report_hung(&mut cluster, 1);
     cluster.tick(4 * TIMEOUT_TICKS);
-    assert_eq!((cluster.leaders(), cluster.status(2).term), (vec![1], 1));
+    assert_eq!((cluster.leaders(), cluster.status(2).term), (vec![1], term));
 }
 
 #[test]
