@@ -1,8 +1,10 @@
 //! Measures the metadata state machine and the planner with 1,000 brokers in three racks and
-//! 500,000 partitions of three replicas. Raft, disks and the network are not involved.
+//! 500,000 partitions of three replicas, and the planner with few brokers that each have many
+//! partitions. Raft, disks and the network are not involved. Plans are measured in CPU time.
 //!
 //! ```text
-//! cargo bench -p millrace-balancer --bench scale
+//! cargo bench -p millrace-balancer --bench scale            # everything
+//! cargo bench -p millrace-balancer --bench scale -- few     # or `many` brokers
 //! ```
 
 #![allow(clippy::unwrap_used)]
@@ -16,6 +18,7 @@ use millrace_balancer::{
 };
 use millrace_common::ports::StateMachine as _;
 use millrace_metadata::{BrokerId, BrokerState, MetadataCommand, MetadataStateMachine, Placement};
+use std::collections::HashSet;
 use std::time::{Duration, Instant};
 use test_cluster::{GIB, MIB, TestCluster};
 use uuid::Uuid;
@@ -32,6 +35,18 @@ const MEASURED_CHANGES: usize = 1_000;
 
 fn main() {
     println!("| Measurement | Result |\n|---|---|");
+    let has_argument = |name: &str| std::env::args().any(|argument| argument == name);
+    if !has_argument("few") {
+        measure_many_brokers();
+    }
+    if !has_argument("many") {
+        for (brokers, partitions) in [(3, 100_000), (3, 200_000), (50, 100_000), (50, 200_000)] {
+            measure_few_brokers(brokers, partitions);
+        }
+    }
+}
+
+fn measure_many_brokers() {
     let (rss_before, started) = (rss_bytes(), Instant::now());
     let mut cluster = TestCluster::new(0);
     add_brokers(&mut cluster, BROKERS);
@@ -49,13 +64,25 @@ fn main() {
         None => println!("| Memory of one image | unknown without /proc/self/status |"),
     }
     measure_snapshot(&mut cluster);
-    measure_plans(&mut cluster);
+    measure_plans(&mut cluster, DRAINING_BROKERS, ADDED_BROKERS);
 
     let in_small = small.iter().map(|topic| (*topic, 0));
     measure_changes(&mut cluster, SMALL_TOPIC_PARTITIONS, in_small);
     let indexes = (0..LARGE_TOPIC_PARTITIONS).step_by(LARGE_TOPIC_PARTITIONS / MEASURED_CHANGES);
     let in_large = indexes.map(|index| (large, index));
     measure_changes(&mut cluster, LARGE_TOPIC_PARTITIONS, in_large);
+}
+
+fn measure_few_brokers(brokers: usize, partitions: usize) {
+    println!("| **{brokers} brokers and {partitions} partitions** | |");
+    let mut cluster = TestCluster::new(0);
+    add_brokers(&mut cluster, brokers);
+    for _ in 0..partitions / SMALL_TOPIC_PARTITIONS {
+        add_topic(&mut cluster, SMALL_TOPIC_PARTITIONS);
+    }
+    cluster.mark_all_created();
+    let tenth = brokers.div_ceil(10);
+    measure_plans(&mut cluster, tenth as BrokerId, tenth);
 }
 
 fn add_brokers(cluster: &mut TestCluster, count: usize) {
@@ -87,6 +114,13 @@ fn timed<T>(work: impl FnOnce() -> T) -> (T, Duration) {
     (work(), started.elapsed())
 }
 
+/// Returns the CPU time of this thread, or `None` without Linux's `/proc`.
+fn cpu_time() -> Option<Duration> {
+    let statistics = std::fs::read_to_string("/proc/thread-self/schedstat").ok()?;
+    let nanoseconds = statistics.split_whitespace().next()?.parse().ok()?;
+    Some(Duration::from_nanos(nanoseconds))
+}
+
 fn measure_snapshot(cluster: &mut TestCluster) {
     let (row, elapsed) = timed(|| cluster.machine.snapshot().unwrap());
     let mib = row.len() as f64 / MIB as f64;
@@ -95,40 +129,61 @@ fn measure_snapshot(cluster: &mut TestCluster) {
     println!("| Load a snapshot | {elapsed:.2?} |");
 }
 
-fn measure_plans(cluster: &mut TestCluster) {
-    set_load(cluster, |_| 1);
+fn measure_plans(cluster: &mut TestCluster, draining: BrokerId, added: usize) {
+    set_load(cluster, |_| (1, 1));
     measure_plan(cluster, "as first placed");
     cluster.converge();
     measure_plan(cluster, "balanced");
 
-    set_load(cluster, |leader| if leader % 20 == 0 { 4 } else { 1 });
-    measure_plan(cluster, "5 % of the brokers lead four times the load");
-    set_load(cluster, |_| 1);
+    let is_hot = |leader: BrokerId| leader % 20 == 0;
+    set_load(
+        cluster,
+        |leader| if is_hot(leader) { (4, 4) } else { (1, 1) },
+    );
+    measure_plan(cluster, "every 20th broker leads four times the load");
+    set_load(
+        cluster,
+        |leader| if is_hot(leader) { (1, 4) } else { (1, 1) },
+    );
+    measure_plan(cluster, "every 20th broker leads four times the reads");
+    // Each such partition would overload any broker, so the search for a swap finds nothing.
+    let mut seen = HashSet::new();
+    set_load(cluster, |leader| {
+        let is_huge = is_hot(leader) && seen.insert(leader);
+        if is_huge { (2_000, 2_000) } else { (1, 1) }
+    });
+    measure_plan(cluster, "every 20th broker leads one huge partition");
+    set_load(cluster, |_| (1, 1));
 
-    (0..DRAINING_BROKERS).for_each(|id| cluster.set_state(id, BrokerState::Draining));
-    measure_plan(cluster, &format!("{DRAINING_BROKERS} brokers draining"));
-    (0..DRAINING_BROKERS).for_each(|id| cluster.set_state(id, BrokerState::Active));
-
-    add_brokers(cluster, ADDED_BROKERS);
-    measure_plan(cluster, &format!("{ADDED_BROKERS} empty brokers added"));
+    add_brokers(cluster, added);
+    measure_plan(cluster, &format!("{added} empty brokers added"));
+    (0..draining).for_each(|id| cluster.set_state(id, BrokerState::Draining));
+    measure_plan(cluster, &format!("{draining} brokers draining as well"));
+    (0..draining).for_each(|id| cluster.set_state(id, BrokerState::Active));
 }
 
-/// Gives each partition a load that depends on its current preferred leader.
-fn set_load(cluster: &mut TestCluster, weight_of: impl Fn(BrokerId) -> u64) {
+/// Gives each partition a load that depends on its current preferred leader. The first weight is
+/// for the size and the writes, and the second for the reads.
+fn set_load(cluster: &mut TestCluster, mut weights_of: impl FnMut(BrokerId) -> (u64, u64)) {
     let image = cluster.image();
+    // An average broker stores 1,500 GiB.
+    let replicas = image.usage.partitions() * usize::from(REPLICAS);
+    let bytes = 1_500 * GIB * image.brokers.len() as u64 / replicas as u64;
     for partition in image.topics.values().flat_map(|topic| &topic.partitions) {
-        let weight = weight_of(partition.replicas[0]);
+        let (writes, reads) = weights_of(partition.replicas[0]);
         cluster.partitions.entry(partition.group).or_default().load = PartitionLoad {
-            bytes: weight * GIB,
-            write_rate: weight * 50_000,
-            read_rate: weight * 150_000,
+            bytes: writes * bytes,
+            write_rate: writes * 50_000,
+            read_rate: reads * 150_000,
         };
     }
 }
 
 fn measure_plan(cluster: &TestCluster, situation: &str) {
     let brokers = cluster.broker_statuses();
+    let cpu_before = cpu_time();
     let (plan, elapsed) = timed(|| cluster.plan_with(&brokers));
+    let elapsed = (cpu_time().zip(cpu_before)).map_or(elapsed, |(after, before)| after - before);
     let moves = plan.moves.len();
     println!("| Plan: {situation} | {elapsed:.2?}, {moves} moves |");
 }

@@ -6,11 +6,9 @@
 //! first and the last broker's counts change.
 
 use crate::Goal;
-use crate::model::{Model, NodeRole};
-use std::collections::{BTreeMap, BTreeSet};
-
-/// For each broker that the search has reached: the broker before it, and their partition.
-type Predecessors = BTreeMap<usize, (usize, usize)>;
+use crate::model::Model;
+use std::collections::{BTreeSet, VecDeque};
+use std::iter::successors;
 
 /// The partitions whose leaders are evened out.
 enum Scope {
@@ -30,23 +28,42 @@ impl Scope {
         }
     }
 
-    fn partitions<'a>(&'a self, model: &'a Model<'_>, node: usize) -> &'a [usize] {
+    /// Returns the partitions that have a replica on `node`.
+    fn partitions<'a>(
+        &'a self,
+        model: &'a Model<'_>,
+        node: usize,
+    ) -> Box<dyn ExactSizeIterator<Item = &'a usize> + 'a> {
         match self {
-            Scope::Topic { by_node, .. } => &by_node[node],
-            Scope::Cluster => &model.nodes[node].partitions,
+            Scope::Topic { by_node, .. } => Box::new(by_node[node].iter()),
+            Scope::Cluster => Box::new(model.nodes[node].partitions.iter()),
         }
+    }
+
+    /// Returns the partitions whose leadership `node` may pass on.
+    fn led_by(&self, model: &Model<'_>, node: usize) -> Vec<usize> {
+        let led = self.partitions(model, node).copied().filter(|at| {
+            let partition = &model.partitions[*at];
+            partition.replicas[0] == node && partition.may_balance()
+        });
+        led.collect()
+    }
+
+    fn may_lead(&self, model: &Model<'_>, partition: usize, follower: usize) -> bool {
+        model.partitions[partition].replicas.contains(&follower)
+            && (matches!(self, Scope::Topic { .. })
+                || model.keeps_topic_leaders_even(partition, follower))
+    }
+
+    /// Orders the brokers by their leaders in the scope, and then by all of their leaders.
+    fn rank(&self, model: &Model<'_>, node: usize) -> (usize, usize) {
+        (self.leaders(model, node), model.nodes[node].totals.leaders)
     }
 }
 
 pub fn run(model: &mut Model<'_>) {
     for number in Vec::from_iter(model.wide_topics.keys().copied()) {
-        let mut by_node = vec![Vec::new(); model.nodes.len()];
-        for partition in model.wide_topics[&number].partitions.clone() {
-            model.partitions[partition]
-                .replicas
-                .iter()
-                .for_each(|node| by_node[*node].push(partition));
-        }
+        let by_node = model.group_by_node(model.wide_topics[&number].partitions.clone());
         even_out(model, &Scope::Topic { number, by_node });
     }
     even_out(model, &Scope::Cluster);
@@ -54,77 +71,90 @@ pub fn run(model: &mut Model<'_>) {
 
 fn even_out(model: &mut Model<'_>, scope: &Scope) {
     let (lowest, highest) = model.count_bounds(|node| scope.leaders(model, node));
-    let nodes = model.balanced_nodes();
-    let mut sources = BTreeSet::from_iter(nodes.iter().copied());
+    let is_worthwhile = |model: &Model<'_>, from: usize, to: usize| {
+        let (count, other) = (scope.leaders(model, from), scope.leaders(model, to));
+        other + 2 <= count && (count > highest || other < lowest)
+    };
+    let mut nodes = BTreeSet::from_iter(model.balanced_nodes());
     while !model.is_plan_full()
-        && let Some(from) = sources.iter().copied().max_by_key(|node| {
-            (
-                scope.leaders(model, *node),
-                model.nodes[*node].totals.leaders,
-            )
-        })
+        && let Some(&from) = nodes.iter().max_by_key(|node| scope.rank(model, **node))
+        && nodes.iter().any(|to| is_worthwhile(model, from, *to))
     {
-        let count = scope.leaders(model, from);
-        let is_target = |node: usize| {
-            let other = scope.leaders(model, node);
-            other + 2 <= count && (count > highest || other < lowest)
-        };
-        if !nodes.iter().any(|node| is_target(*node)) {
-            return;
-        }
-        let (predecessors, target) = search(model, scope, from, is_target);
-        let Some(mut node) = target else {
-            // The brokers that were reached have no more leaders than `from`, and reach no others.
-            sources.retain(|node| *node != from && !predecessors.contains_key(node));
-            continue;
-        };
-        while let Some((previous, partition)) = predecessors.get(&node) {
-            model.move_leader(*partition, node, Goal::Leaders);
-            node = *previous;
+        match search(model, scope, &nodes, from, |to| {
+            is_worthwhile(model, from, to)
+        }) {
+            Ok(path) => pass_along(model, scope, &path, is_worthwhile),
+            // The reached brokers lead to no target, so later searches can skip them too.
+            Err(unreached) => nodes = unreached,
         }
     }
 }
 
-/// Searches breadth first. Among the nearest targets, returns the one with the fewest leaders.
+/// Searches `nodes` breadth first, and returns the brokers on a shortest path from `from` to a
+/// target. If there is no such path, returns the brokers that were not reached.
 fn search(
     model: &Model<'_>,
     scope: &Scope,
+    nodes: &BTreeSet<usize>,
     from: usize,
     is_target: impl Fn(usize) -> bool,
-) -> (Predecessors, Option<usize>) {
-    let mut predecessors = Predecessors::new();
-    let mut level = vec![from];
-    while !level.is_empty() {
-        let mut next = Vec::new();
-        for leader in level {
-            for at in scope.partitions(model, leader) {
-                let partition = &model.partitions[*at];
-                if partition.replicas[0] != leader || !partition.may_balance() {
-                    continue;
-                }
-                for follower in partition.replicas[1..].iter().copied() {
-                    let is_new = follower != from && !predecessors.contains_key(&follower);
-                    let is_allowed = || {
-                        matches!(scope, Scope::Topic { .. })
-                            || model.keeps_topic_leaders_even(*at, follower)
-                    };
-                    if is_new && model.nodes[follower].role == NodeRole::Balanced && is_allowed() {
-                        predecessors.insert(follower, (leader, *at));
-                        next.push(follower);
-                    }
+) -> Result<Vec<usize>, BTreeSet<usize>> {
+    let mut is_unreached = vec![false; model.nodes.len()];
+    for node in nodes {
+        is_unreached[*node] = *node != from;
+    }
+    let mut predecessors = vec![None; model.nodes.len()];
+    let mut queue = VecDeque::from([from]);
+    while let Some(leader) = queue.pop_front() {
+        let mut reached = Vec::new();
+        for partition in scope.led_by(model, leader) {
+            for &follower in &model.partitions[partition].replicas[1..] {
+                if is_unreached[follower] && scope.may_lead(model, partition, follower) {
+                    (is_unreached[follower], predecessors[follower]) = (false, Some(leader));
+                    reached.push(follower);
                 }
             }
         }
-        let targets = next.iter().copied().filter(|node| is_target(*node));
-        if let Some(target) = targets.min_by_key(|node| {
-            (
-                scope.leaders(model, *node),
-                model.nodes[*node].totals.leaders,
-            )
-        }) {
-            return (predecessors, Some(target));
+        let targets = reached.iter().copied().filter(|node| is_target(*node));
+        if let Some(target) = targets.min_by_key(|node| scope.rank(model, *node)) {
+            let mut path = Vec::from_iter(successors(Some(target), |node| predecessors[*node]));
+            path.reverse();
+            return Ok(path);
         }
-        level = next;
+        queue.extend(reached);
     }
-    (predecessors, None)
+    Err(nodes
+        .iter()
+        .copied()
+        .filter(|node| is_unreached[*node])
+        .collect())
+}
+
+/// Passes a batch of leaderships from each broker on the path to the next.
+fn pass_along(
+    model: &mut Model<'_>,
+    scope: &Scope,
+    path: &[usize],
+    is_worthwhile: impl Fn(&Model<'_>, usize, usize) -> bool,
+) {
+    let (from, to) = (path[0], path[path.len() - 1]);
+    let gap = scope.leaders(model, from) - scope.leaders(model, to);
+    let batch_size = model.batch_size(scope.partitions(model, from).len(), gap);
+    let hops = path.windows(2);
+    let mut hops =
+        Vec::from_iter(hops.map(|hop| (scope.led_by(model, hop[0]).into_iter(), hop[1])));
+    for _ in 0..batch_size {
+        let moves = hops.iter_mut().map(|(led, follower)| {
+            let partition = led.find(|partition| scope.may_lead(model, *partition, *follower))?;
+            Some((partition, *follower))
+        });
+        let moves: Option<Vec<_>> = moves.collect();
+        let Some(moves) = moves.filter(|_| is_worthwhile(model, from, to) && !model.is_plan_full())
+        else {
+            return;
+        };
+        for (partition, follower) in moves {
+            model.move_leader(partition, follower, Goal::Leaders);
+        }
+    }
 }

@@ -6,11 +6,13 @@ use crate::{
     ReassignmentWait,
 };
 use millrace_metadata::{BrokerId, BrokerState, Partition, Topic};
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::ops::Range;
 
 /// A tenth of a broker's available space is left for its existing partitions to grow.
 const HEADROOM_DIVISOR: u64 = 10;
+/// A scan of a broker's replicas chooses one move for each this many of them.
+const REPLICAS_PER_MOVE: usize = 500;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeRole {
@@ -29,7 +31,7 @@ pub struct Node {
     pub rack: usize,
     pub role: NodeRole,
     pub is_up: bool,
-    pub partitions: Vec<usize>,
+    pub partitions: BTreeSet<usize>,
     pub totals: BrokerTotals,
     /// Moves onto the broker lower this. Moves off it do not raise it, since they may come later.
     pub available_bytes: u64,
@@ -68,9 +70,15 @@ pub struct WideTopic {
     pub replicas: Vec<usize>,
 }
 
+/// Tests count the lookups of partitions, as a measure of the planner's work.
+#[cfg(test)]
+type PartitionList<'a> = crate::tests::work::CountingVec<PartitionModel<'a>>;
+#[cfg(not(test))]
+type PartitionList<'a> = Vec<PartitionModel<'a>>;
+
 pub struct Model<'a> {
     pub nodes: Vec<Node>,
-    pub partitions: Vec<PartitionModel<'a>>,
+    pub partitions: PartitionList<'a>,
     pub topic_count: usize,
     /// By topic number.
     pub wide_topics: BTreeMap<usize, WideTopic>,
@@ -97,7 +105,7 @@ impl<'a> Model<'a> {
         let image = input.image;
         let mut model = Model {
             nodes: Vec::new(),
-            partitions: Vec::with_capacity(image.usage.partitions()),
+            partitions: PartitionList::with_capacity(image.usage.partitions()),
             topic_count: image.topics.len(),
             wide_topics: BTreeMap::new(),
             tolerance_percent: input.tolerance_percent,
@@ -142,12 +150,32 @@ impl<'a> Model<'a> {
                 });
             }
         }
+        model.index_by_node();
         model.find_wide_topics();
         for node in &mut model.nodes {
             node.capacity_bytes = node.totals.bytes.saturating_add(node.available_bytes);
             node.available_bytes -= node.available_bytes / HEADROOM_DIVISOR;
         }
         model
+    }
+
+    /// Builds each broker's set at once, which is much faster than inserting into it.
+    fn index_by_node(&mut self) {
+        let by_node = self.group_by_node(0..self.partitions.len());
+        for (node, partitions) in self.nodes.iter_mut().zip(by_node) {
+            node.partitions = BTreeSet::from_iter(partitions);
+        }
+    }
+
+    /// Returns, for each broker, those of the partitions that have a replica on it.
+    pub fn group_by_node(&self, partitions: impl Iterator<Item = usize>) -> Vec<Vec<usize>> {
+        let mut by_node = vec![Vec::new(); self.nodes.len()];
+        for partition in partitions {
+            for node in &self.partitions[partition].replicas {
+                by_node[*node].push(partition);
+            }
+        }
+        by_node
     }
 
     fn find_wide_topics(&mut self) {
@@ -208,7 +236,7 @@ impl<'a> Model<'a> {
                 status,
                 Some(BrokerStatus::Up { .. } | BrokerStatus::AboutToDrain)
             ),
-            partitions: Vec::new(),
+            partitions: BTreeSet::new(),
             totals: BrokerTotals::default(),
             available_bytes: match status {
                 Some(BrokerStatus::Up { available_bytes }) => available_bytes,
@@ -223,7 +251,6 @@ impl<'a> Model<'a> {
         let at = self.partitions.len();
         for node in &partition.replicas {
             let node = &mut self.nodes[*node];
-            node.partitions.push(at);
             // The space of a replica that is being filled is not taken yet.
             if partition.current().adding.contains(&node.id) {
                 node.available_bytes = node.available_bytes.saturating_sub(partition.load.bytes);
@@ -281,6 +308,24 @@ impl<'a> Model<'a> {
         )
     }
 
+    /// Returns how many moves to choose after one scan of `scanned` replicas, between two brokers
+    /// whose counts differ by `gap`. The work for each move then has a fixed bound.
+    ///
+    /// A batch is small enough that the two brokers do not pass the count at which all brokers end,
+    /// and that a plan is still spread over many brokers, which can copy at the same time.
+    pub fn batch_size(&self, scanned: usize, gap: usize) -> usize {
+        (scanned / REPLICAS_PER_MOVE)
+            .min(gap / self.nodes.len())
+            .max(1)
+    }
+
+    /// Returns whether any replica on `from` that may be balanced can move to `rack`.
+    pub fn can_enter_rack(&self, from: usize, rack: usize) -> bool {
+        self.nodes[from].partitions.iter().any(|partition| {
+            self.partitions[*partition].may_balance() && self.keeps_racks(*partition, from, rack)
+        })
+    }
+
     /// Returns whether a replica of the partition other than the one on `except` is in `rack`.
     pub fn has_rack(&self, partition: usize, except: usize, rack: usize) -> bool {
         let mut replicas = self.partitions[partition].replicas.iter();
@@ -314,12 +359,9 @@ impl<'a> Model<'a> {
                 .filter(|node| **node == from)
                 .for_each(|node| *node = to);
         });
-        let source = &mut self.nodes[from].partitions;
-        if let Some(at) = source.iter().rposition(|other| *other == partition) {
-            source.swap_remove(at);
-        }
+        self.nodes[from].partitions.remove(&partition);
         let target = &mut self.nodes[to];
-        target.partitions.push(partition);
+        target.partitions.insert(partition);
         let bytes = self.partitions[partition].load.bytes;
         target.available_bytes = target.available_bytes.saturating_sub(bytes);
     }

@@ -4,10 +4,12 @@
 use crate::Goal;
 use crate::model::Model;
 use std::cmp::Reverse;
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, BinaryHeap};
 
 pub fn run(model: &mut Model<'_>) {
     let (lowest, highest) = model.count_bounds(|node| model.nodes[node].partitions.len());
+    let is_worthwhile =
+        |count: usize, other: usize| other + 2 <= count && (count > highest || other < lowest);
     let entry = |model: &Model<'_>, node: usize| (model.nodes[node].partitions.len(), node);
     let mut targets = BTreeSet::from_iter(
         model
@@ -21,31 +23,36 @@ pub fn run(model: &mut Model<'_>) {
     while !model.is_plan_full()
         && let Some((count, from)) = sources.pop_last()
     {
-        let is_worthwhile =
-            |other: usize| other + 2 <= count && (count > highest || other < lowest);
         let mut closed_racks = BTreeSet::new();
         let mut candidates = targets
             .iter()
-            .take_while(|(other, _)| is_worthwhile(*other));
-        let found = candidates.find_map(|(_, to)| {
+            .take_while(|(other, _)| is_worthwhile(count, *other));
+        let found = candidates.find_map(|(other, to)| {
             let rack = model.nodes[*to].rack;
-            let may_enter = |it: &usize| {
-                model.partitions[*it].may_balance() && model.keeps_racks(*it, from, rack)
-            };
-            if closed_racks.contains(&rack) || !model.nodes[from].partitions.iter().any(may_enter) {
+            if closed_racks.contains(&rack) || !model.can_enter_rack(from, rack) {
                 closed_racks.insert(rack);
                 return None;
             }
-            Some((best_replica(model, from, *to, &mut surplus_by_topic)?, *to))
+            let batch_size = model.batch_size(count, count - other);
+            let best = best_replicas(model, from, *to, batch_size, &mut surplus_by_topic);
+            (!best.is_empty()).then_some((best, *to))
         });
-        let Some((partition, to)) = found else {
+        let Some((best, to)) = found else {
             continue;
         };
         for node in [from, to] {
             targets.remove(&entry(model, node));
             sources.remove(&entry(model, node));
         }
-        model.move_replica(partition, from, to, Goal::Replicas);
+        for partition in best {
+            let [count, other] = [from, to].map(|node| model.nodes[node].partitions.len());
+            if is_worthwhile(count, other)
+                && model.has_space(to, partition)
+                && !model.is_plan_full()
+            {
+                model.move_replica(partition, from, to, Goal::Replicas);
+            }
+        }
         for node in [from, to] {
             targets.insert(entry(model, node));
             sources.insert(entry(model, node));
@@ -53,42 +60,46 @@ pub fn run(model: &mut Model<'_>) {
     }
 }
 
-/// Takes from the topic that is most concentrated on `from`. Partitions of one topic tend to be
-/// alike, so that also evens out the load. `surplus_by_topic` is all zeros before and after.
-fn best_replica(
+/// Returns up to `limit` partitions to move, the best first. They come from the topics that are
+/// most concentrated on `from`. Partitions of one topic tend to be alike, so that also evens out
+/// the load. `surplus_by_topic` is all zeros before and after.
+fn best_replicas(
     model: &Model<'_>,
     from: usize,
     to: usize,
+    limit: usize,
     surplus_by_topic: &mut [i32],
-) -> Option<usize> {
+) -> Vec<usize> {
     let (source, target) = (&model.nodes[from], &model.nodes[to]);
     if target.available_bytes == 0 {
-        return None;
+        return Vec::new();
     }
     let topic_of = |partition: &usize| model.partitions[*partition].topic_number;
-    source
-        .partitions
-        .iter()
-        .for_each(|it| surplus_by_topic[topic_of(it)] += 1);
-    target
-        .partitions
-        .iter()
-        .for_each(|it| surplus_by_topic[topic_of(it)] -= 1);
+    for (node, change) in [(source, 1), (target, -1)] {
+        for partition in &node.partitions {
+            surplus_by_topic[topic_of(partition)] += change;
+        }
+    }
     let wants_leader = source.totals.leaders > target.totals.leaders + 1;
-    let movable = source
-        .partitions
-        .iter()
-        .filter(|it| model.partitions[**it].may_balance() && model.can_move(**it, from, to));
-    let best = movable.max_by_key(|it| {
-        let partition = &model.partitions[**it];
-        let is_leader = partition.replicas[0] == from;
-        (
-            surplus_by_topic[topic_of(it)],
-            is_leader == wants_leader,
-            Reverse(partition.load.bytes),
-        )
-    });
-    (source.partitions.iter().chain(&target.partitions))
-        .for_each(|it| surplus_by_topic[topic_of(it)] = 0);
-    best.copied()
+    let mut movable = Vec::from_iter(source.partitions.iter().filter_map(|at| {
+        let partition = &model.partitions[*at];
+        let has_wrong_role = (partition.replicas[0] == from) != wants_leader;
+        (partition.may_balance() && model.can_move(*at, from, to)).then_some((
+            has_wrong_role,
+            partition.load.bytes,
+            *at,
+        ))
+    }));
+    movable.sort();
+    let mut ranked = BinaryHeap::from_iter(movable.iter().enumerate().map(|(rank, (.., at))| {
+        // If the topic's better partitions move, each adds one to `to` and takes one from `from`.
+        let surplus = &mut surplus_by_topic[topic_of(at)];
+        *surplus -= 2;
+        (*surplus, Reverse(rank), *at)
+    }));
+    for partition in source.partitions.iter().chain(&target.partitions) {
+        surplus_by_topic[topic_of(partition)] = 0;
+    }
+    let best = std::iter::from_fn(|| ranked.pop()).take(limit);
+    best.map(|(.., partition)| partition).collect()
 }

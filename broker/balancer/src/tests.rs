@@ -1,8 +1,10 @@
-//! Examples of each goal. `properties` checks the invariants on random clusters.
+//! Examples of each goal. `properties` checks the invariants on random clusters, and `work` checks
+//! the cost of planning for large ones.
 
 #![allow(clippy::unwrap_used)]
 
 mod properties;
+pub mod work;
 
 use crate::test_cluster::{GIB, MIB, TestCluster};
 use crate::{
