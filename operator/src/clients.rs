@@ -17,7 +17,7 @@ use jiff::Timestamp;
 use millrace_client::address::Address;
 use millrace_client::security::Security;
 use millrace_client::{Client, ClientConfig, Error, TopicSelection};
-use millrace_limits::Pool;
+use millrace_limits::{KeyedLocks, Pool};
 use parking_lot::Mutex;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
@@ -71,6 +71,8 @@ impl Default for KafkaTransport {
 /// One Kafka client per cluster.
 pub struct KafkaClients {
     clients: Mutex<HashMap<ObjectKey, CachedClient>>,
+    /// Held while a cluster's client is created, so that concurrent reconciles share one.
+    creating: KeyedLocks<ObjectKey>,
     response_memory: Pool,
     transport: KafkaTransport,
     fence: Fence,
@@ -107,7 +109,7 @@ pub async fn brokers(client: &Client) -> Result<BrokerRacks, Error> {
 }
 
 /// Identifies a cluster and the CA with which to authenticate to it.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ClusterEndpoint {
     key: ObjectKey,
     /// The client is replaced when this changes.
@@ -144,6 +146,7 @@ impl KafkaClients {
     ) -> KafkaClients {
         KafkaClients {
             clients: Mutex::default(),
+            creating: KeyedLocks::default(),
             response_memory,
             transport,
             fence,
@@ -250,6 +253,7 @@ impl KafkaClients {
     }
 
     async fn client(&self, cluster: &ClusterEndpoint) -> Result<CachedClient, Error> {
+        let _creating = self.creating.lock(cluster.key.clone()).await;
         if let Some(cached) = self.clients.lock().get(&cluster.key)
             && cached.endpoint == *cluster
         {

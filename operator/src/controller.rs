@@ -9,27 +9,24 @@ use crate::events::EventInfo;
 use crate::metrics::ReconcileOutcome;
 use crate::object_key::ObjectKey;
 use crate::pacing::ChangePacer;
-use crate::report::StatusReporter;
 use crate::retries::RetryBackoff;
 use crate::runtime::ControllerRuntime;
+use crate::scheduler::{Action, ObjectTriggers, Scheduler};
 use crate::watch_errors;
-use futures_util::future::{self, BoxFuture};
-use futures_util::{FutureExt as _, Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures_util::{FutureExt as _, Stream, StreamExt as _};
 use kube::api::Api;
 use kube::core::{DeserializeGuard, NamespaceResourceScope};
-use kube::runtime::controller::{self, Action, applier};
 use kube::runtime::reflector::store::Writer;
 use kube::runtime::reflector::{ObjectRef, Store, reflector};
+use kube::runtime::watcher::Event;
 use kube::runtime::{WatchStreamExt as _, watcher};
 use kube::{Resource, ResourceExt as _};
-use millrace_limits::{Holder, Pool, ShareRule};
+use millrace_limits::{Holder, Pool, Reservation, ShareRule};
 use millrace_process::contain_panic;
 use parking_lot::Mutex;
 use serde::de::DeserializeOwned;
-use std::collections::HashMap;
-use std::convert::Infallible;
+use std::collections::{BTreeSet, HashMap};
 use std::fmt::Debug;
-use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -60,6 +57,10 @@ pub trait Reconciler<K>: Send + Sync + 'static {
         failure: &Failure<Self::Error>,
     ) -> impl Future<Output = Result<(), Self::Error>> + Send;
 
+    /// Notes that the store has added, changed or removed an object, before any reconcile can see
+    /// that.
+    fn observe(&self, _key: &ObjectKey) {}
+
     /// Drops any state kept for an object that has been deleted.
     fn forget(&self, _key: &ObjectKey) {}
 }
@@ -75,9 +76,28 @@ pub enum Failure<E: std::error::Error + 'static> {
     Panicked,
 }
 
-struct Controller<P> {
+/// A kind of object that has a controller.
+pub trait Controlled:
+    Resource<DynamicType = (), Scope = NamespaceResourceScope>
+    + Clone
+    + Debug
+    + DeserializeOwned
+    + Send
+    + Sync
+    + 'static
+{
+}
+
+impl<K> Controlled for K
+where
+    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>,
+    K: Clone + Debug + DeserializeOwned + Send + Sync + 'static,
+{
+}
+
+struct Controller<K: Controlled, P> {
     reconciler: Arc<P>,
-    reporter: StatusReporter,
+    store: Store<DeserializeGuard<K>>,
     runtime: ControllerRuntime,
     retries: RetryBackoff,
     pacer: ChangePacer,
@@ -88,131 +108,140 @@ struct Controller<P> {
 
 /// Runs the controller until shutdown, and then waits for running reconciles to finish. `triggers`
 /// yields the keys of objects whose related objects have changed.
-pub async fn run_controller<K, P>(
+pub async fn run_controller<K: Controlled, P: Reconciler<K>>(
     runtime: ControllerRuntime,
     writer: Writer<DeserializeGuard<K>>,
     triggers: impl Stream<Item = ObjectKey> + Send + 'static,
     reconciler: Arc<P>,
-) where
-    K: Resource<DynamicType = (), Scope = NamespaceResourceScope>
-        + Clone
-        + Debug
-        + DeserializeOwned
-        + Send
-        + Sync
-        + 'static,
-    P: Reconciler<K>,
-{
-    let store = writer.as_reader();
-    let objects: Api<DeserializeGuard<K>> = runtime.scope.api();
+) {
+    let controller = Arc::new(Controller::new(runtime, writer.as_reader(), reconciler));
+    let objects: Api<DeserializeGuard<K>> = controller.runtime.scope.api();
     let watched = objects.resource_url().to_owned();
-    let own = watcher(objects, watcher::Config::default())
+    let events = watcher(objects, watcher::Config::default())
         .default_backoff()
         .modify(|object| object.managed_fields_mut().clear());
-    let own = reflector(writer, own).touched_objects();
-    let own = own.filter_map(move |event| {
-        let event = event.inspect_err(|error| watch_errors::log_watch_error(&watched, error));
-        future::ready(event.ok().map(|object| ObjectRef::from_obj(&object)))
-    });
-    let triggers = triggers.map(|key| ObjectRef::new(&key.name).within(&key.namespace));
-    let queue = stream::select(own.boxed(), triggers.boxed())
-        .map(Ok::<_, Infallible>)
-        .take_until(runtime.stop.clone().cancelled_owned());
-    let config = controller::Config::default().debounce(DEBOUNCE_INTERVAL);
-    let slots = Pool::new(RECONCILE_SLOTS, ShareRule::DEFAULT);
-    runtime
-        .metrics
-        .add_pool(format!("{}_reconciles", K::plural(&())), &slots);
-    let controller = Arc::new(Controller {
-        reconciler,
-        reporter: runtime.reporter.clone(),
-        runtime,
-        retries: RetryBackoff::default(),
-        pacer: ChangePacer::default(),
-        slots,
-        uids: Mutex::default(),
-    });
-    let latest = store.clone();
-    let mut results = pin!(applier(
-        move |object, controller| reconcile_in_turn(
-            ObjectRef::from_obj(&*object),
-            latest.clone(),
-            controller
-        )
-        .boxed(),
-        error_policy,
-        controller.clone(),
-        store,
-        queue,
-        config
-    ));
+    let (mut events, mut triggers) = (reflector(writer, events).boxed(), triggers.boxed());
+    let start = |key, triggers| controller.clone().reconcile_until_deleted(key, triggers);
+    // Until the first list is complete, every object would appear to be deleted.
+    let (mut scheduler, mut is_listed) = (Scheduler::default(), false);
     loop {
-        match results.try_next().await {
-            Ok(None) => return,
-            Ok(Some(_)) | Err(controller::Error::ReconcilerFailed(..)) => {}
-            Err(controller::Error::ObjectNotFound(deleted)) => {
-                let key = ObjectKey {
-                    namespace: deleted.namespace.clone().unwrap_or_default(),
-                    name: deleted.name.clone(),
-                };
-                controller.uids.lock().remove(&key);
-                controller.pacer.forget(&key);
-                controller.retries.reset(&key);
-                controller.reconciler.forget(&key);
-            }
-            Err(error) => {
-                tracing::error!(kind = %K::kind(&()), %error, "controller error")
-            }
+        tokio::select! {
+            biased;
+            () = controller.runtime.stop.cancelled() => return scheduler.run().await,
+            Some(event) = events.next() => match event {
+                Ok(event) => {
+                    is_listed |= matches!(event, Event::InitDone);
+                    for key in controller.changed_keys(&event, &scheduler) {
+                        controller.reconciler.observe(&key);
+                        scheduler.trigger(key, start);
+                    }
+                }
+                Err(error) => watch_errors::log_watch_error(&watched, &error),
+            },
+            Some(key) = triggers.next() => scheduler.trigger(key, start),
+            () = scheduler.run(), if is_listed && !scheduler.is_empty() => {}
         }
     }
 }
 
-/// Waits for the pacer and for a slot of the object's namespace, and reconciles the object as it is
-/// by then.
-async fn reconcile_in_turn<K, P>(
-    reference: ObjectRef<DeserializeGuard<K>>,
-    store: Store<DeserializeGuard<K>>,
-    controller: Arc<Controller<P>>,
-) -> Result<Action, Failure<P::Error>>
-where
-    K: Resource<DynamicType = ()> + Clone + Send + Sync + 'static,
-    P: Reconciler<K>,
-{
-    let delay = store.get(&reference).map(|object| {
-        controller
-            .pacer
-            .delay(&ObjectKey::of(&*object), object.meta())
-    });
-    if let Some(delay) = delay.filter(|delay| !delay.is_zero()) {
-        let _ = tokio::time::timeout(delay, controller.runtime.stop.cancelled()).await;
-    }
-    let namespace = reference.namespace.as_deref().unwrap_or_default();
-    let _slot = controller
-        .slots
-        .reserve(&Holder::tenant(namespace), 1)
-        .await;
-    match store.get(&reference) {
-        Some(object) if !controller.runtime.stop.is_cancelled() => {
-            let account = controller.runtime.clients.new_account(namespace);
-            account
-                .scope(reconcile_with_timeout(object, controller))
-                .await
+impl<K: Controlled, P: Reconciler<K>> Controller<K, P> {
+    fn new(
+        runtime: ControllerRuntime,
+        store: Store<DeserializeGuard<K>>,
+        reconciler: Arc<P>,
+    ) -> Controller<K, P> {
+        let slots = Pool::new(RECONCILE_SLOTS, ShareRule::DEFAULT);
+        runtime
+            .metrics
+            .add_pool(format!("{}_reconciles", K::plural(&())), &slots);
+        Controller {
+            reconciler,
+            store,
+            runtime,
+            retries: RetryBackoff::default(),
+            pacer: ChangePacer::default(),
+            slots,
+            uids: Mutex::default(),
         }
-        _ => Ok(Action::await_change()),
     }
-}
 
-fn reconcile_with_timeout<K, P>(
-    object: Arc<DeserializeGuard<K>>,
-    controller: Arc<Controller<P>>,
-) -> BoxFuture<'static, Result<Action, Failure<P::Error>>>
-where
-    K: Resource<DynamicType = ()> + Send + Sync + 'static,
-    P: Reconciler<K>,
-{
-    Box::pin(async move {
+    /// Returns the objects that an event has changed in the store. A list replaces all of them, and
+    /// only when it is complete.
+    fn changed_keys(
+        &self,
+        event: &Event<DeserializeGuard<K>>,
+        scheduler: &Scheduler,
+    ) -> BTreeSet<ObjectKey> {
+        match event {
+            Event::Apply(object) | Event::Delete(object) => [ObjectKey::of(object)].into(),
+            Event::Init | Event::InitApply(_) => BTreeSet::new(),
+            Event::InitDone => {
+                let listed = self.store.state().into_iter();
+                let listed = listed.map(|object| ObjectKey::of(&*object));
+                listed.chain(scheduler.keys().cloned()).collect()
+            }
+        }
+    }
+
+    fn get(&self, key: &ObjectKey) -> Option<Arc<DeserializeGuard<K>>> {
+        self.store
+            .get(&ObjectRef::new(&key.name).within(&key.namespace))
+    }
+
+    /// Reconciles one object whenever that is due, until it is deleted or the operator stops.
+    async fn reconcile_until_deleted(
+        self: Arc<Self>,
+        key: ObjectKey,
+        mut triggers: ObjectTriggers,
+    ) {
+        let stop = &self.runtime.stop;
+        while let Some(slot) = stop.run_until_cancelled(self.wait_for_turn(&key)).await
+            && !stop.is_cancelled()
+        {
+            triggers.clear();
+            let Some(object) = slot.as_ref().and_then(|_| self.get(&key)) else {
+                return self.forget(&key);
+            };
+            // The box keeps the large future of a reconcile out of the memory of an idle object.
+            let action = self.reconcile(&key, object).boxed().await;
+            drop(slot);
+            stop.run_until_cancelled(triggers.wait(action)).await;
+        }
+    }
+
+    /// Waits for further changes, for the pacer and for a slot of the object's namespace. Returns
+    /// `None` if the object does not exist.
+    async fn wait_for_turn(&self, key: &ObjectKey) -> Option<Reservation> {
+        tokio::time::sleep(DEBOUNCE_INTERVAL).await;
+        let delay = self.pacer.delay(key, self.get(key)?.meta());
+        if !delay.is_zero() {
+            tokio::time::sleep(delay).await;
+        }
+        let namespace = Holder::tenant(key.namespace.as_str());
+        Some(self.slots.reserve(&namespace, 1).await)
+    }
+
+    fn forget(&self, key: &ObjectKey) {
+        self.uids.lock().remove(key);
+        self.pacer.forget(key);
+        self.retries.reset(key);
+        self.reconciler.forget(key);
+    }
+
+    async fn reconcile(&self, key: &ObjectKey, object: Arc<DeserializeGuard<K>>) -> Action {
+        let account = self.runtime.clients.new_account(&key.namespace);
+        let result = account.scope(self.reconcile_with_timeout(key, &object));
+        let result = result.await;
+        result.unwrap_or_else(|failure| self.back_off(key, &failure))
+    }
+
+    async fn reconcile_with_timeout(
+        &self,
+        key: &ObjectKey,
+        object: &DeserializeGuard<K>,
+    ) -> Result<Action, Failure<P::Error>> {
         let started = Instant::now();
-        let reconcile = contain_panic(controller.reconcile_if_parsed(&object).boxed());
+        let reconcile = contain_panic(self.reconcile_if_parsed(object).boxed());
         let result = match tokio::time::timeout(RECONCILE_TIMEOUT, reconcile).await {
             Ok(Some(result)) => result.map_err(Failure::Reconcile),
             Ok(None) => Err(Failure::Panicked),
@@ -222,15 +251,14 @@ where
             Ok(_) => ReconcileOutcome::Done,
             Err(_) => ReconcileOutcome::Failed,
         };
-        let metrics = &controller.runtime.metrics;
+        let metrics = &self.runtime.metrics;
         metrics.record_reconcile(&K::kind(&()), outcome, started.elapsed());
-        let key = ObjectKey::of(object.as_ref());
         match (&result, &object.0) {
-            (Ok(_), _) => controller.retries.reset(&key),
+            (Ok(_), _) => self.retries.reset(key),
             (Err(failure), Ok(object))
-                if controller.retries.failures(&key) >= PERSISTENT_FAILURE_THRESHOLD =>
+                if self.retries.failures(key) >= PERSISTENT_FAILURE_THRESHOLD =>
             {
-                let report = contain_panic(controller.reconciler.report_failure(object, failure));
+                let report = contain_panic(self.reconciler.report_failure(object, failure));
                 if let Ok(Some(Err(error))) = tokio::time::timeout(RECONCILE_TIMEOUT, report).await
                 {
                     tracing::debug!(object = %key, %error, "cannot write the status; will retry");
@@ -239,44 +267,29 @@ where
             _ => {}
         }
         result
-    })
-}
-
-/// Requeues a failed reconcile with exponential backoff.
-fn error_policy<K, P>(
-    object: Arc<DeserializeGuard<K>>,
-    error: &Failure<P::Error>,
-    controller: Arc<Controller<P>>,
-) -> Action
-where
-    K: Resource<DynamicType = ()>,
-    P: Reconciler<K>,
-{
-    let key = ObjectKey::of(object.as_ref());
-    let delay = controller.retries.record_failure(&key);
-    let kind = K::kind(&());
-    match error {
-        Failure::Reconcile(error) if P::is_transient(error) => {
-            tracing::debug!(
-                %kind,
-                object = %key,
-                %error,
-                "reconcile hit a transient error; retrying"
-            );
-        }
-        error => {
-            tracing::warn!(%kind, object = %key, %error, ?delay, "reconcile failed; retrying");
-        }
     }
-    Action::requeue(delay)
-}
 
-impl<P> Controller<P> {
-    async fn reconcile_if_parsed<K>(&self, object: &DeserializeGuard<K>) -> Result<Action, P::Error>
-    where
-        K: Resource<DynamicType = ()> + Sync,
-        P: Reconciler<K>,
-    {
+    /// Requeues a failed reconcile with exponential backoff.
+    fn back_off(&self, key: &ObjectKey, error: &Failure<P::Error>) -> Action {
+        let delay = self.retries.record_failure(key);
+        let kind = K::kind(&());
+        match error {
+            Failure::Reconcile(error) if P::is_transient(error) => {
+                tracing::debug!(
+                    %kind,
+                    object = %key,
+                    %error,
+                    "reconcile hit a transient error; retrying"
+                );
+            }
+            error => {
+                tracing::warn!(%kind, object = %key, %error, ?delay, "reconcile failed; retrying");
+            }
+        }
+        Action::requeue(delay)
+    }
+
+    async fn reconcile_if_parsed(&self, object: &DeserializeGuard<K>) -> Result<Action, P::Error> {
         // If an object is deleted and recreated quickly, no reconcile finds it missing. The new
         // object must not inherit the state of the old one, such as the result of its validation.
         let key = ObjectKey::of(object);
@@ -295,7 +308,11 @@ impl<P> Controller<P> {
             note: format!("the operator cannot parse this object: {}", invalid.error),
         };
         let reference = object.object_ref(&());
-        self.reporter.events.publish(&reference, &event).await;
+        self.runtime
+            .reporter
+            .events
+            .publish(&reference, &event)
+            .await;
         Ok(Action::await_change())
     }
 }

@@ -45,6 +45,7 @@ pub mod report;
 pub mod retries;
 pub mod run;
 pub mod runtime;
+pub mod scheduler;
 pub mod scope;
 pub mod secrets;
 pub mod settings;

@@ -26,8 +26,8 @@ use crate::object_key::ObjectKey;
 use crate::objects::{ClusterPlan, Kind, PlannedPool, TlsMode};
 use crate::observed::ClusterSnapshot;
 use crate::pki::Certificate;
+use crate::scheduler::Action;
 use jiff::Timestamp;
-use kube::runtime::controller::Action;
 use std::time::Duration;
 
 /// The requeue interval while a change is in progress. It is also how often the brokers are asked

@@ -19,13 +19,13 @@ use crate::controller::{Failure, Reconciler};
 use crate::dependent::{Outcome, finalizer};
 use crate::object_key::ObjectKey;
 use crate::report::HasConditions;
+use crate::scheduler::Action;
 use crate::validation_cache::ValidationCache;
 use crate::workload::{
     self, Interruption, Workload, WorkloadContext, WorkloadPod, WorkloadResource,
 };
 use crate::{cluster, http};
 use jiff::Timestamp;
-use kube::runtime::controller::Action;
 use std::sync::Arc;
 
 /// Runs the controller until shutdown.

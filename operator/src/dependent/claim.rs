@@ -8,6 +8,7 @@
 //! finalizer is removed, so a restart of the operator cannot lose it.
 
 use super::ledger::{Claims, Recorded};
+use super::name_index::NameIndex;
 use super::{Outcome, finalizer, teardown};
 use crate::api::KafkaCluster;
 use crate::api::conditions::{Condition, READY};
@@ -16,8 +17,6 @@ use crate::object_key::ObjectKey;
 use crate::scope::WatchScope;
 use kube::ResourceExt as _;
 use kube::api::{Api, ApiResource, DynamicObject, ListParams};
-use kube::core::DeserializeGuard;
-use kube::runtime::reflector::Store;
 use serde_json::json;
 
 /// The status reason of an object whose topic or user exists and may not be adopted.
@@ -55,30 +54,25 @@ pub fn is_adoption_denied<'a>(mut conditions: impl Iterator<Item = &'a Condition
 
 /// Returns an object that takes precedence over `object`.
 pub fn rival<K: Claimant>(
-    objects: &Store<DeserializeGuard<K>>,
+    objects: &NameIndex<K>,
     object: &K,
     cluster: &KafkaCluster,
     claims: &Claims,
 ) -> Option<ObjectKey> {
-    let rival = objects.find(|other| {
-        (other.0.as_ref()).is_ok_and(|other| takes_precedence(other, object, cluster, claims))
-    });
-    Some(ObjectKey::of(rival?.as_ref()))
+    objects.find(object.kafka_name(), |other| {
+        takes_precedence(other, object, cluster, claims)
+    })
 }
 
 /// Returns whether another object has claimed the topic or user, whatever the rank of `object`.
 pub fn is_claimed_by_another<K: Claimant>(
-    objects: &Store<DeserializeGuard<K>>,
+    objects: &NameIndex<K>,
     object: &K,
     cluster: &KafkaCluster,
     claims: &Claims,
 ) -> bool {
-    let holder = objects.find(|other| {
-        other.0.as_ref().is_ok_and(|other| {
-            is_duplicate(other, object)
-                && other.has_claim(claims)
-                && other.competes(cluster, claims)
-        })
+    let holder = objects.find(object.kafka_name(), |other| {
+        is_duplicate(other, object) && other.has_claim(claims) && other.competes(cluster, claims)
     });
     holder.is_some()
 }

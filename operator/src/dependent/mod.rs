@@ -4,6 +4,7 @@ pub mod claim;
 pub mod finalizer;
 pub mod ledger;
 pub mod ledger_entries;
+pub mod name_index;
 mod outcome;
 pub mod release;
 pub mod teardown;

@@ -3,8 +3,8 @@
 use super::claim::TAKEN;
 use crate::api::conditions::{self, Condition, READY, RECONCILING, STALLED};
 use crate::object_key::ObjectKey;
+use crate::scheduler::Action;
 use jiff::Timestamp;
-use kube::runtime::controller::Action;
 use std::time::Duration;
 
 /// The requeue interval while waiting for a temporary condition to clear.

@@ -18,6 +18,7 @@ use crate::objects::{Kind, Manifest};
 use crate::pki::Identity;
 use crate::pki::client_files::{self, USER_CERTIFICATE_KEY, USER_PRIVATE_KEY_KEY};
 use crate::report::HasConditions;
+use crate::scheduler::Action;
 use crate::secrets::short_hash;
 use crate::validation_cache::ValidationCache;
 use crate::workload::{
@@ -26,7 +27,6 @@ use crate::workload::{
 use jiff::Timestamp;
 use kube::api::Api;
 use kube::core::DeserializeGuard;
-use kube::runtime::controller::Action;
 use kube::runtime::reflector::Store;
 use kube::{Resource as _, ResourceExt as _};
 use std::net::SocketAddr;

@@ -10,7 +10,7 @@ use crate::dependent::claim::{self, Claimant as _};
 use crate::dependent::{self, Dependent as _, Outcome, finalizer, teardown};
 use crate::object_key::ObjectKey;
 use crate::preconditions;
-use kube::runtime::controller::Action;
+use crate::scheduler::Action;
 use parking_lot::Mutex;
 use std::collections::HashMap;
 use std::time::Duration;

@@ -24,13 +24,13 @@ pub async fn fetch_state(
     clients.call(cluster, operation).await
 }
 
-/// Executes `action` on a topic. Returns the ID of the topic if it was created.
-pub async fn execute(
+/// Executes `action` on a topic that exists.
+pub async fn alter(
     clients: &KafkaClients,
     cluster: &ClusterEndpoint,
     topic: &str,
     action: TopicAction,
-) -> Result<Option<String>, Error> {
+) -> Result<(), Error> {
     let topic = topic.to_owned();
     let operation = async move |client: Client| execute_action(&client, &topic, action).await;
     clients.call(cluster, operation).await
@@ -110,17 +110,12 @@ fn out_of_sync(topic: &Topic) -> BTreeSet<i32> {
     out_of_sync.copied().collect()
 }
 
-async fn execute_action(
-    client: &Client,
-    name: &str,
-    action: TopicAction,
-) -> Result<Option<String>, Error> {
-    let result = match action {
-        TopicAction::Idle | TopicAction::SkipAdoption | TopicAction::Wait { .. } => Ok(()),
-        TopicAction::Create(new) => {
-            let created = client.create_topics(&[new], false).await?;
-            return Ok(created.into_iter().next().transpose()?.map(uuid::to_text));
-        }
+async fn execute_action(client: &Client, name: &str, action: TopicAction) -> Result<(), Error> {
+    match action {
+        TopicAction::Idle
+        | TopicAction::SkipAdoption
+        | TopicAction::Wait { .. }
+        | TopicAction::Create(_) => Ok(()),
         TopicAction::Configure(changes) => {
             let topic = ConfigResource::topic(name);
             client.alter_configs(&topic, &changes, false).await
@@ -142,8 +137,7 @@ async fn execute_action(
             let reassigned = client.alter_reassignments(&targets, true).await?;
             reassigned.into_values().collect()
         }
-    };
-    result.map(|()| None)
+    }
 }
 
 async fn delete_topic(client: &Client, id: uuid::Uuid) -> Result<(), Error> {

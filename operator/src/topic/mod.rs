@@ -1,7 +1,7 @@
 //! The KafkaTopic controller, which manages topics through the Kafka protocol.
 //!
 //! - `decide.rs` and `placement.rs` decide what to do, without I/O.
-//! - `kafka.rs` sends the requests to the cluster.
+//! - `kafka.rs` sends the requests to the cluster, and `creation.rs` batches those for new topics.
 //! - `ownership.rs` tells created topics from those that would have to be adopted.
 //! - `reconcile.rs` reconciles one topic, and `finalize.rs` handles the deletion of its object.
 //!
@@ -9,6 +9,7 @@
 //! over, and it has the ID that is recorded in the status or was created for this object by this
 //! process.
 
+mod creation;
 mod decide;
 mod finalize;
 mod kafka;

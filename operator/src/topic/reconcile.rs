@@ -1,6 +1,7 @@
 //! Reconciles one KafkaTopic.
 
 use super::GuardedTopic;
+use super::creation::CreationBatcher;
 use super::decide::{self, AvailableBrokers, Decision, TopicAction, TopicState};
 use super::ownership::{self, CreatedTopics};
 use super::{finalize, kafka, status};
@@ -11,17 +12,19 @@ use crate::cluster;
 use crate::controller::{Failure, Reconciler, is_stale_write};
 use crate::dependent::claim::{self, ADOPTION_NOT_ALLOWED, Claimant as _};
 use crate::dependent::ledger::{ClaimLedger, Claims};
+use crate::dependent::name_index::NameIndex;
 use crate::dependent::{self, Dependent as _, Outcome, finalizer};
 use crate::events::EventInfo;
 use crate::object_key::ObjectKey;
 use crate::report::StatusReporter;
 use crate::runtime::ControllerRuntime;
+use crate::scheduler::Action;
 use crate::scope::WatchScope;
 use crate::validation_cache::ValidationCache;
 use jiff::Timestamp;
-use kube::runtime::controller::Action;
 use kube::runtime::reflector::Store;
 use kube::{Resource as _, ResourceExt as _};
+use millrace_client::uuid;
 use millrace_client::wire::ErrorCode;
 use std::sync::Arc;
 use std::time::Duration;
@@ -41,10 +44,11 @@ pub struct TopicReconciler {
     pub(super) scope: WatchScope,
     pub(super) reporter: StatusReporter,
     pub(super) clusters: Store<cluster::GuardedCluster>,
-    topics: Store<GuardedTopic>,
+    topics: NameIndex<KafkaTopic>,
     pub(super) ledger: ClaimLedger<KafkaTopic>,
     pub(super) clients: Arc<KafkaClients>,
     validation: ValidationCache,
+    creations: CreationBatcher,
     pub(super) created: CreatedTopics,
     pub(super) deletions: finalize::PendingDeletions,
 }
@@ -60,9 +64,10 @@ impl TopicReconciler {
             reporter: runtime.reporter.clone(),
             ledger: ClaimLedger::new(runtime, clusters.clone(), topics.clone()),
             clusters,
-            topics,
+            topics: NameIndex::new(topics),
             clients: runtime.clients.clone(),
             validation: ValidationCache::default(),
+            creations: CreationBatcher::default(),
             created: CreatedTopics::default(),
             deletions: Default::default(),
         }
@@ -80,7 +85,13 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
         if topic.metadata.deletion_timestamp.is_some() {
             return self.finalize(topic).await;
         }
-        self.sync_finalizer(topic).await?;
+        let needs_finalizer = finalize::needs_finalizer(topic);
+        if finalizer::is_present::<KafkaTopic>(topic) != needs_finalizer {
+            finalizer::set_present::<KafkaTopic>(&self.scope.client, topic, needs_finalizer)
+                .await?;
+            // The write triggers the next reconcile. A status written by this one would conflict.
+            return Ok(Action::await_change());
+        }
         let parsed = cluster.and_then(|cluster| cluster.0.as_ref().ok());
         let claims = self.ledger.read_for(parsed, topic).await?;
         let resolved = self.resolve(topic, &cluster_key, cluster, &claims);
@@ -166,11 +177,8 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                 reason,
                 message: message.clone(),
             },
-            action => match kafka::execute(&self.clients, &endpoint, name, action.clone()).await {
-                Ok(created) => {
-                    if let Some(id) = created {
-                        self.created.record(topic, id);
-                    }
+            action => match self.execute(topic, &endpoint, action.clone()).await {
+                Ok(()) => {
                     tracing::info!(
                         topic = %ObjectKey::of(topic),
                         cluster = %cluster_key,
@@ -237,6 +245,10 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
             _ => Outcome::failing(failure),
         };
         self.report(topic, None, &outcome).await.map(drop)
+    }
+
+    fn observe(&self, key: &ObjectKey) {
+        self.topics.update(key);
     }
 
     fn forget(&self, key: &ObjectKey) {
@@ -350,13 +362,17 @@ impl TopicReconciler {
         Ok(())
     }
 
-    /// Ensures that the finalizer is present exactly if it is needed.
-    async fn sync_finalizer(&self, topic: &KafkaTopic) -> Result<(), Error> {
-        let needs_finalizer = finalize::needs_finalizer(topic);
-        if finalizer::is_present::<KafkaTopic>(topic) != needs_finalizer {
-            finalizer::set_present::<KafkaTopic>(&self.scope.client, topic, needs_finalizer)
-                .await?;
-        }
+    async fn execute(
+        &self,
+        topic: &KafkaTopic,
+        endpoint: &ClusterEndpoint,
+        action: TopicAction,
+    ) -> Result<(), millrace_client::Error> {
+        let TopicAction::Create(new) = action else {
+            return kafka::alter(&self.clients, endpoint, topic.topic_name(), action).await;
+        };
+        let id = self.creations.create(&self.clients, endpoint, new).await?;
+        self.created.record(topic, uuid::to_text(id));
         Ok(())
     }
 }

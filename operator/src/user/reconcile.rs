@@ -17,6 +17,7 @@ use crate::cluster::GuardedCluster;
 use crate::controller::{Failure, Reconciler, is_stale_write};
 use crate::dependent::claim::{self, ADOPTION_NOT_ALLOWED, Claimant as _};
 use crate::dependent::ledger::ClaimLedger;
+use crate::dependent::name_index::NameIndex;
 use crate::dependent::{self, Dependent as _, Outcome, endpoint, finalizer};
 use crate::object_key::ObjectKey;
 use crate::objects::names;
@@ -24,13 +25,13 @@ use crate::pki::Authority;
 use crate::preconditions;
 use crate::report::{HasConditions, StatusReporter};
 use crate::runtime::ControllerRuntime;
+use crate::scheduler::Action;
 use crate::scope::WatchScope;
 use crate::secrets::{self, SecretStore, StoredSecret};
 use crate::validation_cache::ValidationCache;
 use jiff::Timestamp;
 use kube::ResourceExt as _;
 use kube::core::DeserializeGuard;
-use kube::runtime::controller::Action;
 use kube::runtime::reflector::Store;
 use millrace_client::admin::ScramChange;
 use millrace_limits::KeyedLocks;
@@ -96,6 +97,7 @@ pub struct UserReconciler {
     pub(super) reporter: StatusReporter,
     pub(super) clusters: Store<GuardedCluster>,
     pub(super) users: Store<DeserializeGuard<KafkaUser>>,
+    names: NameIndex<KafkaUser>,
     pub(super) ledger: ClaimLedger<KafkaUser>,
     pub(super) clients: Arc<KafkaClients>,
     pub(super) locks: KeyedLocks<(ObjectKey, String)>,
@@ -151,6 +153,10 @@ impl Reconciler<KafkaUser> for UserReconciler {
         self.report(user, status, &outcome).await.map(drop)
     }
 
+    fn observe(&self, key: &ObjectKey) {
+        self.names.update(key);
+    }
+
     fn forget(&self, key: &ObjectKey) {
         self.validation.forget(key);
     }
@@ -168,6 +174,7 @@ impl UserReconciler {
             ledger: ClaimLedger::new(runtime, clusters.clone(), users.clone()),
             clusters,
             locks: KeyedLocks::default(),
+            names: NameIndex::new(users.clone()),
             users,
             clients: runtime.clients.clone(),
             validation: ValidationCache::default(),
@@ -188,7 +195,7 @@ impl UserReconciler {
         if !has_claim {
             status.username = None;
         }
-        let rival = claim::rival(&self.users, user, cluster, &claims);
+        let rival = claim::rival(&self.names, user, cluster, &claims);
         let access = match check_access(user, cluster, rival.as_ref()) {
             Ok(access) => access,
             Err(outcome) => {

@@ -3,6 +3,7 @@
 
 use millrace_client::address::Address;
 use millrace_client::uuid;
+use millrace_client::wire::ApiKey;
 use millrace_client::wire::meta_properties::{MetaProperties, random_replica_id};
 use millrace_server::test_util::ports::free_port;
 use millrace_server::test_util::start_server;
@@ -21,6 +22,8 @@ const DEFAULT_SETTINGS: [&str; 2] = [
 /// The broker has its own runtime, because it needs a running clock. It stops on drop.
 pub struct Broker {
     pub address: Address,
+    /// Returns how many requests of an API the broker has answered since it started.
+    pub count_requests: Box<dyn Fn(ApiKey) -> u64 + Send + Sync>,
     /// Holds the log directory `data`, and the peer secret.
     directory: TempDir,
     /// The port of the inter-broker listener, if this broker is the controller of a pair.
@@ -70,6 +73,7 @@ impl Broker {
     fn new(controller_port: Option<u16>) -> Broker {
         Broker {
             address: Address::new("127.0.0.1", 0),
+            count_requests: Box::new(|_| 0),
             directory: tempfile::tempdir().expect("a temporary directory"),
             controller_port,
             stop: CancellationToken::new(),
@@ -92,18 +96,22 @@ impl Broker {
         }
         settings.push(listeners);
         let directory = self.log_directory();
-        let (sender, port) = mpsc::channel();
+        let (sender, started) = mpsc::channel();
         self.thread = Some(thread::spawn(move || {
             Runtime::new().expect("a runtime").block_on(async {
                 let server = start_server(&directory, &settings).await;
-                sender
-                    .send(server.addresses[0].1.port())
-                    .expect("a receiver");
+                let (port, metrics) = (server.addresses[0].1.port(), server.broker.metrics.clone());
+                assert!(sender.send((port, metrics)).is_ok(), "no receiver");
                 stopped.await;
                 server.stop().await;
             });
         }));
-        self.address = Address::new("127.0.0.1", port.recv().expect("the broker starts"));
+        let (port, metrics) = started.recv().expect("the broker starts");
+        self.address = Address::new("127.0.0.1", port);
+        self.count_requests = Box::new(move |api| {
+            let snapshot = metrics.requests.read(api).expect("a known API");
+            snapshot.latency.count()
+        });
     }
 
     fn shut_down(&mut self) {

@@ -18,6 +18,7 @@ use api_server::FakeApiServer;
 use broker::Broker;
 use clap::{Args as _, FromArgMatches as _};
 use millrace_client::address::Address;
+use millrace_client::wire::ApiKey;
 use millrace_client::{Client, ClientConfig};
 use millrace_operator::admin::AdminServer;
 use millrace_operator::clients::KafkaTransport;
@@ -167,6 +168,11 @@ impl Harness {
     fn client_config(&self) -> ClientConfig {
         let broker = self.broker.as_ref().expect("a broker");
         ClientConfig::new(vec![broker.address.clone()])
+    }
+
+    /// Returns how many requests of an API the broker has answered.
+    pub fn kafka_requests(&self, api: ApiKey) -> usize {
+        (self.broker.as_ref().expect("a broker").count_requests)(api) as usize
     }
 
     /// Runs an operation on the broker, as an administrator would.
