@@ -1,7 +1,10 @@
 """Creates and deletes many KafkaTopics: 200, or 2,000 with LONG=1, or as many as TOPICS says.
 
-The test prints the time and the operator's memory, which `-rP` shows. The baseline for the time is
-a loop that creates as many KafkaTopics and patches their status while no operator runs.
+The test prints the time, and the operator's memory, reconciles and writes, which `-rP` shows. The
+baseline for the time is a loop that creates as many KafkaTopics and patches their status while no
+operator runs. To measure release builds, run `make build`, and then:
+
+    PROGRAMS=$PWD/target/release LONG=1 e2e/pytest.sh kubernetes/test_many.py -rP
 """
 
 import json
@@ -106,9 +109,11 @@ def baseline_s(operator, topics):
 @pytest.mark.timeout(3600)
 def test_many_topics_are_created_and_deleted(operator, namespace, topics, baseline_s):
     def report(event):
+        elapsed_s = time.monotonic() - started
         memory_mib = operator.metric("resident_memory_bytes") >> 20
         print(
-            f"{event} after {time.monotonic() - started:.1f} s; the operator uses {memory_mib} MiB"
+            f"{event} after {elapsed_s:.1f} s; the operator uses {memory_mib} MiB, and has made "
+            f"{operator.metric('reconciles_total')} reconciles and {operator.writes()} writes"
         )
 
     kafka = KafkaCluster(namespace, "events").create()
@@ -116,9 +121,10 @@ def test_many_topics_are_created_and_deleted(operator, namespace, topics, baseli
     kafka.add("KafkaTopic", "first", deletionPolicy="Delete")
     namespace.kubectl("delete", "kafkatopic", "first")
 
-    print(f"goals: ready after twice the baseline of {baseline_s:.1f} s, with 64 MiB")
+    print(f"the baseline is {baseline_s:.1f} s; the goal for 2,000 topics is 40 s, with 64 MiB")
     started = time.monotonic()
     report("idle")
+    started = time.monotonic()
     for name in topics.names:
         topics.create(name)
     report("sent")
