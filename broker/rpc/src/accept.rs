@@ -5,24 +5,24 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::Semaphore;
+use tokio::sync::{Notify, Semaphore};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
 
 use super::context::PeerContext;
 use super::cursor::DecodeError;
-use super::frame::{self, FrameKind, OVERHEAD_BYTES};
+use super::frame::{self, FrameKind, OVERHEAD_BYTES, SilenceReport};
 use super::handshake::{self, HandshakeError};
 use super::hello::{DialTarget, Hello};
 use super::mac::FrameMac;
-use super::messages;
 use super::peer::{ConnectionConflict, InboundConnection, Peer, PeerCounters};
 use super::reader::{FrameReader, IncomingFrame, ReadError};
 use super::rpc::RpcResponder;
 use super::secure::{self, PeerStream};
 use super::settings::PeerAddress;
-use super::{BrokerId, Lane};
+use super::{BrokerId, Lane, messages, monitor};
 
 /// Maximum number of connections that have not authenticated yet. Further connections are closed
 /// immediately, and a real broker will dial again.
@@ -135,12 +135,22 @@ struct InboundGuard {
     inbound: InboundConnection,
 }
 
+impl InboundGuard {
+    /// Tells the failure detector that the broker is alive. Only the urgent lane counts.
+    fn on_received(&self, wants_keepalive: bool) {
+        if self.lane == Lane::Urgent {
+            let mut detector = self.context.detector.lock();
+            detector.on_received(self.peer.id, wants_keepalive);
+        }
+    }
+}
+
 impl Drop for InboundGuard {
     fn drop(&mut self) {
         self.peer.remove_inbound(self.lane, self.inbound.serial);
         self.inbound.ended.cancel();
         if self.lane == Lane::Urgent {
-            self.peer.report_liveness(&*self.context.handler);
+            self.peer.report_liveness(&self.context);
         }
     }
 }
@@ -186,14 +196,16 @@ async fn run_handshake(
     };
     match admitted {
         Ok(connection) => {
+            connection.on_received(false);
             let addresses = addresses_of(&dialer.hello, from);
             let frame_mac = dialer.accept(&mut stream, &context.hello(None)).await?;
             if !addresses.is_empty() {
                 context.handler.on_discovered(connection.peer.id, addresses);
             }
             if connection.lane == Lane::Urgent {
-                connection.peer.report_liveness(&*context.handler);
+                connection.peer.report_liveness(context);
             }
+            connection.peer.redial.iter().for_each(Notify::notify_one);
             Ok((connection, stream, frame_mac))
         }
         Err(rejection) => {
@@ -292,6 +304,8 @@ async fn admit(
                 });
             }
             Err(ConnectionConflict::DuplicateId) => {
+                // The other process may have vanished while its link was idle.
+                context.detector.lock().on_activity(hello.broker);
                 return Err(ConnectionRejection::InUse(hello.broker));
             }
             // Close the old connection first, so that frames from the two never interleave.
@@ -305,18 +319,11 @@ async fn admit(
 
 async fn serve_connection(connection: InboundGuard, mut reader: InboundReader) {
     let (broker, lane) = (connection.peer.id, connection.lane);
-    let idle_timeout = connection.context.settings.idle_timeout;
     tokio::select! {
         ended = read_frames(&connection, &mut reader) => match ended {
             Ok(()) => tracing::info!(broker, ?lane, "broker closed its connection"),
             Err(error) => connection.context.log_limited(|| {
-                tracing::warn!(
-                    broker,
-                    ?lane,
-                    ?idle_timeout,
-                    %error,
-                    "inbound connection from broker failed"
-                );
+                tracing::warn!(broker, ?lane, %error, "inbound connection from broker failed");
             }),
         },
         () = connection.inbound.stop.cancelled() => {}
@@ -328,14 +335,13 @@ async fn read_frames(
     connection: &InboundGuard,
     reader: &mut InboundReader,
 ) -> Result<(), ReadError> {
-    while let Some(frame) = reader
-        .next(connection.context.settings.idle_timeout)
-        .await?
-    {
+    // A ping may be waiting behind a large frame, so a partial frame is answered like a ping.
+    while let Some(frame) = reader.next(|| connection.on_received(true)).await? {
         // Buffered frames are read without yielding, so the caller would notice this too late.
         if connection.inbound.stop.is_cancelled() {
             break;
         }
+        connection.on_received(frame.kind == FrameKind::Ping);
         let counters = &connection.peer.counters;
         PeerCounters::add(&counters.received_frames, 1);
         PeerCounters::add(
@@ -351,7 +357,7 @@ fn dispatch_frame(connection: &InboundGuard, frame: &IncomingFrame) -> Result<()
     let (handler, from) = (&connection.context.handler, connection.peer.id);
     let body = &frame.body;
     match frame.kind {
-        FrameKind::Keepalive => {
+        FrameKind::Keepalive | FrameKind::Ping => {
             let (clocks, body) = frame::read_keepalive(body)?;
             if connection.lane == Lane::Urgent {
                 connection
@@ -359,6 +365,11 @@ fn dispatch_frame(connection: &InboundGuard, frame: &IncomingFrame) -> Result<()
                     .record_keepalive(clocks, connection.context.now());
                 handler.on_keepalive(from, body);
             }
+        }
+        FrameKind::SilenceReport => {
+            let report = SilenceReport::read(body)?;
+            let forwarded = connection.context.detector.lock().on_report(&report);
+            monitor::perform(&connection.context, forwarded, &Bytes::new());
         }
         FrameKind::Raft => handler.on_raft_messages(from, messages::decode(body)?),
         FrameKind::Notification => {

@@ -1,25 +1,28 @@
 //! State shared by all of this broker's peer connections.
 
-use parking_lot::RwLock;
+use parking_lot::{Mutex, RwLock};
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Instant;
 
 use bytes::Bytes;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
+use super::detector::FailureDetector;
+use super::dial::{DIAL_INTERVAL, SLOW_REDIAL_INTERVAL};
 use super::hello::{DialTarget, Hello, MAX_BROKER_INFO_BYTES};
 use super::log_dedup::LogDeduplicator;
+use super::pacer::Pacer;
 use super::peer::Peer;
 use super::settings::PeerSettings;
-use super::{BrokerId, PeerHandler};
+use super::{BrokerId, MAX_BROKERS, PeerHandler};
 use millrace_common::log_limiter::LogLimiter;
 
-/// Maximum number of brokers tracked, four times the largest planned cluster. Further brokers are
-/// rejected.
-const MAX_BROKERS: usize = 4096;
+/// Maximum size of the handler's keepalive payload.
+const MAX_KEEPALIVE_BYTES: usize = 64 << 10;
 
 pub(super) struct PeerContext {
     pub(super) settings: PeerSettings,
@@ -27,6 +30,12 @@ pub(super) struct PeerContext {
     pub(super) instance: u128,
     pub(super) stop: CancellationToken,
     pub(super) tasks: TaskTracker,
+    /// No other lock is taken, and the handler is not called, while this lock is held.
+    pub(super) detector: Mutex<FailureDetector>,
+    /// Wakes the monitor task, which does not tick while no broker is connected.
+    pub(super) link_changed: Notify,
+    pub(super) dials: Pacer,
+    pub(super) slow_redials: Pacer,
     peers: RwLock<BTreeMap<BrokerId, Arc<Peer>>>,
     log_limiter: LogLimiter,
     /// Deduplicates log lines about failed inbound handshakes.
@@ -50,12 +59,17 @@ impl PeerContext {
         stop: CancellationToken,
         tasks: TaskTracker,
     ) -> PeerContext {
+        let detector = FailureDetector::new(settings.broker, settings.timeout_ticks());
         PeerContext {
             settings,
             handler,
             instance: uuid::Uuid::new_v4().as_u128(),
             stop,
             tasks,
+            detector: Mutex::new(detector),
+            link_changed: Notify::new(),
+            dials: Pacer::new(DIAL_INTERVAL),
+            slow_redials: Pacer::new(SLOW_REDIAL_INTERVAL),
             peers: RwLock::default(),
             log_limiter: LogLimiter::default(),
             logged_errors: LogDeduplicator::default(),
@@ -109,13 +123,19 @@ impl PeerContext {
                 "description",
             ),
             advertised_address: self.settings.advertised_address.clone(),
+            answers_pings: true,
             target,
         }
     }
 
+    pub(super) fn keepalive_payload(&self) -> Bytes {
+        let payload = self.handler.keepalive_payload();
+        self.bounded(payload, MAX_KEEPALIVE_BYTES, "keepalive")
+    }
+
     /// Replaces an oversized payload with an empty one, so that the rest of the hello or keepalive
     /// is still sent.
-    pub(super) fn bounded(&self, bytes: Bytes, limit: usize, what: &str) -> Bytes {
+    fn bounded(&self, bytes: Bytes, limit: usize, what: &str) -> Bytes {
         if bytes.len() <= limit {
             return bytes;
         }

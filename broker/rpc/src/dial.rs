@@ -23,11 +23,19 @@ use super::secure::{self, PeerStream};
 use super::send::{CloseReason, send};
 use super::settings::PeerAddress;
 
+/// The time between any two connection attempts. It keeps a broker that starts in a large cluster
+/// from running so many handshakes at once that they time out.
+pub(super) const DIAL_INTERVAL: Duration = Duration::from_millis(1);
+/// The time between any two attempts to reach brokers whose backoff is at its maximum. It bounds
+/// the cost of a failed rack, for this broker and for the name servers.
+pub(super) const SLOW_REDIAL_INTERVAL: Duration = Duration::from_millis(20);
+
+const MAX_BACKOFF: Duration = Duration::from_millis(500);
 /// Reconnect delays from 10 ms to one second. Jitter adds up to 100%, so that brokers do not
 /// reconnect in lockstep.
 const BACKOFF: ExponentialBuilder = ExponentialBuilder::new()
     .with_min_delay(Duration::from_millis(10))
-    .with_max_delay(Duration::from_millis(500))
+    .with_max_delay(MAX_BACKOFF)
     .with_jitter()
     .without_max_times();
 /// A connection that lasted this long resets the backoff.
@@ -58,9 +66,11 @@ pub(super) async fn dial_loop(
     loop {
         let to = addresses.borrow_and_update().clone();
         let connected = tokio::select! {
-            connected = dialer.dial(&to) => connected,
+            // Boxed, so that the task does not keep the memory of a handshake while it is idle.
+            connected = Box::pin(dialer.dial(&to)) => connected,
             () = stop.cancelled() => return,
         };
+        let has_failed = connected.is_none();
         if let Some(connected) = connected {
             let since = Instant::now();
             let ended = dialer.send(connected, &stop).await;
@@ -73,7 +83,8 @@ pub(super) async fn dial_loop(
             }
         }
         tokio::select! {
-            () = tokio::time::sleep(backoff.next().unwrap_or_default()) => {}
+            () = back_off(&context, backoff.next().unwrap_or_default()) => {}
+            () = peer.redial[lane as usize].notified(), if has_failed => backoff = BACKOFF.build(),
             () = stop.cancelled() => return,
             changed = addresses.changed() => match changed {
                 Ok(()) => backoff = BACKOFF.build(),
@@ -81,6 +92,13 @@ pub(super) async fn dial_loop(
                 Err(_) => return,
             },
         }
+    }
+}
+
+async fn back_off(context: &PeerContext, delay: Duration) {
+    tokio::time::sleep(delay).await;
+    if delay >= MAX_BACKOFF {
+        context.slow_redials.wait_for_turn().await;
     }
 }
 
@@ -118,7 +136,7 @@ impl Dialer<'_> {
             self.peer,
             self.lane,
             connected.stream,
-            connected.hello.instance,
+            &connected.hello,
             connected.frame_mac,
             stop,
         )
@@ -127,6 +145,7 @@ impl Dialer<'_> {
 
     /// Tries each address in order.
     async fn dial(&mut self, addresses: &[PeerAddress]) -> Option<OutboundConnection> {
+        self.context.dials.wait_for_turn().await;
         self.address_states
             .resize(addresses.len(), AddressState::default());
         let mut is_refused = !addresses.is_empty();
@@ -202,8 +221,8 @@ impl Dialer<'_> {
         use_plaintext: bool,
     ) -> Result<OutboundConnection, HandshakeError> {
         stream.set_nodelay(true)?;
-        // Detects a dead host through missing TCP acknowledgements. Keepalives ensure that there is
-        // always data to acknowledge.
+        // Detects a dead host through missing TCP acknowledgements, whenever there is data or a
+        // keepalive to acknowledge.
         #[cfg(target_os = "linux")]
         {
             let time_limit = self.context.settings.idle_timeout.as_millis();

@@ -5,6 +5,7 @@ use bytes::{BufMut as _, Bytes, BytesMut};
 
 use super::cursor::{Cursor, DecodeError};
 use super::mac::{FrameMac, MAC_BYTES};
+use super::{BrokerId, MAX_BROKERS};
 use millrace_common::ports::{GroupId, PeerId};
 
 /// The length and the kind.
@@ -21,6 +22,9 @@ pub enum FrameKind {
     Notification,
     Request,
     Response,
+    /// A keepalive that asks for a keepalive in return.
+    Ping,
+    SilenceReport,
 }
 
 impl FrameKind {
@@ -31,6 +35,8 @@ impl FrameKind {
             FrameKind::Notification => 3,
             FrameKind::Request => 4,
             FrameKind::Response => 5,
+            FrameKind::Ping => 6,
+            FrameKind::SilenceReport => 7,
         }
     }
 
@@ -41,6 +47,8 @@ impl FrameKind {
             FrameKind::Notification,
             FrameKind::Request,
             FrameKind::Response,
+            FrameKind::Ping,
+            FrameKind::SilenceReport,
         ]
         .into_iter()
         .find(|kind| kind.code() == code)
@@ -146,13 +154,18 @@ impl OutgoingFrame {
         OutgoingFrame::new(FrameKind::Response, body)
     }
 
-    pub(super) fn keepalive(keepalive: KeepaliveClocks, bytes: &Bytes) -> OutgoingFrame {
+    /// `kind` is `Keepalive` or `Ping`, which have the same body.
+    pub(super) fn keepalive(
+        kind: FrameKind,
+        keepalive: KeepaliveClocks,
+        bytes: &Bytes,
+    ) -> OutgoingFrame {
         let mut body = FrameBody::default();
         body.open().put_u64(keepalive.sent_at);
         body.open().put_u64(keepalive.echo);
         body.open().put_u64(keepalive.echo_delay);
         body.put(bytes);
-        OutgoingFrame::new(FrameKind::Keepalive, body)
+        OutgoingFrame::new(kind, body)
     }
 
     /// Returns the frame's size on the wire.
@@ -185,6 +198,35 @@ pub(super) struct KeepaliveClocks {
     pub(super) sent_at: u64,
     pub(super) echo: u64,
     pub(super) echo_delay: u64,
+}
+
+/// A notice that `reporter` gets no answer from the `suspects`. Its body is the reporter's ID
+/// followed by theirs.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct SilenceReport {
+    pub(super) reporter: BrokerId,
+    pub(super) suspects: Vec<BrokerId>,
+}
+
+impl SilenceReport {
+    pub(super) fn frame(&self) -> OutgoingFrame {
+        let mut body = FrameBody::default();
+        body.open().put_i32(self.reporter);
+        for suspect in &self.suspects {
+            body.open().put_i32(*suspect);
+        }
+        OutgoingFrame::new(FrameKind::SilenceReport, body)
+    }
+
+    pub(super) fn read(body: &[u8]) -> Result<SilenceReport, DecodeError> {
+        let mut cursor = Cursor::new(body);
+        let reporter = BrokerId::from_be_bytes(cursor.array("reporter ID")?);
+        let mut suspects = Vec::new();
+        while cursor.remaining() > 0 && suspects.len() < MAX_BROKERS {
+            suspects.push(BrokerId::from_be_bytes(cursor.array("suspect ID")?));
+        }
+        Ok(SilenceReport { reporter, suspects })
+    }
 }
 
 pub(super) fn read_keepalive(body: &Bytes) -> Result<(KeepaliveClocks, Bytes), DecodeError> {

@@ -5,6 +5,9 @@
 //! dial each other simultaneously need no tie-break. There are two connections to each broker,
 //! called lanes, so that [`Lane::Bulk`] traffic never delays [`Lane::Urgent`] traffic.
 //!
+//! Connections stay open, but an idle one carries no keepalives and has no timer or read buffer.
+//! `detector.rs` decides which brokers are monitored.
+//!
 //! # Wire protocol, version 1
 //!
 //! Integers are big-endian. A *part* is a `u32` length (at most 32 KiB) followed by that many
@@ -46,21 +49,22 @@
 //!
 //! **Evolving the protocol:** a hello consists of tagged fields. Unknown fields are skipped, as are
 //! any bytes after the nonces, so a release can add to either without a new version. A new frame
-//! kind or layout needs a new version and may only be sent to peers that support it. Each release
-//! supports its own version and that of the previous release, which allows rolling upgrades.
+//! kind may only be sent to peers that declare it, by a hello field or by a new version. A new
+//! layout needs a new version. Each release supports its own version and that of the previous
+//! release, which allows rolling upgrades.
 //!
 //! # Guarantees
 //!
 //! - Frames on one lane arrive in order or not at all.
 //! - Sending never blocks. Queues are bounded, and a frame is dropped and counted if its queue is
 //!   full or there is no connection. Raft retransmits.
-//! - A connection that makes no progress for `idle_timeout` is closed, and its queued frames are
-//!   dropped.
+//! - A connection that accepts no data for `idle_timeout` is closed, and its queued frames are
+//!   dropped. A broker that answers no ping for that long is down.
 //! - Frames are accepted from at most one process per broker ID at a time.
 //! - There is **no confidentiality** without TLS: records can be read from the network.
 //!
 //! Read next: `handshake.rs`, then `accept.rs` and `send.rs` (the two ends of a connection),
-//! `peer.rs` (per-broker state) and `transport.rs` (the raft transport).
+//! `peer.rs` (per-broker state), `detector.rs` (liveness) and `transport.rs` (the raft transport).
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -80,6 +84,7 @@ use millrace_tls::Certificates;
 mod accept;
 mod context;
 mod cursor;
+mod detector;
 mod dial;
 mod frame;
 mod handshake;
@@ -87,10 +92,13 @@ pub mod hello;
 mod log_dedup;
 pub mod mac;
 pub mod messages;
+mod monitor;
+mod pacer;
 mod peer;
 mod probe;
 mod queue;
 pub mod reader;
+mod ring;
 mod rpc;
 mod secrets;
 mod secure;
@@ -116,6 +124,10 @@ use peer::{DialerHandle, Peer};
 
 /// A broker's `node.id`.
 pub type BrokerId = i32;
+
+/// Maximum number of brokers tracked, four times the largest planned cluster. Further brokers are
+/// rejected.
+const MAX_BROKERS: usize = 4096;
 
 /// The protocol versions that this release supports.
 const PROTOCOL_VERSIONS: VersionRange = VersionRange { min: 2, max: 2 };
@@ -175,7 +187,8 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Returns the opaque description of this broker that is sent in every handshake, at most 16
     /// KiB.
     fn broker_info(&self) -> Bytes;
-    /// Returns the payload of a keepalive, at most 64 KiB.
+    /// Returns the payload of a keepalive, at most 64 KiB. It is polled once per keepalive
+    /// interval. Each change is sent to all brokers, so it should change rarely.
     fn keepalive_payload(&self) -> Bytes;
     /// Decides whether an authenticated broker of this cluster may connect. An error is sent to
     /// that broker as the reason. `broker_info` is the description from its handshake.
@@ -190,6 +203,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Called when the outbound connection to a broker that stayed up is reestablished.
     /// Notifications sent in between were lost.
     fn on_reconnected(&self, broker: BrokerId);
+    /// Delivers a broker's keepalive payload: after `on_up`, after it changes, and at other times.
     fn on_keepalive(&self, from: BrokerId, body: Bytes);
     /// Delivers raft messages. The sending broker is authenticated, but the handler must check that
     /// it hosts the replicas named in the messages.
@@ -219,6 +233,8 @@ impl Peers {
         tasks: &TaskTracker,
     ) -> Peers {
         let context = Arc::new(PeerContext::new(settings, handler, stop, tasks.clone()));
+        let monitoring = monitor::monitor_loop(context.clone());
+        tasks.spawn(context.stop.clone().run_until_cancelled_owned(monitoring));
         let peers = Peers { context };
         peers.listen(listeners);
         peers
@@ -244,18 +260,23 @@ impl Peers {
             }
         }
         for (broker, addresses) in others {
-            if broker == self.context.settings.broker {
-                continue;
-            }
-            match self.context.get_or_add_peer(broker) {
-                Some(peer) => self.dial(&peer, addresses),
-                None => self.context.log_limited(|| {
-                    tracing::error!(
-                        broker,
-                        "too many brokers are known; not connecting to this one"
-                    );
-                }),
-            }
+            self.set_addresses_of(broker, addresses);
+        }
+    }
+
+    /// Like [`Peers::set_addresses`] for one broker, without affecting the others.
+    pub fn set_addresses_of(&self, broker: BrokerId, addresses: Vec<PeerAddress>) {
+        if broker == self.context.settings.broker {
+            return;
+        }
+        match self.context.get_or_add_peer(broker) {
+            Some(peer) => self.dial(&peer, addresses),
+            None => self.context.log_limited(|| {
+                tracing::error!(
+                    broker,
+                    "too many brokers are known; not connecting to this one"
+                );
+            }),
         }
     }
 
@@ -349,6 +370,14 @@ impl Peers {
     /// Returns whether urgent connections are live in both directions with the same process.
     pub fn is_up(&self, broker: BrokerId) -> bool {
         self.context.peer(broker).is_some_and(|peer| peer.is_up())
+    }
+
+    /// Returns for how long a frame from `broker` has been expected without arriving, in whole
+    /// keepalive intervals. It is zero on an idle link and without a connection, and up to two
+    /// intervals on a healthy link. Time for which this process did not run is not counted.
+    pub fn silence(&self, broker: BrokerId) -> Duration {
+        let ticks = self.context.detector.lock().silent_ticks(broker);
+        self.context.settings.tick_interval() * ticks
     }
 
     /// Returns whether the broker's host refused the last connection attempt. Unlike a timeout,

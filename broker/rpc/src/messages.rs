@@ -19,6 +19,7 @@ use raft::eraftpb::{
     ConfState, Entry, EntryType, Message, MessageType, Snapshot, SnapshotMetadata,
 };
 
+use super::MAX_BROKERS;
 use super::cursor::{Cursor, DecodeError, malformed, share_or_copy};
 use super::frame::FrameBody;
 use millrace_common::ports::GroupId;
@@ -26,8 +27,8 @@ use millrace_common::ports::GroupId;
 /// Maximum number of messages in a frame. A decoded message takes about twenty times the size of
 /// the smallest encoded one.
 pub const MAX_MESSAGES: usize = 16 * 1024;
-/// Maximum number of voters or learners in a snapshot, far above any real group.
-const MAX_MEMBERS: usize = 1024;
+/// Maximum number of voters or learners in a snapshot. Every node is in the metadata group.
+const MAX_MEMBERS: usize = MAX_BROKERS;
 const ENTRY_HEADER_BYTES: usize = 1 + 8 + 8 + 4 + 4;
 
 const REJECT: u8 = 1;

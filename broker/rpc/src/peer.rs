@@ -5,9 +5,11 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use tokio::sync::watch;
+use tokio::sync::{Notify, watch};
 use tokio_util::sync::CancellationToken;
 
+use super::context::PeerContext;
+use super::detector::LinkState;
 use super::frame::{KeepaliveClocks, OutgoingFrame};
 use super::hello::Hello;
 use super::queue::SendQueue;
@@ -18,6 +20,9 @@ use super::{BrokerId, Lane, PeerHandler};
 
 /// Minimum interval between `on_unreachable` calls for one broker.
 const UNREACHABLE_REPORT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The round-trip time is not measured from an older keepalive, because the two clocks drift apart.
+const MAX_ECHO_DELAY: Duration = Duration::from_secs(10);
 
 /// An accepted connection.
 #[derive(Clone, Debug)]
@@ -58,8 +63,8 @@ impl PeerCounters {
 
 /// The state of one remote broker.
 ///
-/// Locks are held briefly and never nested. The exception is `reported_up`, which is held during
-/// `on_up` and `on_down` so that the handler sees them in order.
+/// Locks are held briefly and never nested. The exception is `reported_up`, which is held while
+/// a change is reported, so that the handler and the failure detector see the changes in order.
 #[derive(Debug)]
 pub(super) struct Peer {
     pub(super) id: BrokerId,
@@ -70,6 +75,10 @@ pub(super) struct Peer {
     /// One lock per lane, held by its dial task. It keeps a new task from overlapping with one that
     /// is still stopping.
     pub(super) dial_locks: [tokio::sync::Mutex<()>; 2],
+    /// Ends the backoff of each lane's dial task when the broker connects to this one.
+    pub(super) redial: [Notify; 2],
+    /// From the hello of the latest outbound urgent connection.
+    pub(super) answers_pings: AtomicBool,
     /// Whether every address refused the last attempt to open the urgent connection.
     pub(super) refuses_connections: AtomicBool,
     inbound: Mutex<[Option<InboundConnection>; 2]>,
@@ -97,6 +106,8 @@ impl Peer {
             counters: PeerCounters::default(),
             dialer: Mutex::default(),
             dial_locks: Default::default(),
+            redial: Default::default(),
+            answers_pings: AtomicBool::new(false),
             refuses_connections: AtomicBool::new(false),
             inbound: Mutex::default(),
             reported_up: Mutex::default(),
@@ -120,8 +131,7 @@ impl Peer {
         new: &InboundConnection,
     ) -> Result<(), ConnectionConflict> {
         let mut connections = self.inbound.lock();
-        // An idle urgent connection times out, so one that is still registered belongs to a live
-        // process.
+        // The registered process counts as alive until the failure detector closes its connection.
         if let Some(urgent) = &connections[Lane::Urgent as usize]
             && urgent.instance != new.instance
         {
@@ -168,18 +178,29 @@ impl Peer {
         outbound.is_some() && inbound == outbound
     }
 
-    /// Called when the outbound urgent connection has been established.
-    pub(super) fn on_connected(&self, handler: &dyn PeerHandler) {
-        let was_up = self.reported_up.lock().is_some();
-        self.report_liveness(handler);
-        if was_up && self.reported_up.lock().is_some() {
-            handler.on_reconnected(self.id);
+    fn link_state(&self) -> LinkState {
+        if self.is_up() && self.answers_pings.load(Ordering::Relaxed) {
+            LinkState::MayIdle
+        } else if self.urgent().is_some() || self.queue(Lane::Urgent).instance().is_some() {
+            LinkState::AlwaysMonitored
+        } else {
+            LinkState::Closed
         }
     }
 
-    /// Reports a change in liveness to the handler, if there is one. Must be called after every
-    /// change to an urgent connection.
-    pub(super) fn report_liveness(&self, handler: &dyn PeerHandler) {
+    /// Called when the outbound urgent connection has been established.
+    pub(super) fn on_connected(&self, context: &PeerContext) {
+        let was_up = self.reported_up.lock().is_some();
+        self.report_liveness(context);
+        if was_up && self.reported_up.lock().is_some() {
+            context.handler.on_reconnected(self.id);
+        }
+    }
+
+    /// Reports a change in liveness to the handler, if there is one, and updates the failure
+    /// detector. Must be called after every change to an urgent connection.
+    pub(super) fn report_liveness(&self, context: &PeerContext) {
+        let handler = &context.handler;
         let mut reported_up = self.reported_up.lock();
         let connection = self.urgent();
         if reported_up.is_some()
@@ -199,6 +220,9 @@ impl Peer {
             tracing::info!(broker = self.id, "broker is up");
             handler.on_up(self.id, connection.broker_info);
         }
+        let state = self.link_state();
+        context.detector.lock().set_link(self.id, state);
+        context.link_changed.notify_one();
     }
 
     /// Queues a frame of raft messages, or reports it as lost.
@@ -248,7 +272,7 @@ impl Peer {
 
     pub(super) fn record_keepalive(&self, timestamps: KeepaliveClocks, now: u64) {
         *self.last_keepalive.lock() = Some((timestamps.sent_at, Instant::now()));
-        if timestamps.echo != 0 {
+        if timestamps.echo != 0 && timestamps.echo_delay <= nanos(MAX_ECHO_DELAY) {
             let round_trip = now
                 .saturating_sub(timestamps.echo)
                 .saturating_sub(timestamps.echo_delay);

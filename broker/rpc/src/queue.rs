@@ -23,6 +23,8 @@ pub(super) struct SendQueue {
 struct State {
     /// The instance ID of the connected process, or `None` while disconnected.
     instance: Option<u128>,
+    /// Sent before `frames`, and not counted in `bytes`.
+    keepalive: Option<OutgoingFrame>,
     frames: VecDeque<OutgoingFrame>,
     bytes: usize,
 }
@@ -61,6 +63,16 @@ impl SendQueue {
         Ok(())
     }
 
+    /// Queues a keepalive ahead of all other frames, replacing one that has not been sent yet.
+    pub(super) fn push_keepalive(&self, frame: OutgoingFrame) {
+        let mut state = self.state.lock();
+        if state.instance.is_some() {
+            state.keepalive = Some(frame);
+            drop(state);
+            self.filled.notify_one();
+        }
+    }
+
     pub(super) fn connect(&self, instance: u128) {
         self.state.lock().instance = Some(instance);
     }
@@ -69,6 +81,7 @@ impl SendQueue {
     pub(super) fn disconnect(&self) -> Vec<OutgoingFrame> {
         let mut state = self.state.lock();
         state.instance = None;
+        state.keepalive = None;
         state.bytes = 0;
         std::mem::take(&mut state.frames).into()
     }
@@ -94,7 +107,7 @@ impl SendQueue {
 
     fn take_now(&self) -> Vec<OutgoingFrame> {
         let mut state = self.state.lock();
-        let mut taken = Vec::new();
+        let mut taken = Vec::from_iter(state.keepalive.take());
         let mut bytes = 0;
         while let Some(frame) = state.frames.front() {
             bytes += frame.len();
@@ -138,6 +151,17 @@ mod tests {
         assert!(queue.push(notification(900), None).is_err());
         assert_eq!(queue.disconnect().len(), 1);
         assert_eq!((queue.bytes(), queue.instance()), (0, None));
+    }
+
+    #[test]
+    fn only_the_latest_keepalive_is_sent_and_it_overtakes_a_full_queue() {
+        let queue = SendQueue::new(1_000, 5_000);
+        queue.connect(7);
+        assert!(queue.push(notification(2_000), None).is_ok());
+        queue.push_keepalive(notification(1));
+        queue.push_keepalive(notification(2));
+        let taken = Vec::from_iter(queue.take_now().iter().map(OutgoingFrame::len));
+        assert_eq!(taken, [2, 2_000].map(|bytes| notification(bytes).len()));
     }
 
     #[test]

@@ -1,12 +1,13 @@
 //! Reads frames from a byte stream. A frame is only returned after its MAC is verified. Its length
-//! prefix is bounded, and memory is allocated as bytes arrive rather than up front.
+//! prefix is bounded, and memory is allocated as bytes arrive rather than up front. A reader that
+//! is waiting for the next frame holds no buffer.
 
+use std::future::poll_fn;
 use std::io;
-use std::time::Duration;
+use std::pin::pin;
 
 use bytes::{Buf as _, BufMut as _, Bytes, BytesMut};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
-use tokio::time::timeout;
 
 use super::cursor::DecodeError;
 use super::frame::{FrameKind, HEADER_BYTES, OVERHEAD_BYTES};
@@ -23,8 +24,6 @@ const INITIAL_LARGE_FRAME_BYTES: usize = 256 << 10;
 pub enum ReadError {
     #[error("{0}")]
     Io(#[from] io::Error),
-    #[error("no data received for {0:?}")]
-    IdleTimeout(Duration),
     #[error("the connection closed in the middle of a frame")]
     Truncated,
     #[error("frame of {0} bytes is shorter than the minimum of {min}", min = OVERHEAD_BYTES - 4)]
@@ -60,15 +59,15 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
             source,
             frame_mac,
             max_frame_bytes,
-            buffer: BytesMut::with_capacity(BUFFER_BYTES),
+            buffer: BytesMut::new(),
         }
     }
 
-    /// Returns the next frame, or `None` at the end of the stream. Fails if no bytes arrive for
-    /// `idle_timeout`. Cancel-safe.
+    /// Returns the next frame, or `None` at the end of the stream. Calls `on_partial_frame`
+    /// whenever a part of the frame has arrived and more is needed. Cancel-safe.
     pub async fn next(
         &mut self,
-        idle_timeout: Duration,
+        mut on_partial_frame: impl FnMut(),
     ) -> Result<Option<IncomingFrame>, ReadError> {
         loop {
             let needed = match self.frame_bytes()? {
@@ -76,10 +75,17 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 Some(bytes) => bytes,
                 None => HEADER_BYTES,
             };
-            let Ok(read) = timeout(idle_timeout, self.read(needed)).await else {
-                return Err(ReadError::IdleTimeout(idle_timeout));
-            };
-            if read? == 0 {
+            if !self.buffer.is_empty() {
+                on_partial_frame();
+            }
+            let read = poll_fn(|context| {
+                let polled = pin!(self.read(needed)).poll(context);
+                if polled.is_pending() && self.buffer.is_empty() {
+                    self.buffer = BytesMut::new();
+                }
+                polled
+            });
+            if read.await? == 0 {
                 return if self.buffer.is_empty() {
                     Ok(None)
                 } else {
@@ -87,6 +93,11 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
                 };
             }
         }
+    }
+
+    #[cfg(test)]
+    pub(super) fn buffer_capacity(&self) -> usize {
+        self.buffer.capacity()
     }
 
     /// Returns the total size of the first buffered frame, once its length prefix has arrived.
@@ -138,7 +149,7 @@ impl<R: AsyncRead + Unpin> FrameReader<R> {
         let code = frame[HEADER_BYTES - 1];
         let kind = FrameKind::from_code(code).ok_or(ReadError::UnknownKind(code))?;
         let body = if bytes > SMALL_FRAME_BYTES && self.buffer.len() == bytes {
-            let frame = std::mem::replace(&mut self.buffer, BytesMut::with_capacity(BUFFER_BYTES));
+            let frame = std::mem::take(&mut self.buffer);
             frame.freeze().slice(HEADER_BYTES..bytes - MAC_BYTES)
         } else {
             let body = Bytes::copy_from_slice(&frame[HEADER_BYTES..bytes - MAC_BYTES]);

@@ -1,25 +1,24 @@
-//! The send loop of an established outbound connection. It writes queued frames and keepalives, and
-//! expects no data back.
+//! The send loop of an established outbound connection. It writes queued frames, and expects no
+//! data back.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use bytes::{Buf as _, Bytes};
 use tokio::io::{AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _};
-use tokio::time::MissedTickBehavior;
 use tokio_util::sync::CancellationToken;
 
 use super::Lane;
 use super::context::PeerContext;
-use super::frame::{FrameBody, OutgoingFrame};
+use super::frame::{FrameBody, FrameKind, OutgoingFrame};
+use super::hello::Hello;
 use super::mac::FrameMac;
 use super::peer::{Peer, PeerCounters};
 use super::secure::PeerStream;
 
-/// Maximum size of the handler's keepalive payload.
-const MAX_KEEPALIVE_BYTES: usize = 64 << 10;
 /// Maximum number of buffers per vectored write.
 const MAX_SLICES: usize = 64;
 
@@ -53,11 +52,23 @@ impl<'a> OutboundGuard<'a> {
         context: &'a PeerContext,
         peer: &'a Peer,
         lane: Lane,
-        instance: u128,
+        hello: &Hello,
     ) -> OutboundGuard<'a> {
-        peer.queue(lane).connect(instance);
+        let queue = peer.queue(lane);
         if lane == Lane::Urgent {
-            peer.on_connected(&*context.handler);
+            peer.answers_pings
+                .store(hello.answers_pings, Ordering::Relaxed);
+        }
+        queue.connect(hello.instance);
+        if lane == Lane::Urgent {
+            let clocks = peer.keepalive_clocks(context.now());
+            let payload = context.keepalive_payload();
+            queue.push_keepalive(OutgoingFrame::keepalive(
+                FrameKind::Keepalive,
+                clocks,
+                &payload,
+            ));
+            peer.on_connected(context);
         }
         OutboundGuard {
             context,
@@ -85,7 +96,7 @@ impl Drop for OutboundGuard<'_> {
         self.peer.on_frames_lost(lost, handler);
         if self.lane == Lane::Urgent {
             self.peer.pending_requests.fail_all();
-            self.peer.report_liveness(handler);
+            self.peer.report_liveness(self.context);
         }
     }
 }
@@ -96,12 +107,12 @@ pub(super) async fn send(
     peer: &Peer,
     lane: Lane,
     stream: PeerStream,
-    instance: u128,
+    hello: &Hello,
     frame_mac: FrameMac,
     stop: &CancellationToken,
 ) -> CloseReason {
     let (mut from, mut to) = tokio::io::split(stream);
-    let mut connection = OutboundGuard::open(context, peer, lane, instance);
+    let mut connection = OutboundGuard::open(context, peer, lane, hello);
     let mut unexpected = [0; 1];
     tokio::select! {
         () = stop.cancelled() => CloseReason::Stopped,
@@ -121,19 +132,12 @@ async fn write_loop(
 ) -> CloseReason {
     let (context, peer, lane) = (connection.context, connection.peer, connection.lane);
     let settings = &context.settings;
-    let interval = match lane {
-        Lane::Urgent => settings.keepalive_interval,
-        // Bulk keepalives only let the receiver tell an idle connection from a dead one.
-        Lane::Bulk => settings.keepalive_interval.max(settings.idle_timeout / 4),
-    };
-    let mut keepalives = tokio::time::interval(interval.max(Duration::from_millis(1)));
-    keepalives.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        connection.writing = tokio::select! {
-            biased;
-            _ = keepalives.tick() => vec![keepalive(context, peer, lane)],
-            frames = peer.queue(lane).take() => frames,
-        };
+        connection.writing = peer.queue(lane).take().await;
+        // Raft relies on the failure detector, whereas each request has its own timeout.
+        if connection.writing.iter().any(|frame| frame.messages > 0) {
+            context.detector.lock().on_activity(peer.id);
+        }
         let mut encoded = FrameBody::default();
         for frame in &connection.writing {
             frame.write(&mut frame_mac, &mut encoded);
@@ -146,18 +150,6 @@ async fn write_loop(
         PeerCounters::add(&peer.counters.sent_bytes, bytes);
         connection.written();
     }
-}
-
-fn keepalive(context: &PeerContext, peer: &Peer, lane: Lane) -> OutgoingFrame {
-    let body = match lane {
-        Lane::Urgent => context.bounded(
-            context.handler.keepalive_payload(),
-            MAX_KEEPALIVE_BYTES,
-            "keepalive",
-        ),
-        Lane::Bulk => Bytes::new(),
-    };
-    OutgoingFrame::keepalive(peer.keepalive_clocks(context.now()), &body)
 }
 
 /// Writes all parts with vectored writes. Fails if there is no progress for `idle_timeout`.

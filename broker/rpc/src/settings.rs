@@ -46,7 +46,7 @@ pub struct PeerSettings {
     /// This broker's inter-broker address, sent to every broker that it dials. `None` if it has no
     /// such listener.
     pub advertised_address: Option<PeerAddress>,
-    /// How often a keepalive is sent to each other broker.
+    /// How often a keepalive is sent to each monitored broker.
     pub keepalive_interval: Duration,
     /// A connection with no progress for this long is considered dead. Also the timeout for
     /// connecting and for the handshake.
@@ -71,5 +71,16 @@ impl PeerSettings {
             max_frame_bytes: 24 << 20,
             queue_bytes: [16 << 20, 64 << 20],
         }
+    }
+
+    /// Returns the time between two ticks of the failure detector.
+    pub(super) fn tick_interval(&self) -> Duration {
+        self.keepalive_interval.max(Duration::from_millis(1))
+    }
+
+    pub(super) fn timeout_ticks(&self) -> u32 {
+        let interval = self.tick_interval().as_nanos();
+        let ticks = self.idle_timeout.as_nanos().div_ceil(interval);
+        u32::try_from(ticks).unwrap_or(u32::MAX).max(1)
     }
 }

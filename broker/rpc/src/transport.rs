@@ -20,6 +20,7 @@ const MAX_BATCH_BYTES: usize = 256 << 10;
 pub struct PeerTransport {
     context: Arc<PeerContext>,
     lane: Lane,
+    /// Each route is sorted by peer, because that of the metadata group lists every node.
     routes: HashMap<GroupId, Vec<(PeerId, BrokerId)>>,
     batches: BTreeMap<BrokerId, MessageBatch>,
 }
@@ -47,7 +48,9 @@ impl PeerTransport {
         group: GroupId,
         replicas: impl Iterator<Item = (PeerId, BrokerId)>,
     ) {
-        self.routes.insert(group, replicas.collect());
+        let mut replicas = Vec::from_iter(replicas);
+        replicas.sort_by_key(|(peer, _)| *peer);
+        self.routes.insert(group, replicas);
     }
 
     pub fn remove_route(&mut self, group: GroupId) {
@@ -56,8 +59,8 @@ impl PeerTransport {
 
     pub fn broker_of(&self, group: GroupId, peer: PeerId) -> Option<BrokerId> {
         let replicas = self.routes.get(&group)?;
-        let (_, broker) = replicas.iter().find(|(id, _)| *id == peer)?;
-        Some(*broker)
+        let (found, broker) = replicas.get(replicas.partition_point(|(id, _)| *id < peer))?;
+        (*found == peer).then_some(*broker)
     }
 
     fn add_to_batch(&mut self, broker: BrokerId, group: GroupId, message: &Message) {

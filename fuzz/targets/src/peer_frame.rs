@@ -51,6 +51,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
         broker: 3,
         instance: 1 << 100,
         broker_info: Bytes::from_static(b"here"),
+        answers_pings: true,
         target: Some(DialTarget {
             target_broker: 4,
             lane: Lane::Bulk,

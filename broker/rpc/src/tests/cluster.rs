@@ -38,6 +38,8 @@ pub const ECHO: u16 = 1;
 #[derive(Default)]
 pub struct Recorder {
     pub broker_info: Bytes,
+    /// Replaces the default keepalive payload.
+    pub payload: Mutex<Option<Bytes>>,
     events: Mutex<Vec<Event>>,
     pub requests: Mutex<Vec<(BrokerId, RpcResponder)>>,
 }
@@ -86,7 +88,8 @@ impl PeerHandler for Recorder {
         self.broker_info.clone()
     }
     fn keepalive_payload(&self) -> Bytes {
-        Bytes::from_static(b"beat")
+        let payload = self.payload.lock().clone();
+        payload.unwrap_or(Bytes::from_static(b"beat"))
     }
     fn check_admission(&self, _: BrokerId, broker_info: &Bytes) -> Result<(), String> {
         match &broker_info[..] {

@@ -200,7 +200,7 @@ impl StalledBulkPeer {
             return;
         }
         let mut reader = FrameReader::new(stream, frame_mac, 1 << 20);
-        while let Ok(Some(frame)) = reader.next(TEST_TIMEOUT).await {
+        while let Ok(Some(frame)) = reader.next(|| {}).await {
             received.lock().push(frame.kind);
         }
     }

@@ -1,7 +1,5 @@
 //! Tests of frame encoding and decoding.
 
-use std::time::Duration;
-
 use bytes::Bytes;
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -12,7 +10,6 @@ use crate::reader::{FrameReader, ReadError};
 
 const KEY: [u8; 32] = [9; 32];
 const LIMIT: usize = 1 << 20;
-const TEST_TIMEOUT: Duration = Duration::from_secs(60);
 
 fn encode_frames(frames: &[OutgoingFrame]) -> Vec<Vec<u8>> {
     let mut frame_mac = FrameMac::new(KEY);
@@ -40,7 +37,7 @@ async fn read_all<S: tokio::io::AsyncRead + Unpin>(
     let mut reader = FrameReader::new(source, FrameMac::new(KEY), LIMIT);
     let mut bodies = Vec::new();
     loop {
-        match reader.next(TEST_TIMEOUT).await {
+        match reader.next(|| {}).await {
             Ok(Some(frame)) => bodies.push(frame.body),
             Ok(None) => return (bodies, Ok(())),
             Err(error) => return (bodies, Err(error)),

@@ -17,6 +17,7 @@ fn hello(broker: BrokerId, target_broker: BrokerId) -> Hello {
         instance: 77,
         broker_info: Bytes::new(),
         advertised_address: None,
+        answers_pings: true,
         target: Some(DialTarget {
             target_broker,
             lane: Lane::Urgent,

@@ -168,6 +168,15 @@ fn too_many_messages_in_a_frame_are_rejected() {
 }
 
 #[test]
+fn snapshot_can_list_every_broker_as_a_learner() {
+    let mut message = Message::default();
+    let conf_state = message.mut_snapshot().mut_metadata().mut_conf_state();
+    conf_state.learners = (1..=crate::MAX_BROKERS as u64).collect();
+    let messages = vec![(GroupId(1), message)];
+    assert_eq!(decode(&encode(&messages)), Ok(messages));
+}
+
+#[test]
 fn entry_pins_at_most_twice_its_size() {
     let mut small = Entry::default();
     small.data = Bytes::from_static(b"few");

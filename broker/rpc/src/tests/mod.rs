@@ -3,9 +3,11 @@
 mod cluster;
 mod connections;
 mod delivery;
+mod detector;
 mod frames;
 mod handshake;
 mod intruders;
+mod liveness;
 mod messages;
 mod probe;
 mod tls;

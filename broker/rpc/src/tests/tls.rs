@@ -64,6 +64,7 @@ async fn dials(
         broker_info: Bytes::new(),
         target: None,
         advertised_address: None,
+        answers_pings: true,
     };
     let binding = stream.binding()?;
     handshake::dial(&mut stream, binding, secrets(&[1]).at(0), &hello).await?;
