@@ -13,7 +13,7 @@ use backon::{BackoffBuilder as _, ExponentialBuilder};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_rpc::{PeerAddress, ProbeResult, ProbedBroker};
 use parking_lot::Mutex;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
@@ -79,12 +79,10 @@ impl AddressBook {
         brokers.len() < before
     }
 
-    fn known(&self) -> BTreeMap<BrokerId, Vec<PeerAddress>> {
+    fn get(&self, broker: BrokerId) -> Vec<PeerAddress> {
         let brokers = self.brokers.lock();
-        let known = brokers.iter();
-        known
-            .map(|(id, entry)| (*id, entry.addresses.clone()))
-            .collect()
+        let entry = brokers.get(&broker);
+        entry.map_or_else(Vec::new, |entry| entry.addresses.clone())
     }
 
     fn count_reached(&self) -> usize {
@@ -161,37 +159,41 @@ impl Discovery {
         self.context.update_metadata_routes();
     }
 
-    /// Returns the addresses of all other known brokers, most recent source first: discovery, then
-    /// the metadata, then the configuration.
+    /// Returns the addresses of all other known brokers.
     pub(crate) fn known_addresses(&self) -> BTreeMap<BrokerId, Vec<PeerAddress>> {
-        let mut others = self.book.known();
-        let mut add = |broker: BrokerId, address: PeerAddress| {
-            let addresses: &mut Vec<PeerAddress> = others.entry(broker).or_default();
+        let image = self.context.metadata.get().map(|metadata| metadata.image());
+        let mut brokers = BTreeSet::from_iter(self.book.brokers.lock().keys().copied());
+        brokers.extend(image.iter().flat_map(|image| image.brokers.keys().copied()));
+        brokers.extend(self.controllers.iter().map(|controller| controller.id));
+        brokers.remove(&self.context.me);
+        let with_addresses = |broker| (broker, self.addresses_of(broker, image.as_deref()));
+        let known = brokers.into_iter().map(with_addresses);
+        known
+            .filter(|(_, addresses)| !addresses.is_empty())
+            .collect()
+    }
+
+    /// Returns a broker's addresses, most recent source first: discovery, then the metadata, then
+    /// the configuration.
+    fn addresses_of(&self, broker: BrokerId, image: Option<&MetadataImage>) -> Vec<PeerAddress> {
+        let registered = image.and_then(|image| image.brokers.get(&broker)?.peer.as_ref());
+        let registered = registered.map(|endpoint| PeerAddress {
+            host: endpoint.host.clone(),
+            port: endpoint.port,
+        });
+        let is_removed = self.has_joined.load(Ordering::Relaxed)
+            && image.is_some_and(|image| was_removed(image, broker));
+        let configured = self.controllers.iter();
+        let configured = configured
+            .filter(|controller| controller.id == broker && !is_removed)
+            .map(|controller| controller.address.clone());
+        let mut addresses = self.book.get(broker);
+        for address in registered.into_iter().chain(configured) {
             if !addresses.contains(&address) {
                 addresses.push(address);
             }
-        };
-        let image = self.context.metadata.get().map(|metadata| metadata.image());
-        if let Some(image) = &image {
-            for broker in image.brokers.values() {
-                if let Some(peer) = &broker.peer {
-                    let (host, port) = (peer.host.clone(), peer.port);
-                    add(broker.id, PeerAddress { host, port });
-                }
-            }
         }
-        for controller in &self.controllers {
-            let has_joined = self.has_joined.load(Ordering::Relaxed);
-            if !has_joined
-                || !image
-                    .as_ref()
-                    .is_some_and(|image| was_removed(image, controller.id))
-            {
-                add(controller.id, controller.address.clone());
-            }
-        }
-        others.remove(&self.context.me);
-        others
+        addresses
     }
 
     /// Spawns one task per bootstrap address, which probes it whenever this broker needs peers.
@@ -320,12 +322,14 @@ impl Discovery {
 
     /// Records broker addresses reported by those brokers or by their peers.
     pub(crate) fn record_addresses(&self, others: BTreeMap<BrokerId, Vec<PeerAddress>>) {
-        let mut is_new = false;
         for (broker, addresses) in others {
-            is_new |= broker != self.context.me && self.book.record(broker, addresses);
-        }
-        if is_new {
-            self.dial_known_brokers();
+            // This runs for every broker that connects, so it must not visit all the others.
+            if broker != self.context.me && self.book.record(broker, addresses) {
+                let _guard = self.dial_lock.lock();
+                let image = self.context.metadata.get().map(|metadata| metadata.image());
+                let addresses = self.addresses_of(broker, image.as_deref());
+                self.context.peers().set_addresses_of(broker, addresses);
+            }
         }
     }
 
@@ -358,7 +362,7 @@ mod tests {
         assert!(!book.record(3, at(1)));
         assert!(book.record(3, at(2)));
         assert!(!book.record(4, Vec::new()));
-        assert_eq!(book.known(), [(3, at(2))].into());
+        assert_eq!((book.get(3), book.get(4)), (at(2), Vec::new()));
     }
 
     #[test]
@@ -368,6 +372,6 @@ mod tests {
         book.record(4, at(1));
         assert!(!book.expire(|_| true, UNREGISTERED_BROKER_TTL));
         assert!(book.expire(|id| id == 4, Duration::ZERO));
-        assert_eq!(book.known(), [(3, at(1))].into());
+        assert_eq!((book.get(3), book.get(4)), (at(1), Vec::new()));
     }
 }

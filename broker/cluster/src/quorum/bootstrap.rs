@@ -36,6 +36,9 @@ const RETRY_BACKOFF: Duration = Duration::from_millis(100);
 /// How often a broker that is waiting to join asks its peers for the addresses of other brokers.
 const DISCOVERY_INTERVAL: Duration = Duration::from_secs(1);
 
+/// How many peers are asked each time, in rotation. Each response lists the whole cluster.
+const PEERS_PER_DISCOVERY: usize = 3;
+
 /// How often a waiting broker logs that it is still waiting.
 const WAIT_LOG_INTERVAL: Duration = Duration::from_secs(10);
 
@@ -78,6 +81,15 @@ pub(crate) enum JoinResponse {
     /// This broker is not the active controller.
     NotLeader,
     Failed(String),
+}
+
+/// The state that a broker keeps between its join requests.
+#[derive(Default)]
+struct JoinAttempts {
+    /// The broker that last responded as the active controller.
+    controller: Option<BrokerId>,
+    /// Keeps a repeated rejection from being logged more than once.
+    last_rejection: Option<String>,
 }
 
 const REJOIN_ADVICE: &str = "to rejoin, it needs newly formatted log directories; after a recovery, \
@@ -178,7 +190,8 @@ impl Quorum {
     async fn become_member(&self, metadata: &metadata::MetadataHandle) -> Result<(), Error> {
         let mut last_logged = Instant::now();
         let mut last_discovery: Option<Instant> = None;
-        let mut last_rejection = None;
+        let mut attempts = JoinAttempts::default();
+        let mut next_peer = self.context.me.unsigned_abs() as usize;
         loop {
             if let Some(status) = metadata.status().await {
                 let is_member = all_members(&status.membership).any(|peer| peer == status.peer);
@@ -187,7 +200,7 @@ impl Quorum {
                     return Ok(());
                 }
                 if !is_member {
-                    self.request_join(&mut last_rejection).await;
+                    self.request_join(&mut attempts).await;
                 }
             }
             if last_discovery
@@ -195,7 +208,8 @@ impl Quorum {
                 && !self.context.up.lock().is_empty()
             {
                 last_discovery = Some(Instant::now());
-                self.discover_from_peers().await;
+                self.discover_from_peers(next_peer).await;
+                next_peer += PEERS_PER_DISCOVERY;
             }
             if last_logged.elapsed() >= WAIT_LOG_INTERVAL {
                 last_logged = Instant::now();
@@ -209,10 +223,12 @@ impl Quorum {
         }
     }
 
-    /// Sends a join request to each connected broker. `last_rejection` keeps a repeated rejection
-    /// from being logged more than once.
-    async fn request_join(&self, last_rejection: &mut Option<String>) {
-        for broker in self.context.peers().live_brokers() {
+    /// Sends a join request to each connected broker, likeliest first, until the active controller
+    /// responds.
+    async fn request_join(&self, attempts: &mut JoinAttempts) {
+        let mut brokers = Vec::from_iter(self.context.up.lock().clone());
+        brokers.sort_by_key(|(id, info)| (attempts.controller != Some(*id), !info.is_controller));
+        for (broker, _) in brokers {
             let body = encode(&self.context.metadata_replica);
             let response = self
                 .context
@@ -220,22 +236,27 @@ impl Quorum {
                 .request(broker, JOIN_QUORUM, body, REQUEST_TIMEOUT)
                 .await;
             match response.ok().and_then(|response| decode(broker, &response)) {
-                Some(JoinResponse::Member) => return,
+                Some(JoinResponse::Member) => {}
                 Some(JoinResponse::Failed(reason)) => {
-                    if last_rejection.as_ref() != Some(&reason) {
+                    if attempts.last_rejection.as_ref() != Some(&reason) {
                         tracing::warn!(broker, reason, "join request rejected; retrying");
-                        *last_rejection = Some(reason);
+                        attempts.last_rejection = Some(reason);
                     }
                 }
-                Some(JoinResponse::NotLeader) | None => {}
+                Some(JoinResponse::NotLeader) | None => continue,
             }
+            attempts.controller = Some(broker);
+            return;
         }
     }
 
     /// Learns broker addresses from connected peers, because the active controller may not be known
-    /// to this broker yet.
-    async fn discover_from_peers(&self) {
-        for broker in self.context.peers().live_brokers() {
+    /// to this broker yet. `first` selects the peers to ask.
+    async fn discover_from_peers(&self, first: usize) {
+        let mut peers = self.context.peers().live_brokers();
+        let first = first.checked_rem(peers.len()).unwrap_or(0);
+        peers.rotate_left(first);
+        for broker in peers.into_iter().take(PEERS_PER_DISCOVERY) {
             if let Some(status) = self.request_bootstrap_status(broker).await {
                 self.discovery.record_addresses(status.others);
             }
@@ -298,12 +319,27 @@ impl Quorum {
         if previous.is_some_and(|previous| status.membership.voters.contains(&previous)) {
             self.replacements.lock().insert(broker, replica);
         }
-        let changes = voters::admit(&members, replica, previous);
+        let changes = if previous.is_some() {
+            voters::admit(&members, replica, previous)
+        } else {
+            voters::admit_together(&members, replica, self.new_nodes(&image))
+        };
         match self.change_members(changes).await {
             Ok(_) => JoinResponse::Member,
             Err(RaftError::NotLeader { .. }) => JoinResponse::NotLeader,
             Err(error) => JoinResponse::Failed(error.to_string()),
         }
+    }
+
+    /// Returns the metadata replicas of the connected nodes that have never been in a cluster.
+    fn new_nodes(&self, image: &metadata::MetadataImage) -> Vec<PeerId> {
+        let up = self.context.up.lock();
+        let new = up.iter().filter(|(broker, info)| {
+            !info.has_joined_cluster
+                && !image.brokers.contains_key(*broker)
+                && !image.fenced_replicas.contains(&info.metadata_replica)
+        });
+        new.map(|(_, info)| info.metadata_replica).collect()
     }
 
     /// Tells `broker` to stop if it was decommissioned or fenced by a recovery. Fenced brokers that return

@@ -9,7 +9,7 @@ use millrace_common::ports::{PeerId, all_members};
 use millrace_metadata::{self as metadata, BrokerId, BrokerState};
 use millrace_raft::{MembershipChangeError, PeerProgress, RaftError, RaftRole, RaftStatus};
 use raft::eraftpb::ConfChangeType;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -52,10 +52,10 @@ impl Quorum {
         // An update is dropped if the metadata worker's queue is full.
         self.context.update_metadata_routes();
         let up = self.context.up.lock().clone();
-        for (broker, info) in up {
+        for (&broker, info) in &up {
             self.notify_if_fenced(broker, info.metadata_replica);
             // Check again, because the metadata may have advanced since the broker connected.
-            if let Err(reason) = self.check_stale_disk(broker, &info) {
+            if let Err(reason) = self.check_stale_disk(broker, info) {
                 tracing::error!(
                     broker,
                     reason,
@@ -78,8 +78,9 @@ impl Quorum {
                 .retain(|_, replica| !members.contains(replica));
         }
         let now = Instant::now();
+        let connected = BTreeSet::from_iter(up.values().map(|info| info.metadata_replica));
         let is_alive = |progress: &PeerProgress| {
-            progress.peer == status.peer || self.context.is_connected(progress.peer)
+            progress.peer == status.peer || connected.contains(&progress.peer)
         };
         for progress in &status.progress {
             if is_alive(progress) {
@@ -182,8 +183,8 @@ impl Quorum {
         let up = self.context.up.lock().clone();
         let mut eligible =
             BTreeMap::from_iter(up.iter().map(|(id, info)| (info.metadata_replica, *id)));
-        eligible
-            .retain(|peer, broker| membership.learners.contains(peer) && self.may_vote(*broker));
+        let learners = BTreeSet::from_iter(&membership.learners);
+        eligible.retain(|peer, broker| learners.contains(peer) && self.may_vote(*broker));
         let learners = Vec::from_iter(eligible.keys().copied());
         let promotions =
             voters::plan_voter_changes(&membership.voters, &[], &learners, &voters::Racks::new());

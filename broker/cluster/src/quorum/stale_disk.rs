@@ -18,7 +18,7 @@ use crate::connections::dispatcher::{BrokerInfo, STALE_DISK, encode};
 use millrace_common::ports::PeerId;
 use millrace_metadata::{BrokerId, MetadataCommand, ObservedProgress};
 use millrace_raft::RaftStatus;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 /// How often the replicas' log positions are recorded.
@@ -117,8 +117,8 @@ impl Quorum {
         }
         let positions: Vec<ObservedProgress> = {
             let mut incarnations = self.incarnations.lock();
-            incarnations
-                .retain(|replica, _| status.progress.iter().any(|entry| entry.peer == *replica));
+            let members = BTreeSet::from_iter(status.progress.iter().map(|entry| entry.peer));
+            incarnations.retain(|replica, _| members.contains(replica));
             incarnations.insert(status.peer, self.incarnation);
             let progress = status.progress.iter();
             let positions = progress.filter_map(|entry| {

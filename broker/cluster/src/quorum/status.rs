@@ -6,6 +6,7 @@ use millrace_common::ports::PeerId;
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftRole;
 use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// How long the active controller may take to respond.
@@ -88,8 +89,9 @@ impl Quorum {
         if status.role != RaftRole::Leader {
             return None;
         }
+        let hosts = BTreeMap::from_iter(self.context.metadata_members());
         let replicas = status.progress.iter().map(|progress| {
-            let broker = self.context.broker_of(progress.peer);
+            let broker = hosts.get(&progress.peer).copied();
             QuorumReplica {
                 replica: progress.peer,
                 broker,

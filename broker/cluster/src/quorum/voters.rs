@@ -70,6 +70,19 @@ pub fn admit(
     changes
 }
 
+/// Returns the changes that add the replicas of new nodes as learners along with `replica`.
+/// Membership changes run one at a time, and each needs a new snapshot, so nodes that start
+/// together are admitted together.
+pub fn admit_together(
+    members: &BTreeSet<PeerId>,
+    replica: PeerId,
+    new_nodes: Vec<PeerId>,
+) -> Vec<ConfChangeSingle> {
+    let replicas = BTreeSet::from_iter(new_nodes.into_iter().chain([replica]));
+    let add = |replica: &PeerId| single(ConfChangeType::AddLearnerNode, *replica);
+    replicas.difference(members).map(add).collect()
+}
+
 /// The rack of each metadata replica whose broker is registered with one.
 pub type Racks<'a> = BTreeMap<PeerId, &'a str>;
 
@@ -288,6 +301,12 @@ mod tests {
         assert_eq!(admitted(None), [(AddLearnerNode, 9)]);
         assert_eq!(admitted(Some(7)), [(AddLearnerNode, 9)]);
         assert_eq!(admitted(Some(2)), [(AddLearnerNode, 9), (RemoveNode, 2)]);
+    }
+
+    #[test]
+    fn new_nodes_are_admitted_in_one_change_that_demotes_no_member() {
+        let changes = admit_together(&[1, 2].into(), 9, vec![2, 7, 9]);
+        assert_eq!(kinds(&changes), [(false, 7), (false, 9)]);
     }
 
     #[test]
