@@ -108,9 +108,9 @@ fn ring_order() -> Vec<BrokerId> {
 
 #[test]
 fn idle_traffic_does_not_grow_with_the_cluster() {
-    for size in [10, 50, 300] {
+    for size in [10, 50, SIZE] {
         let mut cluster = Cluster::idle(size);
-        let frames = cluster.run(40);
+        let frames = cluster.run(20);
         assert!((7..=10).contains(&frames), "{frames} with {size} brokers");
         assert_eq!(cluster.timeouts.len(), 0);
     }

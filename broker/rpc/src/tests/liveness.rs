@@ -1,105 +1,135 @@
-//! Tests of keepalives and timeouts over sockets.
+//! Tests of keepalives and timeouts over sockets. The test plays the other brokers of broker 1.
 
+use parking_lot::Mutex;
+use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
+use tokio::io::AsyncWriteExt as _;
 use tokio::net::{TcpListener, TcpStream};
 
 use super::cluster::*;
-use crate::frame::{FrameBody, SilenceReport};
+use crate::frame::{FrameBody, KeepaliveClocks, OutgoingFrame, SilenceReport};
 use crate::handshake::{accept, dial};
 use crate::hello::{DialTarget, Hello};
 use crate::mac::FrameMac;
 use crate::reader::FrameReader;
 use crate::{BrokerId, FrameKind, Lane, PeerSettings};
 
-/// Starts brokers that suspect each other after 25 keepalives, so that links soon become idle.
-async fn mesh(size: BrokerId) -> Vec<Broker> {
-    let mut brokers = Vec::new();
-    for id in 0..size {
-        let settings = PeerSettings {
-            keepalive_interval: Duration::from_millis(40),
-            idle_timeout: Duration::from_secs(4),
-            ..settings(id)
-        };
-        brokers.push(Broker::start(settings).await);
-    }
-    let addresses = Vec::from_iter(brokers.iter().map(|broker| (broker.id, broker.addr)));
-    for broker in &brokers {
-        broker.set_peers(&addresses);
-    }
-    let is_connected = |broker: &Broker| broker.peers.live_brokers().len() + 1 == brokers.len();
-    until("all are connected", || brokers.iter().all(is_connected)).await;
-    brokers
-}
+const TO_ONE: DialTarget = DialTarget {
+    target_broker: 1,
+    lane: Lane::Urgent,
+};
 
-fn sent_frames(broker: &Broker) -> Vec<u64> {
-    Vec::from_iter(broker.peers.stats().iter().map(|peer| peer.sent_frames))
-}
-
-#[tokio::test]
-async fn only_six_neighbors_get_regular_keepalives() {
-    let brokers = mesh(12).await;
-    let mut before = sent_frames(&brokers[0]);
-    until("five of eleven links are mostly idle", || {
-        let now = sent_frames(&brokers[0]);
-        let mut sent = Vec::from_iter(now.iter().zip(&before).map(|(now, before)| now - before));
-        sent.sort_unstable();
-        if sent[10] < 40 {
-            return false;
-        }
-        before = now;
-        sent[4] * 2 < sent[5]
-    })
-    .await;
-    *brokers[0].recorder.payload.lock() = Some(Bytes::from_static(b"ill"));
-    let changed = Event::Keepalive(0, Bytes::from_static(b"ill"));
-    for broker in &brokers[1..] {
-        let has_payload = |recorder: &Recorder| recorder.events().contains(&changed);
-        broker
-            .until_recorded("the payload arrives", has_payload)
-            .await;
-    }
-}
-
-fn hello_of_two(answers_pings: bool, target: Option<DialTarget>) -> Hello {
+fn hello(broker: BrokerId) -> Hello {
     Hello {
         cluster_id: CLUSTER.to_owned(),
-        broker: 2,
+        broker,
         instance: 77,
         broker_info: Bytes::new(),
         advertised_address: None,
-        answers_pings,
-        target,
+        answers_pings: true,
+        target: None,
     }
 }
 
-/// Acts as broker 2, and returns the urgent connection that `one` dials.
-async fn accept_urgent(one: &Broker, answers_pings: bool) -> FrameReader<TcpStream> {
+/// Makes `one` dial the broker of `hello`, and returns the urgent connection.
+async fn accept_urgent(one: &Broker, hello: &Hello) -> FrameReader<TcpStream> {
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a free port");
-    one.set_peers(&[(2, listener.local_addr().expect("it is bound"))]);
-    let (secrets, hello) = (secrets(&[1]), hello_of_two(answers_pings, None));
+    let at = address(listener.local_addr().expect("it is bound"));
+    one.peers.set_addresses_of(hello.broker, vec![at]);
+    let secrets = secrets(&[1]);
     loop {
-        let (mut stream, _) = listener.accept().await.expect("a connection");
-        let Ok(dialer) = accept(&mut stream, None, &secrets).await else {
-            continue;
-        };
-        if dialer
-            .hello
-            .target
-            .is_some_and(|target| target.lane == Lane::Urgent)
-            && let Ok(frame_mac) = dialer.accept(&mut stream, &hello).await
+        let accepted = within("broker 1 dials", listener.accept()).await;
+        let (mut stream, _) = accepted.expect("a connection");
+        if let Ok(dialer) = accept(&mut stream, None, &secrets).await
+            && dialer.hello.target.map(|target| target.lane) == Some(Lane::Urgent)
+            && let Ok(frame_mac) = dialer.accept(&mut stream, hello).await
         {
             return FrameReader::new(stream, frame_mac, 1 << 20);
         }
     }
 }
 
+/// Opens an urgent connection to `one`, retrying if a busy machine makes the handshake time out.
+async fn dial_urgent(one: &Broker, broker: BrokerId) -> (TcpStream, FrameMac) {
+    let (secrets, mut hello) = (secrets(&[1]), hello(broker));
+    hello.target = Some(TO_ONE);
+    let attempts = async {
+        loop {
+            let mut stream = TcpStream::connect(one.addr).await.expect("it listens");
+            if let Ok((_, frame_mac)) = dial(&mut stream, None, secrets.at(0), &hello).await {
+                return (stream, frame_mac);
+            }
+        }
+    };
+    within("broker 1 accepts", attempts).await
+}
+
+fn encode(frame: &OutgoingFrame, frame_mac: &mut FrameMac) -> Vec<u8> {
+    let mut encoded = FrameBody::default();
+    frame.write(frame_mac, &mut encoded);
+    encoded.into_parts().concat()
+}
+
+/// Connects a broker that answers pings and sends none. Returns the bodies that it receives.
+async fn passive_broker(one: &Broker, broker: BrokerId) -> Arc<Mutex<Vec<Bytes>>> {
+    let mut reader = accept_urgent(one, &hello(broker)).await;
+    let (mut to_one, mut frame_mac) = dial_urgent(one, broker).await;
+    let received = Arc::new(Mutex::new(Vec::new()));
+    let bodies = received.clone();
+    let clocks = KeepaliveClocks::default();
+    let answer = OutgoingFrame::keepalive(FrameKind::Keepalive, clocks, &Bytes::new());
+    tokio::spawn(async move {
+        while let Ok(Some(frame)) = reader.next(|| {}).await {
+            bodies.lock().push(frame.body);
+            if frame.kind == FrameKind::Ping {
+                let _ = to_one.write_all(&encode(&answer, &mut frame_mac)).await;
+            }
+        }
+    });
+    received
+}
+
+#[tokio::test]
+async fn only_six_neighbors_are_pinged_regularly_but_all_get_a_new_payload() {
+    let one = Broker::start(PeerSettings {
+        idle_timeout: Duration::from_secs(5),
+        ..settings(1)
+    })
+    .await;
+    let mut others = Vec::new();
+    for broker in 2..10 {
+        others.push(passive_broker(&one, broker).await);
+    }
+    until("two of eight links are mostly idle", || {
+        let mut frames = Vec::from_iter(others.iter().map(|received| received.lock().len()));
+        frames.sort_unstable();
+        if frames[7] < 10 {
+            return false;
+        }
+        others.iter().for_each(|received| received.lock().clear());
+        frames[1] * 2 < frames[2]
+    })
+    .await;
+    assert_eq!(one.peers.live_brokers().len(), 8);
+    *one.recorder.payload.lock() = Some(Bytes::from_static(b"ill"));
+    let has_payload = |bodies: &[Bytes]| bodies.iter().any(|body| body.ends_with(b"ill"));
+    until("all brokers have the payload", || {
+        others.iter().all(|received| has_payload(&received.lock()))
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn pings_are_sent_only_to_a_broker_that_declares_them() {
     for (answers_pings, expected) in [(false, FrameKind::Keepalive), (true, FrameKind::Ping)] {
         let one = Broker::start(settings(1)).await;
-        let mut reader = within("broker 1 dials", accept_urgent(&one, answers_pings)).await;
+        let hello = Hello {
+            answers_pings,
+            ..hello(2)
+        };
+        let mut reader = accept_urgent(&one, &hello).await;
         let mut kinds = Vec::new();
         for _ in 0..3 {
             let frame = within("a frame arrives", reader.next(|| {})).await;
@@ -116,18 +146,8 @@ async fn silent_broker_times_out() {
         ..settings(1)
     })
     .await;
-    let _from_one = within("broker 1 dials", accept_urgent(&one, true)).await;
-    let (target_broker, lane) = (1, Lane::Urgent);
-    let hello = hello_of_two(
-        true,
-        Some(DialTarget {
-            target_broker,
-            lane,
-        }),
-    );
-    let mut to_one = TcpStream::connect(one.addr).await.expect("it listens");
-    let dialed = dial(&mut to_one, None, secrets(&[1]).at(0), &hello).await;
-    dialed.expect("the handshake succeeds");
+    let _from_one = accept_urgent(&one, &hello(2)).await;
+    let _to_one = dial_urgent(&one, 2).await;
     one.until_recorded("broker 2 comes up and goes down", |recorder| {
         recorder.ups_and_downs() == [Event::Up(2, Bytes::new()), Event::Down(2)]
     })
@@ -137,12 +157,9 @@ async fn silent_broker_times_out() {
 
 #[tokio::test]
 async fn reader_frees_its_buffer_while_it_waits_for_a_frame() {
-    use tokio::io::AsyncWriteExt as _;
     let (reporter, suspects) = (1, vec![2, -3]);
     let report = SilenceReport { reporter, suspects };
-    let mut encoded = FrameBody::default();
-    report.frame().write(&mut FrameMac::for_tls(), &mut encoded);
-    let bytes = encoded.into_parts().concat();
+    let bytes = encode(&report.frame(), &mut FrameMac::for_tls());
     let (mut to, from) = tokio::io::duplex(1_000);
     let mut reader = FrameReader::new(from, FrameMac::for_tls(), 1_000);
     let mut partial_frames = 0;
