@@ -11,6 +11,7 @@ use raft::{GetEntriesContext, StateRole};
 use super::batch::LogBatch;
 use super::election::{ElectionTimer, LeaderChange, awaits_votes, may_campaign, yields_to};
 use super::election_queue::Priority;
+use super::learners;
 use super::liveness::{self, PeerLiveness};
 use super::membership::{Membership, MembershipChangeError};
 use super::message::{Inbox, is_acceptable};
@@ -168,7 +169,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         let is_check_due = raft.election_elapsed + 1 >= raft.election_timeout();
         let skips_check = is_check_due && self.liveness.skips_quorum_check(&self.node, transport);
         self.node.raft.check_quorum = !skips_check;
-        self.node.tick();
+        learners::tick_leader(&mut self.node);
         self.node.raft.check_quorum = true;
         self.check_state_change()?;
         self.membership.propose_confirmation(&mut self.node)

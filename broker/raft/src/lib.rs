@@ -11,6 +11,7 @@
 //! - `message`: validating and holding back messages from peers.
 //! - `ready`: writing raft's `Ready`, and holding messages until the write is durable.
 //! - `heartbeat_responses`: responding to heartbeats while a write is pending.
+//! - `learners`: omitting heartbeats in a group with many learners.
 //! - `read_index`: confirming leadership before a read.
 //! - `liveness`: telling a busy peer from a failed one.
 //! - `quiescence`: stopping the ticks of idle groups.
@@ -28,6 +29,7 @@ mod election_queue;
 mod group;
 mod guard;
 mod heartbeat_responses;
+mod learners;
 mod liveness;
 mod logger;
 mod membership;

@@ -18,6 +18,7 @@
 
 use raft::eraftpb::{Message, MessageType};
 
+use super::learners::expects_heartbeats;
 use super::node::Node;
 use millrace_common::ports::{GroupLog, PeerId, Transport};
 
@@ -75,7 +76,7 @@ impl PeerLiveness {
             }
             return false;
         }
-        if is_probe_due {
+        if is_probe_due && expects_heartbeats(node) {
             send_to(node, PROBE, [leader], transport);
         }
         self.silent_ticks >= first_probe_at

@@ -2,6 +2,7 @@
 
 mod cluster;
 mod faults;
+mod learners;
 mod ledger;
 mod liveness;
 mod memory;
