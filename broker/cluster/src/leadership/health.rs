@@ -32,6 +32,10 @@ const HANG_THRESHOLD: Duration = Duration::from_secs(5);
 /// A raft worker is hung when one step has taken this long. A busy worker keeps finishing steps.
 const HUNG_STEP_THRESHOLD: Duration = Duration::from_secs(3);
 
+/// A broker that has been silent for this long no longer holds back raft's timeouts. It is less than
+/// an election timeout, so that an active partition fails over before the connection times out.
+const MAX_RESPONSIVE_SILENCE: Duration = Duration::from_millis(700);
+
 /// A disk that stalled may stall again, so other brokers are preferred as leaders for this long.
 const RECOVERY_PERIOD: Duration = Duration::from_secs(30);
 
@@ -188,7 +192,9 @@ impl DiskHealth {
 impl Leadership {
     /// Returns true if `broker` is known to be working, although it may be busy.
     pub(crate) fn is_responsive(&self, broker: BrokerId) -> bool {
-        self.context.is_up(broker) && !self.health.has_hung_threads(broker)
+        self.context.is_up(broker)
+            && !self.health.has_hung_threads(broker)
+            && self.context.peers().silence(broker) < MAX_RESPONSIVE_SILENCE
     }
 
     pub(crate) fn spawn_disk_monitor(self: &Arc<Self>) {
