@@ -45,6 +45,9 @@ pub struct RestartImpact {
     /// The brokers that can restart together. Each is included if it is safe in combination with
     /// the ones included before it.
     pub restartable: Vec<i32>,
+    /// The brokers that can restart if no other does. The previous release does not report this.
+    #[serde(default)]
+    pub restartable_alone: Option<Vec<i32>>,
     /// Why the other brokers must wait.
     #[serde(default)]
     pub blocked_by: Vec<RollBlocker>,
@@ -135,10 +138,11 @@ mod tests {
 
     #[test]
     fn restart_impact_includes_blockers() {
-        let body = r#"{"safe": false, "restartable": [2], "blockedBy": [{"broker": 1, "topic": "orders", "partition": 3, "reason": "1 of 3 replicas would be left"}],
+        let body = r#"{"safe": false, "restartable": [2], "restartableAlone": [1, 2], "blockedBy": [{"broker": 1, "topic": "orders", "partition": 3, "reason": "1 of 3 replicas would be left"}],
             "blockedByCount": 1, "unavailable": [], "unavailableCount": 0, "down": [], "metadataLeader": null}"#;
         let impact: RestartImpact = serde_json::from_str(body).expect("an impact");
         assert_eq!(impact.restartable, [2]);
+        assert_eq!(impact.restartable_alone, Some(vec![1, 2]));
         assert_eq!(impact.blocked_by[0].topic.as_deref(), Some("orders"));
     }
 }

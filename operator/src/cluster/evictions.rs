@@ -7,6 +7,9 @@
 use super::broker_admin::{Error, RestartImpact};
 use super::roll::PodStates;
 
+/// Keeps a request's URL below the admin port's limit of 16 KiB.
+const MAX_BROKERS_PER_REQUEST: usize = 1_000;
+
 /// Returns why no broker may be evicted, if that is so. `fetch_impact` asks a broker about
 /// restarting the given brokers.
 pub async fn blocker<Fut>(
@@ -24,30 +27,78 @@ where
         return Some("a rolling restart is in progress");
     }
     // Kubernetes chooses the broker to evict, so each must be safe by itself.
-    for broker in brokers {
-        match fetch_impact(vec![broker]).await {
-            Ok(impact) if impact.restartable.contains(&broker) => {}
-            Ok(_) => return Some("replicas are catching up"),
-            Err(_) => return Some("no broker responds to /restart-impact"),
+    match can_each_restart(&brokers, fetch_impact).await {
+        Ok(true) => None,
+        Ok(false) => Some("replicas are catching up"),
+        Err(_) => Some("no broker responds to /restart-impact"),
+    }
+}
+
+/// Every request makes a broker query all others, so one request covers many brokers.
+async fn can_each_restart<Fut>(
+    brokers: &[i32],
+    fetch_impact: impl Fn(Vec<i32>) -> Fut,
+) -> Result<bool, Error>
+where
+    Fut: Future<Output = Result<RestartImpact, Error>>,
+{
+    for requested in brokers.chunks(MAX_BROKERS_PER_REQUEST) {
+        let impact = fetch_impact(requested.to_vec()).await?;
+        for broker in requested {
+            let is_safe = match &impact.restartable_alone {
+                Some(alone) => alone.contains(broker),
+                // The previous release needs a request for each broker that it has not approved.
+                None => {
+                    impact.restartable.contains(broker)
+                        || fetch_impact(vec![*broker])
+                            .await?
+                            .restartable
+                            .contains(broker)
+                }
+            };
+            if !is_safe {
+                return Ok(false);
+            }
         }
     }
-    None
+    Ok(true)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::cell::Cell;
 
-    /// Returns the blocker of a three-broker cluster in which only `safe` can restart.
+    /// Returns the blocker of a three-broker cluster of the previous release, in which only `safe`
+    /// can restart, and only one at a time.
     async fn blocker_with(states: &PodStates, safe: &[i32]) -> Option<&'static str> {
         let fetch_impact = async |mut restartable: Vec<i32>| {
             restartable.retain(|broker| safe.contains(broker));
+            restartable.truncate(1);
             Ok(RestartImpact {
                 restartable,
                 ..RestartImpact::default()
             })
         };
         blocker(vec![0, 1, 2], states, fetch_impact).await
+    }
+
+    #[tokio::test]
+    async fn one_request_decides_for_a_thousand_brokers() {
+        for (blocked, expected) in [(None, None), (Some(999), Some("replicas are catching up"))] {
+            let requests = Cell::new(0);
+            let fetch_impact = async |mut brokers: Vec<i32>| {
+                requests.set(requests.get() + 1);
+                brokers.retain(|broker| Some(*broker) != blocked);
+                Ok(RestartImpact {
+                    restartable: brokers.iter().copied().take(1).collect(),
+                    restartable_alone: Some(brokers),
+                    ..RestartImpact::default()
+                })
+            };
+            let reason = blocker((0..1_000).collect(), &PodStates::default(), fetch_impact).await;
+            assert_eq!((reason, requests.get()), (expected, 1));
+        }
     }
 
     #[tokio::test]

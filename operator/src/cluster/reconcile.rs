@@ -233,7 +233,8 @@ impl ClusterReconciler {
         if snapshot.pods_with_deleted_claims().next().is_some() {
             return Some("a broker would lose its deleted volume claim");
         }
-        // One request for each broker is too expensive to repeat while the cluster stays healthy.
+        // The request makes every broker report, so it is not repeated while the cluster is
+        // healthy.
         let is_known_safe = observations.are_evictions_allowed
             && observations.health.problem().is_none()
             && status::is_settled(plan.cluster, snapshot);
