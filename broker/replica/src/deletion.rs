@@ -16,6 +16,7 @@ impl Engine {
         let _blocked = self.mover.block(group);
         let origin = self.label(group).unwrap_or_default().origin();
         let handle = self.handles.write().remove(&group);
+        self.forget_traffic(group);
         let dormant = self.dormant.write().remove(&group);
         let host = match handle {
             Some(handle) => Some(handle.shared.host()?),

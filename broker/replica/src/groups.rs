@@ -138,6 +138,18 @@ impl Engine {
         }
     }
 
+    /// Calls `report` with the raft status of each listed local replica, whatever its role. A
+    /// worker with a full queue reports nothing.
+    pub fn query_replicas(
+        &self,
+        groups: &Arc<[GroupId]>,
+        report: impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static,
+    ) {
+        for dir in &self.log_dirs {
+            dir.host.query_replicas(groups, &report);
+        }
+    }
+
     /// Creates the local metadata replica with the given initial voters. `voters` is empty when
     /// joining an existing cluster.
     pub fn bootstrap_metadata(&self, voters: &[PeerId]) -> Result<(), Error> {

@@ -22,8 +22,7 @@ use millrace_storage::read::{self, ReadRange};
 use millrace_storage::{aborted, planned_read, retention};
 use millrace_wire::batch::{MAX_DECOMPRESSED_BATCH_BYTES, RecordsError};
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 use tokio::sync::oneshot;
 
 #[derive(Clone)]
@@ -521,28 +520,6 @@ impl PartitionHandle {
 
     pub fn backpressure(&self) -> &Backpressure {
         &self.shared.backpressure
-    }
-
-    pub fn count_produced(&self, bytes: usize) {
-        self.shared.backpressure.charge(bytes, Instant::now);
-        self.shared
-            .produced_bytes
-            .fetch_add(bytes as u64, Ordering::Relaxed);
-    }
-
-    pub fn count_fetched(&self, bytes: usize) {
-        self.shared
-            .fetched_bytes
-            .fetch_add(bytes as u64, Ordering::Relaxed);
-    }
-
-    /// Returns the bytes produced and the bytes fetched since the previous call.
-    pub fn take_traffic(&self) -> (u64, u64) {
-        let produced = self.shared.produced_bytes.swap(0, Ordering::Relaxed);
-        (
-            produced,
-            self.shared.fetched_bytes.swap(0, Ordering::Relaxed),
-        )
     }
 
     /// Like [`PartitionHandle::size_bytes`], without the deleted records that wait for their space

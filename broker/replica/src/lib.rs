@@ -40,6 +40,7 @@ pub mod test_util;
 #[cfg(test)]
 mod tests;
 mod throttle;
+mod traffic;
 mod unclean_election;
 mod unpin;
 

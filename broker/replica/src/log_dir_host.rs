@@ -57,6 +57,8 @@ pub(super) struct LogDirHost {
     role_changes: Arc<RoleChanges>,
     pub imports: ImportQueue,
     pub corrupt: CorruptReplicas,
+    /// The replicas that clients have used since the last [`super::Engine::take_traffic`].
+    pub busy: Mutex<BTreeSet<GroupId>>,
     this: Weak<LogDirHost>,
 }
 
@@ -236,6 +238,7 @@ impl LogDirHost {
             role_changes: role_changes.clone(),
             imports: ImportQueue::default(),
             corrupt,
+            busy: Mutex::default(),
             this: this.clone(),
         }))
     }
@@ -558,6 +561,24 @@ impl LogDirHost {
             let _ = runtime.handle().call(move |worker| {
                 for (group, include_quiesced) in &*groups {
                     if let Some(status) = worker.leader_status(*group, *include_quiesced) {
+                        report(*group, status);
+                    }
+                }
+            });
+        }
+    }
+
+    /// See [`super::Engine::query_replicas`].
+    pub fn query_replicas(
+        &self,
+        groups: &Arc<[GroupId]>,
+        report: &(impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static),
+    ) {
+        for runtime in &self.workers {
+            let (groups, mut report) = (groups.clone(), report.clone());
+            let _ = runtime.handle().call(move |worker| {
+                for group in &*groups {
+                    if let Some(status) = worker.status(*group) {
                         report(*group, status);
                     }
                 }
