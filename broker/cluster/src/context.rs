@@ -66,6 +66,13 @@ impl Context {
         broker == self.me || self.up.lock().contains_key(&broker)
     }
 
+    /// Returns true if `broker` is connected, and has set [`BrokerInfo::reads_compact_messages`].
+    pub(crate) fn reads_compact_messages(&self, broker: BrokerId) -> bool {
+        let up = self.up.lock();
+        up.get(&broker)
+            .is_some_and(|info| info.reads_compact_messages)
+    }
+
     pub(crate) fn may_be_partitioned(&self) -> bool {
         let metadata = self.metadata.get();
         let known = metadata.map_or(0, |metadata| metadata.image().brokers.len());

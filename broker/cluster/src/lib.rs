@@ -34,6 +34,8 @@ pub mod quorum;
 pub mod reconcile;
 mod snapshot;
 mod statuses;
+#[cfg(test)]
+mod test_metadata;
 
 pub use connections::discovery::Discovery;
 pub use leadership::{LeaderAndIsr, LeaderCache, PreferredElectionError, UncleanElectionError};
@@ -266,7 +268,7 @@ impl Cluster {
                     dialed = Some(image.brokers.clone());
                     cluster.discovery().dial_known_brokers();
                 }
-                cluster.leaders().confirm(&image);
+                cluster.leadership().confirm_announcements(&image);
                 tokio::select! {
                     () = stop.cancelled() => return,
                     changed = images.changed() => if changed.is_err() { return },

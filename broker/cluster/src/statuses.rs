@@ -1,10 +1,9 @@
 //! Queries the raft workers for the status of many local replicas, without waking quiesced groups.
 //! The replicas of a worker that is overloaded or hangs on its disk are missing from the result.
 
-use futures_util::{StreamExt, stream};
 use millrace_common::ports::GroupId;
 use millrace_raft::RaftStatus;
-use millrace_replica::{Engine, PartitionHandle};
+use millrace_replica::Engine;
 use std::collections::HashMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -22,36 +21,42 @@ pub(crate) async fn leader_statuses(
     engine: &Engine,
     groups: Vec<GroupId>,
 ) -> HashMap<GroupId, RaftStatus> {
-    let mut statuses = HashMap::new();
     if groups.is_empty() {
-        return statuses;
+        return HashMap::new();
     }
-    let (sender, mut receiver) = mpsc::unbounded_channel();
+    let (sender, receiver) = mpsc::unbounded_channel();
     let query = Arc::new(groups.iter().map(|group| (*group, true)).collect());
     engine.query_leaders(&query, move |group, status| {
         let _ = sender.send((group, status));
     });
-    while statuses.len() < groups.len()
+    receive(receiver, groups.len()).await
+}
+
+/// Returns the status of the local replicas of `groups`, in any role.
+pub(crate) async fn replica_statuses(
+    engine: &Engine,
+    mut groups: Vec<GroupId>,
+) -> HashMap<GroupId, RaftStatus> {
+    groups.retain(|group| engine.partition(*group).is_some());
+    if groups.is_empty() {
+        return HashMap::new();
+    }
+    let (sender, receiver) = mpsc::unbounded_channel();
+    engine.query_replicas(&groups.as_slice().into(), move |group, status| {
+        let _ = sender.send((group, status));
+    });
+    receive(receiver, groups.len()).await
+}
+
+async fn receive(
+    mut receiver: mpsc::UnboundedReceiver<(GroupId, RaftStatus)>,
+    expected: usize,
+) -> HashMap<GroupId, RaftStatus> {
+    let mut statuses = HashMap::with_capacity(expected);
+    while statuses.len() < expected
         && let Ok(Some((group, status))) = timeout(WORKER_TIMEOUT, receiver.recv()).await
     {
         statuses.insert(group, status);
-    }
-    statuses
-}
-
-/// Returns the status of replicas in any role. This costs one request for each replica.
-pub(crate) async fn replica_statuses(
-    replicas: Vec<PartitionHandle>,
-) -> HashMap<GroupId, RaftStatus> {
-    let query = |handle: PartitionHandle| async move {
-        Some((handle.group(), handle.raft_status().await?))
-    };
-    let mut responses = stream::iter(replicas)
-        .map(query)
-        .buffer_unordered(MAX_STATUS_REQUESTS);
-    let mut statuses = HashMap::new();
-    while let Ok(Some(response)) = timeout(WORKER_TIMEOUT, responses.next()).await {
-        statuses.extend(response);
     }
     statuses
 }

@@ -1,7 +1,9 @@
 //! The task that plans and starts moves while this node is the active controller.
 
-use super::load::{ClusterLoad, LoadReporter};
+use super::cluster_load::ClusterLoad;
+use super::load::LoadReporter;
 use super::moves::StartedMoves;
+use super::plan_inputs::PlanInputs;
 use super::{
     BalancerError, BalancerReport, BalancerRequest, BalancerResult, Counters, QueuedRequest,
 };
@@ -29,7 +31,7 @@ const ROUND_INTERVAL: Duration = Duration::from_millis(250);
 const SUBMIT_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// These are multiples of `millrace.balancer.interval.ms`: the time constant of the traffic averages,
-/// the age at which a plan is abandoned, and the cooldown of a moved partition.
+/// the age at which a plan is abandoned or made again, and the cooldown of a moved partition.
 const AVERAGING_INTERVALS: u32 = 30;
 const PLAN_TTL_INTERVALS: u32 = 30;
 const COOLDOWN_INTERVALS: u32 = 60;
@@ -59,11 +61,15 @@ struct Term {
     config: Arc<BrokerConfig>,
     conditions: Conditions,
     conditions_since: Instant,
-    load: Arc<ClusterLoad>,
+    load: ClusterLoad,
     measured_at: Option<Instant>,
     /// The latest plan without its moves, and until when it may be reported.
     evaluation: Option<(Plan, Instant)>,
     planned_at: Option<Instant>,
+    /// The inputs and the time of the last plan, if it had nothing to move and nothing blocked.
+    settled: Option<(PlanInputs, Instant)>,
+    /// Every partition had its preferred leader at some time since the last plan.
+    has_preferred_leaders: bool,
     /// The last plan had moves, so the next one is due as soon as they are done.
     is_converging: bool,
     queue: Vec<Move>,
@@ -88,10 +94,12 @@ impl Term {
             config,
             conditions: Conditions::default(),
             conditions_since: Instant::now(),
-            load: Arc::default(),
+            load: ClusterLoad::default(),
             measured_at: None,
             evaluation: None,
             planned_at: None,
+            settled: None,
+            has_preferred_leaders: false,
             is_converging: false,
             queue: Vec::new(),
             started: StartedMoves::default(),
@@ -100,6 +108,14 @@ impl Term {
 
     fn interval(&self) -> Duration {
         Duration::from_millis(self.config.balancer_interval_ms)
+    }
+
+    /// Returns true if the last plan had nothing to do, and a new one would have nothing either.
+    fn is_settled(&self, inputs: &PlanInputs) -> bool {
+        let ttl = self.interval().saturating_mul(PLAN_TTL_INTERVALS);
+        self.settled.as_ref().is_some_and(|(earlier, planned_at)| {
+            planned_at.elapsed() < ttl && inputs.is_like(earlier) && !self.load.has_drifted()
+        })
     }
 
     fn is_plan_due(&self) -> bool {
@@ -179,7 +195,7 @@ impl Executor {
         };
         if conditions != term.conditions {
             (term.conditions, term.conditions_since) = (conditions, Instant::now());
-            term.planned_at = None;
+            (term.planned_at, term.settled) = (None, None);
         }
         term.started.update(image, Instant::now(), |partition| {
             self.leadership.request_preferred_leader(partition, || ())
@@ -198,8 +214,29 @@ impl Executor {
         // Brokers that start or stop together should be planned for together.
         let is_balancing =
             term.config.balancer_enabled && term.conditions_since.elapsed() >= term.interval();
+        let inputs = self.measure(term, is_balancing, &BTreeSet::new()).await;
+        if !term.is_settled(&inputs) {
+            term.load.reset_drift();
+            let plan = self.plan(term, inputs.clone()).await;
+            self.report_plan(&plan);
+            let is_settled = plan.moves.is_empty()
+                && plan.blocked.is_empty()
+                && plan.blocked_reassignments.is_empty();
+            term.settled = is_settled.then(|| (inputs, Instant::now()));
+            (term.queue, term.has_preferred_leaders) = (plan.moves, false);
+        }
+        // The plan evens out preferred leaders, which are not the actual ones after a restart.
+        let may_restore = is_balancing && term.config.auto_leader_rebalance_enable;
+        if may_restore && term.queue.is_empty() && !term.has_preferred_leaders {
+            let image = self.metadata.image();
+            term.has_preferred_leaders = self.leadership.restore_preferred_leaders(&image);
+        }
+        (term.planned_at, term.is_converging) = (Some(Instant::now()), false);
+    }
+
+    /// Updates the metrics and logs what `plan` moves and what it cannot move.
+    fn report_plan(&self, plan: &Plan) {
         let blocked_before = self.counters.blocked_replicas.load(Ordering::Relaxed);
-        let plan = self.evaluate(term, is_balancing, &BTreeSet::new()).await;
         let blocked = plan
             .blocked
             .values()
@@ -238,13 +275,7 @@ impl Executor {
                 goal = first.goal.name(),
                 "balancer planned moves"
             );
-        } else if is_balancing && term.config.auto_leader_rebalance_enable {
-            // The plan evens out preferred leaders, which are not the actual ones after a restart.
-            self.leadership
-                .restore_preferred_leaders(&self.metadata.image());
         }
-        (term.planned_at, term.is_converging) = (Some(Instant::now()), false);
-        term.queue = plan.moves;
     }
 
     async fn start_moves(&self, term: &mut Term) {
@@ -294,13 +325,25 @@ impl Executor {
         is_balancing: bool,
         about_to_drain: &BTreeSet<BrokerId>,
     ) -> Plan {
+        let inputs = self.measure(term, is_balancing, about_to_drain).await;
+        self.plan(term, inputs).await
+    }
+
+    /// Updates `term.load` from the brokers' reports, and returns the planner's other inputs.
+    async fn measure(
+        &self,
+        term: &mut Term,
+        is_balancing: bool,
+        about_to_drain: &BTreeSet<BrokerId>,
+    ) -> PlanInputs {
         let began_at = Instant::now();
         let image = self.metadata.image();
         let up = image
             .brokers
             .values()
             .filter(|it| !it.is_dedicated_controller && self.context.is_up(it.id));
-        let reports = self.reporter.collect(up.map(|it| it.id).collect()).await;
+        let up = up.map(|it| it.id).collect();
+        let reports = self.reporter.collect(up, &term.load.report_ids).await;
         let window = term.interval().saturating_mul(AVERAGING_INTERVALS);
         let weight = match term.measured_at.replace(began_at) {
             Some(at) => 1.0 - (-(began_at - at).div_duration_f64(window)).exp(),
@@ -312,56 +355,54 @@ impl Executor {
                 .iter()
                 .map(|id| (*id, BrokerStatus::AboutToDrain)),
         );
-        let limits = term
-            .started
-            .limits(began_at, term.interval().saturating_mul(COOLDOWN_INTERVALS));
-        let (leadership, load, config) = (
-            self.leadership.clone(),
-            term.load.clone(),
-            term.config.clone(),
-        );
-        let planning = tokio::task::spawn_blocking(move || {
-            let load = load.updated(&reports, weight, |group| {
-                let leader = leadership.live_leader(group);
-                image.partition_of(group).is_some()
-                    && leader.is_none_or(|it| !reports.contains_key(&it.broker))
-            });
-            for (id, available_bytes) in load.available_bytes.clone() {
-                brokers
-                    .entry(id)
-                    .or_insert(BrokerStatus::Up { available_bytes });
-            }
-            // The leader cache still names a broker that has stepped down or restarted, until a
-            // successor announces itself. Every report counts, as the leader may have changed.
-            let has_lost_leader = |group: GroupId| {
-                let leader = leadership.live_leader(group);
-                let report = leader.and_then(|leader| reports.get(&leader.broker));
-                report.is_some() && !reports.values().any(|report| report.led.contains(&group))
-            };
-            let plan = planner::plan(&PlannerInput {
+        let leadership = self.leadership.clone();
+        let versions = (image.version, leadership.leaders.version());
+        with_load(term, move |load| {
+            let leader_of = |group| Some(leadership.live_leader(group)?.broker);
+            load.update(reports, weight, leader_of);
+            load.prune_deleted(&image);
+        })
+        .await;
+        for (id, available_bytes) in term.load.available_bytes.clone() {
+            brokers
+                .entry(id)
+                .or_insert(BrokerStatus::Up { available_bytes });
+        }
+        let cooldown = term.interval().saturating_mul(COOLDOWN_INTERVALS);
+        PlanInputs {
+            is_balancing,
+            versions,
+            brokers,
+            cooldowns: term.started.limits(began_at, cooldown),
+            waits: term.load.waits.clone(),
+        }
+    }
+
+    /// Runs the planner on the result of `measure`.
+    async fn plan(&self, term: &mut Term, inputs: PlanInputs) -> Plan {
+        let began_at = term.measured_at.unwrap_or_else(Instant::now);
+        let mut statuses = inputs.brokers.values();
+        let is_hypothetical = statuses.any(|status| *status == BrokerStatus::AboutToDrain);
+        let image = self.metadata.image();
+        let (leadership, config) = (self.leadership.clone(), term.config.clone());
+        let plan = with_load(term, move |load| {
+            planner::plan(&PlannerInput {
                 image: &image,
-                brokers: &brokers,
+                brokers: &inputs.brokers,
                 partition: &|group| PartitionStatus {
                     load: load.partitions.get(&group).copied().unwrap_or_default(),
-                    wait: load.waits.get(&group).copied(),
-                    mobility: if has_lost_leader(group) {
-                        Mobility::Offline
-                    } else {
-                        mobility(&leadership, &image, group)
-                            .min(limits.get(&group).copied().unwrap_or_default())
-                    },
+                    wait: inputs.waits.get(&group).copied(),
+                    mobility: mobility(&leadership, &image, group)
+                        .min(inputs.cooldowns.get(&group).copied().unwrap_or_default()),
                 },
-                is_balancing,
+                is_balancing: inputs.is_balancing,
                 tolerance_percent: config.balancer_tolerance_percent,
                 max_replicas: millrace_metadata::MetadataLimits::from_config(&config)
                     .replicas_per_broker,
-            });
-            (load, plan)
-        });
-        // Planning fails only when the runtime shuts down.
-        let (load, plan) = planning.await.unwrap_or_default();
-        term.load = Arc::new(load);
-        if about_to_drain.is_empty() {
+            })
+        })
+        .await;
+        if !is_hypothetical {
             let summary = Plan {
                 moves: Vec::new(),
                 blocked: plan.blocked.clone(),
@@ -503,6 +544,19 @@ impl Executor {
             _ => Err(BalancerError::NoController),
         }
     }
+}
+
+/// Runs `work` with the term's load on a blocking thread.
+async fn with_load<T: Default + Send + 'static>(
+    term: &mut Term,
+    work: impl FnOnce(&mut ClusterLoad) -> T + Send + 'static,
+) -> T {
+    let mut load = std::mem::take(&mut term.load);
+    let task = tokio::task::spawn_blocking(move || (work(&mut load), load));
+    // The task fails only when the runtime shuts down.
+    let (result, load) = task.await.unwrap_or_default();
+    term.load = load;
+    result
 }
 
 fn mobility(leadership: &Leadership, image: &MetadataImage, group: GroupId) -> Mobility {

@@ -1,18 +1,24 @@
-//! The size and traffic of each partition. Leaders report them, and the controller averages them.
+//! Load reports, in which a broker tells the active controller its free space, and the size and
+//! traffic of the partitions that it leads.
+//!
+//! A request names the last report that the controller has received from the broker. If that is
+//! also the last one that the broker has made, the next lists only the partitions that have traffic
+//! or have changed. Otherwise it lists all.
 
+use super::changes::{LoadChanges, ReportedLoad};
 use crate::connections::dispatcher::{LOAD_REPORT, decode, encode};
 use crate::context::Context;
-use crate::leadership::Leadership;
+use crate::leadership::{LeaderCache, Leadership};
 use crate::reconcile::EffectiveConfig;
 use futures_util::future::join_all;
-use millrace_balancer::{PartitionLoad, ReassignmentWait};
+use millrace_balancer::ReassignmentWait;
 use millrace_common::ports::GroupId;
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
 use millrace_partition::Role;
 use millrace_replica::Engine;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -20,24 +26,85 @@ use tokio::sync::Mutex;
 
 const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
 
+/// A request for a report. The previous release sends `null` instead, and ignores the request's
+/// body.
+#[derive(Clone, Copy, Debug, Serialize, Deserialize)]
+pub(crate) struct LoadRequest {
+    last_report: Option<u64>,
+}
+
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct LoadReport {
-    available_bytes: u64,
-    /// The size and the bytes written and read per second of each partition that the broker leads.
-    /// Empty partitions are omitted.
-    partitions: Vec<(GroupId, u64, u64, u64)>,
+    /// `None` from the previous release, whose reports list all partitions that are not empty.
+    #[serde(default)]
+    pub(super) id: Option<u64>,
+    pub(super) available_bytes: u64,
+    pub(super) partitions: Vec<ReportedLoad>,
     /// The waiting reassignments of the partitions that the broker leads.
-    waits: Vec<(GroupId, ReassignmentWait)>,
-    /// All partitions that the broker leads.
-    pub led: BTreeSet<GroupId>,
+    pub(super) waits: Vec<(GroupId, ReassignmentWait)>,
+    /// All partitions that the broker leads, but only for a controller of the previous release.
+    pub(super) led: Vec<GroupId>,
+}
+
+/// The state that a broker keeps from one report to the next.
+struct ReportHistory {
+    /// The ID of the last report. The first is random, so that IDs differ between processes.
+    id: u64,
+    reported_at: Instant,
+    changes: LoadChanges,
+}
+
+impl ReportHistory {
+    fn new(id: u64) -> ReportHistory {
+        ReportHistory {
+            id,
+            reported_at: Instant::now(),
+            changes: LoadChanges::default(),
+        }
+    }
+
+    /// Returns a report that has only the fields about partitions.
+    fn report(
+        &mut self,
+        engine: &Engine,
+        leaders: &LeaderCache,
+        request: Option<LoadRequest>,
+    ) -> LoadReport {
+        if request.and_then(|request| request.last_report) != Some(self.id) {
+            self.changes = LoadChanges::default();
+        }
+        self.id = self.id.wrapping_add(1);
+        let elapsed = std::mem::replace(&mut self.reported_at, Instant::now()).elapsed();
+        let rate = |bytes: u64| (bytes as f64 / elapsed.as_secs_f64().max(0.001)) as u64;
+        let mut rates = engine.take_traffic();
+        for (written, read) in rates.values_mut() {
+            (*written, *read) = (rate(*written), rate(*read));
+        }
+        let partitions = self.changes.next_report(leaders, &rates, |group| {
+            let handle = engine.partition(group)?;
+            let positions = handle.positions();
+            let bytes = (positions.role == Role::Leader).then(|| handle.size_bytes().ok())??;
+            Some((positions.term, bytes))
+        });
+        let mut led = Vec::new();
+        if request.is_none() {
+            let (own, _) = leaders.own_changes(0, usize::MAX);
+            led.extend(own.iter().filter(|own| !own.has_ended).map(|own| own.group));
+        }
+        LoadReport {
+            id: Some(self.id),
+            partitions,
+            led,
+            ..LoadReport::default()
+        }
+    }
 }
 
 pub(super) struct LoadReporter {
     context: Arc<Context>,
     leadership: Arc<Leadership>,
-    /// With the time of the previous report. It is locked during a report, so that a hung disk
-    /// occupies only one thread.
-    state: Arc<Mutex<(EffectiveConfig, Instant)>>,
+    /// It is locked during a report, so that a hung disk occupies only one thread.
+    state: Arc<Mutex<(EffectiveConfig, ReportHistory)>>,
 }
 
 impl LoadReporter {
@@ -45,28 +112,31 @@ impl LoadReporter {
         context: Arc<Context>,
         leadership: Arc<Leadership>,
         config: Arc<BrokerConfig>,
+        incarnation: u64,
     ) -> LoadReporter {
-        let state = Arc::new(Mutex::new((EffectiveConfig::new(config), Instant::now())));
+        let state = (
+            EffectiveConfig::new(config),
+            ReportHistory::new(incarnation),
+        );
         LoadReporter {
             context,
             leadership,
-            state,
+            state: Arc::new(Mutex::new(state)),
         }
     }
 
-    pub async fn report(&self) -> Option<LoadReport> {
+    pub async fn report(&self, request: Option<LoadRequest>) -> Option<LoadReport> {
         let mut state = self.state.clone().try_lock_owned().ok()?;
         let (engine, image) = (self.context.engine()?, self.context.metadata.get()?.image());
         let waits = self.context.reassignment_waits.lock().clone();
-        let led = self.leadership.leaders.current_leaderships(self.context.me);
+        let leadership = self.leadership.clone();
         let report = tokio::task::spawn_blocking(move || {
-            let (config, reported_at) = &mut *state;
+            let (config, history) = &mut *state;
             config.update(&image);
-            let elapsed = std::mem::replace(reported_at, Instant::now()).elapsed();
             LoadReport {
+                available_bytes: available_bytes(&engine, config.current()),
                 waits,
-                led,
-                ..measure(&engine, config.current(), elapsed)
+                ..history.report(&engine, &leadership.leaders, request)
             }
         });
         tokio::time::timeout(REPORT_TIMEOUT, report)
@@ -75,16 +145,24 @@ impl LoadReporter {
             .ok()
     }
 
-    /// Returns the reports of those `brokers` that respond.
-    pub async fn collect(&self, brokers: Vec<BrokerId>) -> BTreeMap<BrokerId, LoadReport> {
+    /// Returns the reports of those `brokers` that respond. `last_reports` has the ID of the last
+    /// report that was received from each.
+    pub async fn collect(
+        &self,
+        brokers: Vec<BrokerId>,
+        last_reports: &BTreeMap<BrokerId, u64>,
+    ) -> BTreeMap<BrokerId, LoadReport> {
         let request = async |broker: BrokerId| {
+            let request = LoadRequest {
+                last_report: last_reports.get(&broker).copied(),
+            };
             if broker == self.context.me {
-                return Some((broker, self.report().await?));
+                return Some((broker, self.report(Some(request)).await?));
             }
             let response =
                 self.context
                     .peers()
-                    .request(broker, LOAD_REPORT, encode(&()), REPORT_TIMEOUT);
+                    .request(broker, LOAD_REPORT, encode(&request), REPORT_TIMEOUT);
             Some((
                 broker,
                 decode::<Option<LoadReport>>(broker, &response.await.ok()?)??,
@@ -95,14 +173,7 @@ impl LoadReporter {
     }
 }
 
-fn measure(engine: &Engine, config: &BrokerConfig, elapsed: Duration) -> LoadReport {
-    let rate = |bytes: u64| (bytes as f64 / elapsed.as_secs_f64().max(0.001)) as u64;
-    let partitions = engine.partitions().into_iter().filter_map(|handle| {
-        let (produced, fetched) = handle.take_traffic();
-        let is_leader = handle.positions().role == Role::Leader;
-        let bytes = is_leader.then(|| handle.size_bytes().ok())??;
-        (bytes > 0).then(|| (handle.group(), bytes, rate(produced), rate(fetched)))
-    });
+fn available_bytes(engine: &Engine, config: &BrokerConfig) -> u64 {
     let usable = engine.directories().into_iter().filter(|directory| {
         !directory.has_failed
             && directory.has_free_space
@@ -110,92 +181,49 @@ fn measure(engine: &Engine, config: &BrokerConfig, elapsed: Duration) -> LoadRep
     });
     let available =
         usable.filter_map(|directory| directory.free_bytes?.checked_sub(config.min_free_bytes));
-    LoadReport {
-        available_bytes: available.sum(),
-        partitions: partitions.collect(),
-        ..LoadReport::default()
-    }
-}
-
-/// The latest sizes, and moving averages of the traffic.
-#[derive(Clone, Debug, Default)]
-pub(super) struct ClusterLoad {
-    /// Has only the brokers that responded to the last request.
-    pub available_bytes: BTreeMap<BrokerId, u64>,
-    pub partitions: HashMap<GroupId, PartitionLoad>,
-    pub waits: HashMap<GroupId, ReassignmentWait>,
-}
-
-impl ClusterLoad {
-    /// Returns the load after `reports`, whose rates count with `weight` between 0 and 1. A partition
-    /// that no report has keeps its load if `is_unreported` says that its leader did not respond.
-    pub fn updated(
-        &self,
-        reports: &BTreeMap<BrokerId, LoadReport>,
-        weight: f64,
-        is_unreported: impl Fn(GroupId) -> bool,
-    ) -> ClusterLoad {
-        let average =
-            |before: u64, now: u64| (before as f64 * (1.0 - weight) + now as f64 * weight) as u64;
-        let mut partitions = HashMap::with_capacity(self.partitions.len());
-        for (group, bytes, written, read) in reports.values().flat_map(|report| &report.partitions)
-        {
-            let before = self.partitions.get(group).copied().unwrap_or_default();
-            let load = PartitionLoad {
-                bytes: *bytes,
-                write_rate: average(before.write_rate, *written),
-                read_rate: average(before.read_rate, *read),
-            };
-            partitions.insert(*group, load);
-        }
-        for (group, load) in &self.partitions {
-            if !partitions.contains_key(group) && is_unreported(*group) {
-                partitions.insert(*group, *load);
-            }
-        }
-        ClusterLoad {
-            available_bytes: reports
-                .iter()
-                .map(|(id, report)| (*id, report.available_bytes))
-                .collect(),
-            partitions,
-            waits: reports
-                .values()
-                .flat_map(|report| report.waits.clone())
-                .collect(),
-        }
-    }
+    available.sum()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::LeaderAndIsr;
+    use millrace_partition::TopicConfig;
+    use millrace_replica::test_util::{append, batch, options, wait_until};
 
     #[test]
-    fn rates_are_averaged_and_a_silent_leader_keeps_its_load() {
-        let report = |partitions: &[(GroupId, u64, u64, u64)]| {
-            BTreeMap::from([(
-                1,
-                LoadReport {
-                    available_bytes: 9,
-                    partitions: partitions.to_vec(),
-                    ..LoadReport::default()
-                },
-            )])
+    fn report_lists_idle_partitions_only_for_a_controller_that_lacks_the_previous_one() {
+        let (dir, group) = (tempfile::tempdir().expect("dir"), GroupId(1));
+        let engine = Engine::open(&options(&[dir.path()]), &|_| TopicConfig::default());
+        let engine = engine.expect("open");
+        let handles = engine
+            .create(&[(group, TopicConfig::default())])
+            .expect("create");
+        wait_until("a leader", || handles[0].positions().is_serving_leader());
+        append(&handles[0], batch("k", &["a"])).expect("append");
+        let leader = LeaderAndIsr {
+            term: handles[0].positions().term,
+            broker: 1,
+            in_sync: [1].into(),
         };
-        let [busy, silent, emptied] = [1, 2, 3].map(GroupId);
-        let first = report(&[(busy, 10, 100, 0), (silent, 20, 0, 0), (emptied, 30, 0, 0)]);
-        let load = ClusterLoad::default().updated(&first, 1.0, |_| false);
-        let load = load.updated(&report(&[(busy, 50, 500, 40)]), 0.25, |group| {
-            group == silent
-        });
-        let expected = PartitionLoad {
-            bytes: 50,
-            write_rate: 200,
-            read_rate: 10,
-        };
-        assert_eq!(load.partitions[&busy], expected);
-        assert_eq!(load.partitions[&silent].bytes, 20);
-        assert!(!load.partitions.contains_key(&emptied));
+        let (leaders, mut history) = (LeaderCache::default(), ReportHistory::new(0));
+        leaders.store_own(vec![(group, leader)]);
+        let mut report = |request| history.report(&engine, &leaders, request);
+        let after = |last_report| Some(LoadRequest { last_report });
+
+        let first = report(after(None));
+        let size = handles[0].size_bytes().expect("a size");
+        assert_eq!(first.partitions, [(group, size, 0, 0)]);
+        let idle = report(after(first.id));
+        assert_eq!((idle.partitions, idle.led), (vec![], vec![]));
+        assert_eq!(
+            report(after(first.id)).partitions,
+            first.partitions,
+            "a lost report"
+        );
+
+        let previous_release = report(decode(2, &encode(&())).expect("a valid request"));
+        assert_eq!(previous_release.partitions, first.partitions);
+        assert_eq!(previous_release.led, [group]);
     }
 }

@@ -4,9 +4,12 @@
 //!
 //! Only the brokers' states and the reassignments are durable. A new controller plans afresh.
 
+mod changes;
+mod cluster_load;
 mod executor;
 mod load;
 mod moves;
+mod plan_inputs;
 
 pub use millrace_balancer::{Blocker, BrokerTotals, Move, Plan};
 
@@ -15,7 +18,7 @@ use crate::context::Context;
 use crate::leadership::Leadership;
 use crate::quorum::Quorum;
 use executor::Executor;
-use load::{LoadReport, LoadReporter};
+use load::{LoadReport, LoadReporter, LoadRequest};
 use millrace_config::BrokerConfig;
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftRole;
@@ -112,6 +115,7 @@ impl Balancer {
             self.context.clone(),
             leadership.clone(),
             config.clone(),
+            quorum.incarnation,
         ));
         let _ = self.started.set((sender, reporter.clone()));
         let executor = Executor {
@@ -203,7 +207,7 @@ impl Balancer {
         response.await.unwrap_or(Err(BalancerError::NoController))
     }
 
-    pub(crate) async fn report_load(&self) -> Option<LoadReport> {
-        self.started.get()?.1.report().await
+    pub(crate) async fn report_load(&self, request: Option<LoadRequest>) -> Option<LoadReport> {
+        self.started.get()?.1.report(request).await
     }
 }

@@ -2,7 +2,6 @@
 //! their handlers.
 
 use crate::Components;
-use crate::leadership::leaders::LeaderAnnouncements;
 use crate::leadership::preferred_leader::TransferRequest;
 use crate::log_ranges::led_log_ranges;
 use crate::quorum::history::HistoryClaim;
@@ -14,7 +13,6 @@ use millrace_raft::RaftError;
 use millrace_rpc::{PeerAddress, PeerHandler, RpcResponder};
 use raft::eraftpb::Message;
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -41,6 +39,7 @@ pub(crate) const TRANSACTION: u16 = 12;
 pub(crate) const LOAD_REPORT: u16 = 13;
 pub(crate) const BALANCER: u16 = 14;
 pub(crate) const LOG_RANGES: u16 = 15;
+pub(crate) const LEADER_CHANGES: u16 = 16;
 
 /// The information that a broker sends about itself in the handshake. Later releases may add
 /// fields.
@@ -57,6 +56,10 @@ pub(crate) struct BrokerInfo {
     pub startup_last_index: Option<u64>,
     /// `None` if the broker belongs to no history yet.
     pub history: Option<HistoryClaim>,
+    /// Whether the broker understands `LEADER_CHANGES`, and restart impact reports that combine
+    /// partitions. The previous release does not.
+    #[serde(default)]
+    pub reads_compact_messages: bool,
 }
 
 pub(crate) struct Dispatcher {
@@ -87,6 +90,7 @@ impl PeerHandler for Dispatcher {
             incarnation: self.cluster.quorum.incarnation,
             startup_last_index: self.cluster.quorum.startup_last_index.get().copied(),
             history: self.cluster.quorum.history_claim(),
+            reads_compact_messages: true,
             has_joined_cluster: {
                 let metadata = self.cluster.context.metadata.get();
                 metadata.is_some_and(|metadata| !metadata.image().brokers.is_empty())
@@ -180,14 +184,8 @@ impl PeerHandler for Dispatcher {
     fn on_notification(&self, from: BrokerId, kind: u16, body: Bytes) {
         match kind {
             ANNOUNCE_LEADERS => {
-                if let Some(metadata) = self.cluster.context.metadata.get()
-                    && let Some(announcements) = decode::<LeaderAnnouncements>(from, &body)
-                {
-                    self.cluster
-                        .leadership
-                        .leaders
-                        .on_announcements(from, announcements, || metadata.image());
-                }
+                let leadership = &self.cluster.leadership;
+                leadership.on_announcement_notification(from, &body);
             }
             TRANSFER_LEADERSHIP => {
                 if let Some(transfer) = decode::<TransferRequest>(from, &body) {
@@ -261,9 +259,12 @@ impl PeerHandler for Dispatcher {
                     }
                 }
                 RESTART_IMPACT => {
-                    if let Some(brokers) = decode::<BTreeSet<BrokerId>>(from, &body) {
-                        responder.send(encode(&cluster.impact.report(&brokers).await));
+                    if let Some(report) = cluster.impact.encoded_report(from).await {
+                        responder.send(report);
                     }
+                }
+                LEADER_CHANGES => {
+                    responder.send(encode(&cluster.leadership.on_leader_changes(from, &body)));
                 }
                 SURVEY_REPLICA => {
                     if let Some((group, peer)) = decode::<(GroupId, PeerId)>(from, &body) {
@@ -279,7 +280,11 @@ impl PeerHandler for Dispatcher {
                     };
                     responder.send(response);
                 }
-                LOAD_REPORT => responder.send(encode(&cluster.balancer.report_load().await)),
+                LOAD_REPORT => {
+                    if let Some(request) = decode(from, &body) {
+                        responder.send(encode(&cluster.balancer.report_load(request).await));
+                    }
+                }
                 BALANCER => {
                     if let Some(request) = decode(from, &body) {
                         responder.send(encode(&cluster.balancer.handle_request(request).await));

@@ -5,7 +5,9 @@
 //! [`report`], and a broker that does not respond in time counts as down. The [`verdict`] and the
 //! [`health`] are pure functions of the reports, and treat anything unknown as unsafe.
 
+mod collect;
 mod health;
+mod local;
 mod report;
 mod verdict;
 
@@ -18,24 +20,23 @@ pub use health::{ClusterHealth, UnhealthyPartition};
 pub use report::BrokerReport;
 pub use verdict::{AffectedPartition, ClusterReport, PartitionAssignment, RestartImpact};
 
-use crate::connections::dispatcher::{RESTART_IMPACT, decode, encode};
 use crate::context::Context;
 use crate::leadership::Leadership;
 use crate::leadership::health::STALL_THRESHOLD;
 use crate::quorum::Quorum;
 use crate::statuses::{WORKER_TIMEOUT, leader_statuses, replica_statuses};
-use futures_util::future::join_all;
+use local::{LocalReplicas, is_healthy};
 use millrace_common::ports::GroupId;
-use millrace_metadata::{self as metadata, BrokerId, GROUP, Partition};
-use millrace_partition::Role;
+use millrace_metadata::{self as metadata, GROUP, Partition};
 use millrace_raft::{RaftRole, RaftStatus};
 use millrace_replica::{Engine, PartitionHandle};
 use parking_lot::Mutex;
 use report::{GroupReport, LeaderlessReplica};
-use std::collections::{BTreeSet, HashMap};
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
+use tokio::task::coop::consume_budget;
 use tokio::time::{Instant, timeout};
 
 /// A replica counts as behind unless it reaches the commit index as of the request within this
@@ -43,11 +44,9 @@ use tokio::time::{Instant, timeout};
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Bounds the load that the callers of one broker's admin port can put on all brokers.
-const MIN_COLLECTION_INTERVAL: Duration = Duration::from_millis(100);
-
-/// How long a broker may take to send its report.
-const REPORT_TIMEOUT: Duration = Duration::from_secs(3);
+/// The pause between two polls is at least this multiple of a poll's duration, so that raft workers
+/// with many lagging followers spend most of their time on those.
+const POLL_PAUSE_FACTOR: u32 = 4;
 
 /// How long a report waits for the sizes of replicas, which only serve to show progress.
 const SIZE_TIMEOUT: Duration = Duration::from_millis(250);
@@ -59,7 +58,7 @@ pub struct ImpactReporter {
     quorum: Arc<Quorum>,
     is_serving: AtomicBool,
     /// The latest reports, and when their collection began.
-    latest: Mutex<Option<(Instant, Arc<ClusterReport>)>>,
+    latest: Arc<Mutex<Option<(Instant, Arc<ClusterReport>)>>>,
 }
 
 impl ImpactReporter {
@@ -73,7 +72,7 @@ impl ImpactReporter {
             leadership,
             quorum,
             is_serving: AtomicBool::new(false),
-            latest: Mutex::default(),
+            latest: Arc::default(),
         }
     }
 
@@ -82,51 +81,8 @@ impl ImpactReporter {
         self.is_serving.store(is_serving, Ordering::Release);
     }
 
-    /// Returns reports on all groups, which were requested after `since`. Requests that wait at the
-    /// same time thus share one collection, and a flood of them cannot starve another caller.
-    pub async fn reports_since(&self, since: Instant) -> Arc<ClusterReport> {
-        let latest = self.latest.lock().clone();
-        match latest {
-            Some((began, reports)) if began > since => return reports,
-            Some((began, _)) => tokio::time::sleep_until(began + MIN_COLLECTION_INTERVAL).await,
-            None => {}
-        }
-        let began = Instant::now();
-        let image = self.context.metadata.get().map(|metadata| metadata.image());
-        let brokers = image
-            .iter()
-            .flat_map(|image| image.brokers.keys().copied())
-            .collect();
-        let reports = Arc::new(self.collect_reports(&brokers).await);
-        *self.latest.lock() = Some((began, reports.clone()));
-        reports
-    }
-
-    /// Collects reports on all groups that have a replica on one of `brokers`.
-    async fn collect_reports(&self, brokers: &BTreeSet<BrokerId>) -> ClusterReport {
-        let request = encode(brokers);
-        let others: Vec<BrokerId> = self.context.up.lock().keys().copied().collect();
-        let fetch_report = async |broker| {
-            let response = self.context.peers().request(
-                broker,
-                RESTART_IMPACT,
-                request.clone(),
-                REPORT_TIMEOUT,
-            );
-            Some((
-                broker,
-                decode::<BrokerReport>(broker, &response.await.ok()?)?,
-            ))
-        };
-        let (own, others) = tokio::join!(
-            self.report(brokers),
-            join_all(others.into_iter().map(fetch_report))
-        );
-        let reports = others.into_iter().flatten();
-        ClusterReport::new(reports.chain([(self.context.me, own)]).collect())
-    }
-
-    pub(crate) async fn report(&self, brokers: &BTreeSet<BrokerId>) -> BrokerReport {
+    /// Returns the report on this broker and on the groups that it leads.
+    async fn report(&self) -> BrokerReport {
         let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
         else {
             return BrokerReport::default();
@@ -140,35 +96,13 @@ impl ImpactReporter {
         if engine.metadata_write_duration() >= STALL_THRESHOLD {
             report.unhealthy.push(GROUP);
         }
-        let (mut led, mut leaderless) = (Vec::new(), Vec::new());
-        let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
-        for partition in partitions {
-            let replicas = &partition.replicas;
-            if !replicas.contains(&self.context.me)
-                || !replicas.iter().any(|id| brokers.contains(id))
-            {
-                continue;
-            }
-            let handle = engine.partition(partition.group);
-            if !handle.as_ref().is_some_and(is_healthy) {
-                report.unhealthy.push(partition.group);
-            }
-            let Some(handle) = handle else { continue };
-            let positions = handle.positions();
-            // A learner never campaigns, so it keeps following a leader that has stepped down.
-            if positions.is_serving_leader() {
-                led.push(partition.group);
-            } else if positions.role == Role::Leaderless
-                || self.leadership.live_leader(partition.group).is_none()
-            {
-                leaderless.push(handle);
-            }
-        }
+        let local = LocalReplicas::find(&engine, &image, &self.leadership, self.context.me).await;
+        report.unhealthy.extend(local.unhealthy);
         let (led, quorum, rebuilding, leaderless) = tokio::join!(
-            self.report_led_partitions(&engine, metadata, led),
+            self.report_led_partitions(&engine, metadata, local.led),
             self.report_quorum(metadata),
             self.unfinished_rebuilds(&engine),
-            replica_statuses(leaderless),
+            replica_statuses(&engine, local.leaderless),
         );
         for (group, status) in leaderless {
             report
@@ -200,11 +134,7 @@ impl ImpactReporter {
     /// that has applied its own promotion also has all entries before it.
     async fn unfinished_rebuilds(&self, engine: &Engine) -> Vec<GroupId> {
         let groups = Vec::from_iter(self.context.rebuilding.lock().keys().copied());
-        let replicas = groups
-            .into_iter()
-            .filter_map(|group| engine.partition(group))
-            .collect();
-        let statuses = replica_statuses(replicas).await;
+        let statuses = replica_statuses(engine, groups).await;
         let mut rebuilding = self.context.rebuilding.lock();
         rebuilding.retain(|group, replacement| {
             !statuses.get(group).is_some_and(|status| {
@@ -229,23 +159,26 @@ impl ImpactReporter {
         let deadline = Instant::now() + CATCH_UP_TIMEOUT;
         loop {
             // With an image newer than the status, a voter that was moved away would look lost.
-            let image = metadata.image();
+            let (image, polled_at) = (metadata.image(), Instant::now());
             let mut statuses = leader_statuses(engine, pending.clone()).await;
-            pending.retain(|group| {
-                let led = statuses.remove(group).and_then(|status| {
-                    let committed = *first_commits.entry(*group).or_insert(status.commit);
-                    self.partition_report(image.partition_of(*group)?, &status, committed)
+            for group in std::mem::take(&mut pending) {
+                let led = statuses.remove(&group).and_then(|status| {
+                    let committed = *first_commits.entry(group).or_insert(status.commit);
+                    self.partition_report(image.partition_of(group)?, &status, committed)
                 });
-                let is_settled = led.as_ref().is_some_and(|led| led.behind.is_empty());
+                if led.as_ref().is_none_or(|led| !led.behind.is_empty()) {
+                    pending.push(group);
+                }
                 // Overwrite the earlier result, which is void if this replica is no longer the
                 // leader.
-                reports.insert(*group, led);
-                !is_settled
-            });
+                reports.insert(group, led);
+                consume_budget().await;
+            }
             if pending.is_empty() || Instant::now() >= deadline {
                 return reports.into_values().flatten().collect();
             }
-            tokio::time::sleep(POLL_INTERVAL).await;
+            let pause = POLL_INTERVAL.max(polled_at.elapsed() * POLL_PAUSE_FACTOR);
+            tokio::time::sleep_until(deadline.min(Instant::now() + pause)).await;
         }
     }
 
@@ -293,12 +226,6 @@ impl ImpactReporter {
             tokio::time::sleep(POLL_INTERVAL).await;
         }
     }
-}
-
-fn is_healthy(handle: &PartitionHandle) -> bool {
-    !handle.is_offline()
-        && handle.has_free_space()
-        && handle.current_write_duration() < STALL_THRESHOLD
 }
 
 /// Measures `replicas`, except those whose disk could block a thread indefinitely.

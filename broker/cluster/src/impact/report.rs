@@ -5,6 +5,7 @@ use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftStatus;
 use serde::{Deserialize, Serialize};
+use std::collections::HashMap;
 
 /// One broker's report. Later releases may add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -15,6 +16,9 @@ pub struct BrokerReport {
     /// The version of the broker's metadata image.
     pub(super) version: u64,
     pub(super) led: Vec<GroupReport>,
+    /// Further led groups, combined by their state. See [`BrokerReport::combine`].
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) led_alike: Vec<(GroupReport, Vec<GroupId>)>,
     /// The groups whose local replica is missing, offline, or on a stalled or full disk.
     pub(super) unhealthy: Vec<GroupId>,
     /// The groups whose local replica was lost, and has not been replaced by a voter yet.
@@ -22,6 +26,30 @@ pub struct BrokerReport {
     pub(super) leaderless: Vec<(GroupId, LeaderlessReplica)>,
     /// The sizes in bytes of the local replicas that may be the source or the target of a rebuild.
     pub(super) sizes: Vec<(GroupId, u64)>,
+}
+
+impl BrokerReport {
+    /// Lists the state of groups only once if they have the same. In a small cluster with many
+    /// partitions, this leaves little more than their IDs. The previous release cannot read it.
+    pub(super) fn combine(&mut self) {
+        let mut alike = HashMap::<GroupReport, Vec<GroupId>>::new();
+        for mut led in std::mem::take(&mut self.led) {
+            let group = std::mem::replace(&mut led.group, GroupId(0));
+            alike.entry(led).or_default().push(group);
+        }
+        self.led_alike.extend(alike);
+    }
+
+    /// Reverses [`BrokerReport::combine`].
+    pub(super) fn expand(&mut self) {
+        for (state, groups) in std::mem::take(&mut self.led_alike) {
+            let led = groups.into_iter().map(|group| GroupReport {
+                group,
+                ..state.clone()
+            });
+            self.led.extend(led);
+        }
+    }
 }
 
 /// The membership according to a replica that knows of no leader.
@@ -47,7 +75,7 @@ impl LeaderlessReplica {
 }
 
 /// The state of a group as seen by its leader.
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub(super) struct GroupReport {
     pub group: GroupId,
     pub term: u64,
@@ -166,6 +194,27 @@ mod tests {
         check(&[(10, 12), (20, 8), (30, 9)], &[3], &[2]);
         // The leader's own disk may be the slowest.
         check(&[(10, 8), (20, 9), (40, 9)], &[], &[1, 4]);
+    }
+
+    #[test]
+    fn combined_report_round_trips_in_a_few_bytes_for_each_partition() {
+        let state = |group: u64| GroupReport {
+            group: GroupId(group),
+            term: group % 5,
+            ..led(&[(10, 9), (20, 8 + group % 2), (30, 9)], 9).expect("a report")
+        };
+        let all = Vec::from_iter((0..10_000).map(state));
+        let mut report = BrokerReport {
+            led: all.clone(),
+            ..BrokerReport::default()
+        };
+        report.combine();
+        let json = serde_json::to_vec(&report).expect("JSON");
+        assert!(json.len() < 6 * all.len(), "{} bytes", json.len());
+        let mut received: BrokerReport = serde_json::from_slice(&json).expect("a report");
+        received.expand();
+        received.led.sort_by_key(|led| led.group);
+        assert!(received.led == all);
     }
 
     #[test]

@@ -452,6 +452,18 @@ proptest! {
     }
 
     #[test]
+    fn one_request_for_all_brokers_agrees_with_one_for_each(
+        truths in prop::collection::vec(truth(), 1..6),
+        down in broker_subset(),
+    ) {
+        // The last broker is not registered.
+        let mut brokers = Vec::from_iter(1..=BROKERS + 1);
+        let restartable_alone = impact(&truths, &down, &brokers).restartable_alone;
+        brokers.retain(|broker| impact(&truths, &down, &[*broker]).safe);
+        prop_assert_eq!(restartable_alone, brokers);
+    }
+
+    #[test]
     fn any_single_broker_may_restart_in_a_healthy_cluster(truths in prop::collection::vec(truth(), 1..6)) {
         let well = truths.into_iter().map(|truth| PartitionState {
             behind: BTreeSet::new(),

@@ -49,6 +49,8 @@ pub struct RestartImpact {
     /// The requested brokers that may restart together. They are considered in request order, and
     /// each is included if it can restart along with those before it.
     pub restartable: Vec<BrokerId>,
+    /// The requested brokers that may restart if no other broker does.
+    pub restartable_alone: Vec<BrokerId>,
     /// The partitions that prevent each remaining broker from restarting along with `restartable`.
     pub blocked_by: Vec<AffectedPartition>,
     pub blocked_by_count: usize,
@@ -166,8 +168,12 @@ impl ClusterReport {
                     "no broker with this id has joined the cluster",
                 );
             }
+            let hosted = by_broker.get(broker).map_or(&[][..], Vec::as_slice);
+            if members.contains(broker) && self.can_restart_alone(*broker, hosted) {
+                impact.restartable_alone.push(*broker);
+            }
             restarting.insert(*broker);
-            for partition in by_broker.get(broker).into_iter().flatten() {
+            for partition in hosted {
                 match self.effect(partition, &restarting, *broker) {
                     Effect::NoImpact => {}
                     Effect::Blocked(reason) => impact.block(*broker, partition, &reason),
@@ -185,6 +191,14 @@ impl ClusterReport {
         }
         impact.safe = impact.blocked_by_count == 0;
         impact
+    }
+
+    fn can_restart_alone(&self, broker: BrokerId, hosted: &[&PartitionAssignment<'_>]) -> bool {
+        let alone = BTreeSet::from([broker]);
+        let mut effects = hosted
+            .iter()
+            .map(|partition| self.effect(partition, &alone, broker));
+        !effects.any(|effect| matches!(effect, Effect::Blocked(_)))
     }
 
     /// Returns a result that blocks every broker, for when too little is known to decide.

@@ -2,6 +2,7 @@
 //! moving leadership off a stalled disk or a broker that is shutting down, restoring preferred
 //! leaders, and unclean elections.
 
+pub(crate) mod announcements;
 pub mod election_slots;
 mod failover;
 pub(crate) mod health;
@@ -14,10 +15,14 @@ pub use preferred_leader::PreferredElectionError;
 pub use unclean::UncleanElectionError;
 
 use crate::context::Context;
+use announcements::{AnnouncementInbox, AnnouncementProtocol};
 use health::DiskHealth;
+use millrace_metadata::BrokerId;
+use parking_lot::Mutex;
+use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use tokio::sync::Semaphore;
+use tokio::sync::{Semaphore, watch};
 
 /// This broker's knowledge of partition leaders, and the tasks that move leadership.
 pub struct Leadership {
@@ -25,6 +30,9 @@ pub struct Leadership {
     /// The random id of this run of the broker process.
     incarnation: u64,
     pub(crate) leaders: LeaderCache,
+    inbox: Mutex<AnnouncementInbox>,
+    /// For each broker that has connected, the channel that wakes the task that announces to it.
+    recipients: Mutex<HashMap<BrokerId, watch::Sender<AnnouncementProtocol>>>,
     pub(crate) health: DiskHealth,
     elections_won: AtomicU64,
     unclean_elections: AtomicU64,
@@ -37,6 +45,8 @@ impl Leadership {
             context,
             incarnation,
             leaders: LeaderCache::default(),
+            inbox: Mutex::default(),
+            recipients: Mutex::default(),
             health: DiskHealth::default(),
             elections_won: AtomicU64::new(0),
             unclean_elections: AtomicU64::new(0),

@@ -120,18 +120,23 @@ impl Leadership {
         Ok(broker)
     }
 
-    /// Requests preferred leaders for the partitions of unpinned topics.
-    pub(crate) fn restore_preferred_leaders(&self, image: &MetadataImage) {
+    /// Requests preferred leaders for the partitions of unpinned topics. Returns true if all of
+    /// them already have theirs.
+    pub(crate) fn restore_preferred_leaders(&self, image: &MetadataImage) -> bool {
         let unpinned = image.topics.values().filter(|topic| !topic.is_pinned);
         let settled = unpinned
             .flat_map(|topic| &topic.partitions)
             .filter(|it| !it.is_reassigning());
-        let requested =
-            settled.filter_map(|partition| self.request_preferred_leader(partition, || ()).ok());
+        let mut is_done = true;
+        let requested = settled
+            .map(|partition| self.request_preferred_leader(partition, || ()))
+            .inspect(|result| is_done &= *result == Err(PreferredElectionError::NotNeeded))
+            .flatten();
         let partitions = requested.take(MAX_TRANSFERS_PER_PLAN).count();
         if partitions > 0 {
             tracing::info!(partitions, "balancer is restoring preferred leaders");
         }
+        is_done
     }
 
     /// Spawns the task that transfers this broker's leaderships to their preferred replicas every

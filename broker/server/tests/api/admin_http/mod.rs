@@ -360,7 +360,8 @@ async fn single_broker_reports_restart_impact() {
         format!(r#"{{"broker":{id},"topic":"{topic}","partition":0,"reason":"{message}"}}"#)
     };
     let expected = [
-        format!(r#"{{"safe":true,"restartable":[{id}],"blockedBy":[],"blockedByCount":0,"#),
+        format!(r#"{{"safe":true,"restartable":[{id}],"restartableAlone":[{id}],"#),
+        r#""blockedBy":[],"blockedByCount":0,"#.to_owned(),
         format!(
             r#""unavailable":[{},{}],"#,
             partition_json("t"),

@@ -1,0 +1,90 @@
+//! Finds the replicas that the metadata assigns to this broker, and sorts them by what a report
+//! needs to say about them.
+
+use crate::leadership::Leadership;
+use crate::leadership::health::STALL_THRESHOLD;
+use millrace_common::ports::GroupId;
+use millrace_metadata::{BrokerId, MetadataImage};
+use millrace_partition::Role;
+use millrace_replica::{Engine, PartitionHandle};
+use std::collections::HashSet;
+use tokio::task::coop::consume_budget;
+
+#[derive(Default)]
+pub(super) struct LocalReplicas {
+    pub led: Vec<GroupId>,
+    /// The replicas that know of no live leader.
+    pub leaderless: Vec<GroupId>,
+    /// The replicas that are missing, offline, or on a stalled or full disk.
+    pub unhealthy: Vec<GroupId>,
+}
+
+impl LocalReplicas {
+    pub async fn find(
+        engine: &Engine,
+        image: &MetadataImage,
+        leadership: &Leadership,
+        me: BrokerId,
+    ) -> LocalReplicas {
+        let (mut local, mut running) = (LocalReplicas::default(), HashSet::new());
+        for handle in engine.partitions() {
+            consume_budget().await;
+            let (group, positions) = (handle.group(), handle.positions());
+            let partition = image.partition_of(group);
+            if !partition.is_some_and(|partition| partition.replicas.contains(&me)) {
+                continue;
+            }
+            running.insert(group);
+            if !is_healthy(&handle) {
+                local.unhealthy.push(group);
+            }
+            // A learner never campaigns, so it keeps following a leader that has stepped down.
+            if positions.is_serving_leader() {
+                local.led.push(group);
+            } else if positions.role == Role::Leaderless || leadership.live_leader(group).is_none()
+            {
+                local.leaderless.push(group);
+            }
+        }
+        local
+            .unhealthy
+            .extend(missing_replicas(image, me, &running));
+        local
+    }
+}
+
+/// Returns the replicas of `me` that are not among its `running` ones. The partitions of the whole
+/// cluster are searched only if the counts differ.
+fn missing_replicas(
+    image: &MetadataImage,
+    me: BrokerId,
+    running: &HashSet<GroupId>,
+) -> Vec<GroupId> {
+    let count = image.usage.replicas(me).saturating_sub(running.len());
+    let partitions = image.topics.values().flat_map(|topic| &topic.partitions);
+    let assigned = partitions.filter(|partition| partition.replicas.contains(&me));
+    let missing = assigned
+        .map(|partition| partition.group)
+        .filter(|group| !running.contains(group));
+    missing.take(count).collect()
+}
+
+pub(super) fn is_healthy(handle: &PartitionHandle) -> bool {
+    !handle.is_offline()
+        && handle.has_free_space()
+        && handle.current_write_duration() < STALL_THRESHOLD
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::test_metadata::image_with_groups;
+
+    #[test]
+    fn assigned_replica_that_is_not_running_is_missing() {
+        let image = image_with_groups(1..5, &[1, 2]);
+        let running = HashSet::from([1, 3].map(GroupId));
+        assert_eq!(missing_replicas(&image, 1, &running), [2, 4].map(GroupId));
+        assert_eq!(missing_replicas(&image, 3, &HashSet::new()), []);
+    }
+}

@@ -1,0 +1,137 @@
+//! The task that records the role changes of local replicas in the leader cache, from which they
+//! are announced.
+
+use crate::leadership::leaders::SUCCESSOR_TIMEOUT;
+use crate::leadership::{LeaderAndIsr, Leadership};
+use crate::statuses::leader_statuses;
+use millrace_common::ports::{GroupId, PeerId};
+use millrace_metadata::MetadataImage;
+use millrace_partition::Role;
+use millrace_replica::{Engine, PartitionHandle};
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+/// How long announcements linger so that they can be batched.
+const ANNOUNCEMENT_LINGER: Duration = Duration::from_millis(2);
+
+/// The number of role changes that are handled before other tasks get a turn.
+const ROLE_CHANGES_PER_TURN: usize = 1_000;
+
+impl Leadership {
+    /// Spawns the task that tells the other brokers when this one becomes the leader of a
+    /// partition, and when it has stepped down and no new leader is known.
+    pub(crate) fn spawn_leader_announcer(self: &Arc<Self>) {
+        let this = self.clone();
+        self.context.tasks.spawn(async move {
+            let (Some(engine), Some(metadata)) =
+                (this.context.engine(), this.context.metadata.get())
+            else {
+                return;
+            };
+            loop {
+                let exists = |group| metadata.image().partition_of(group).is_some();
+                this.leaders.end_without_successor(exists);
+                tokio::select! {
+                    () = this.context.stop.cancelled() => return,
+                    () = engine.role_changes().wait() => {}
+                    () = tokio::time::sleep(SUCCESSOR_TIMEOUT) => continue,
+                }
+                tokio::time::sleep(ANNOUNCEMENT_LINGER).await;
+                let changed = Vec::from_iter(engine.role_changes().take());
+                let mut reconfigured = Vec::new();
+                for groups in changed.chunks(ROLE_CHANGES_PER_TURN) {
+                    reconfigured.extend(this.record_roles(&engine, &metadata.image(), groups));
+                    tokio::task::yield_now().await;
+                }
+                this.record_reconfigured(&engine, reconfigured).await;
+                this.context.replica_changes.fetch_add(1, Ordering::Release);
+                this.leaders.prune_deleted(&metadata.image());
+            }
+        });
+    }
+
+    /// Records the current roles of local replicas. Returns instead, with their terms, the leaders
+    /// whose replicas have been reassigned, because some of those may still be learners.
+    fn record_roles(
+        &self,
+        engine: &Engine,
+        image: &MetadataImage,
+        groups: &[GroupId],
+    ) -> Vec<(PartitionHandle, u64)> {
+        let (mut led, mut reconfigured) = (Vec::new(), Vec::new());
+        for handle in groups.iter().filter_map(|group| engine.partition(*group)) {
+            let (group, positions) = (handle.group(), handle.positions());
+            if positions.role != Role::Leader {
+                self.leaders.record_step_down(group, self.context.me);
+            }
+            if !positions.is_serving_leader() {
+                continue;
+            }
+            let partition = image.partition_of(group);
+            if partition.is_some_and(|partition| !partition.is_original) {
+                reconfigured.push((handle, positions.term));
+            } else {
+                led.extend(self.new_leadership(&handle, positions.term, |_| true));
+            }
+        }
+        self.leaders.store_own(led);
+        reconfigured
+    }
+
+    /// Records the leaderships that `record_roles` has returned, after asking raft for their
+    /// voters.
+    async fn record_reconfigured(&self, engine: &Engine, replicas: Vec<(PartitionHandle, u64)>) {
+        let groups = replicas.iter().map(|(handle, _)| handle.group()).collect();
+        let statuses = leader_statuses(engine, groups).await;
+        let led = replicas.iter().filter_map(|(handle, term)| {
+            let status = statuses.get(&handle.group());
+            let is_voter = |peer| {
+                peer == handle.peer()
+                    || status.is_some_and(|status| status.membership.voters.contains(&peer))
+            };
+            self.new_leadership(handle, *term, is_voter)
+        });
+        self.leaders.store_own(led.collect());
+    }
+
+    /// Returns the leadership of a local replica, unless it is already known. Until follower
+    /// progress is known, all voters on live brokers are assumed to be in sync.
+    fn new_leadership(
+        &self,
+        handle: &PartitionHandle,
+        term: u64,
+        is_voter: impl Fn(PeerId) -> bool,
+    ) -> Option<(GroupId, LeaderAndIsr)> {
+        let (group, me) = (handle.group(), self.context.me);
+        let known = self.leaders.get(group);
+        if known.is_some_and(|leader| leader.term == term && leader.broker == me) {
+            return None;
+        }
+        self.elections_won.fetch_add(1, Ordering::Relaxed);
+        let members = handle.members();
+        // A single-replica partition has no list of members.
+        let in_sync = if members.is_empty() {
+            [me].into()
+        } else {
+            let voters = members.iter().filter(|(peer, _)| is_voter(*peer));
+            let brokers = voters.map(|(_, broker)| *broker);
+            brokers
+                .filter(|broker| self.may_be_in_sync(*broker))
+                .collect()
+        };
+        Some((
+            group,
+            LeaderAndIsr {
+                term,
+                broker: me,
+                in_sync,
+            },
+        ))
+    }
+
+    /// Updates the ISR of partitions led by this broker and announces any changes.
+    pub(crate) fn update_isr(&self, updates: Vec<(GroupId, LeaderAndIsr)>) {
+        self.leaders.store_own(updates);
+    }
+}

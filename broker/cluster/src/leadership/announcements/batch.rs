@@ -1,0 +1,234 @@
+//! A batch of announcements, and its two encodings.
+//!
+//! The binary encoding is a sequence of varints, with the announcements sorted by group:
+//!
+//! ```text
+//! batch        = incarnation, metadata version, after, upto, announcement ...
+//! announcement = group minus the previous group, term, 2 * ISR size + has ended, broker ID ...
+//! ```
+//!
+//! The JSON encoding is for brokers of the previous release. It has no positions.
+
+use crate::connections::dispatcher::{decode, encode};
+use crate::leadership::LeaderAndIsr;
+use bytes::Bytes;
+use millrace_common::ports::GroupId;
+use millrace_common::varint;
+use millrace_metadata::BrokerId;
+use serde::{Deserialize, Serialize};
+
+/// The state of one leadership.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct Announcement {
+    pub group: GroupId,
+    pub leader: LeaderAndIsr,
+    pub has_ended: bool,
+}
+
+impl Announcement {
+    /// Returns the announcement of a leadership that has not ended.
+    pub fn current(group: GroupId, leader: LeaderAndIsr) -> Announcement {
+        Announcement {
+            group,
+            leader,
+            has_ended: false,
+        }
+    }
+}
+
+/// The leaderships of one broker whose latest changes have positions above `after` and up to
+/// `upto`.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(super) struct AnnouncementBatch {
+    /// The incarnation of the sender.
+    pub incarnation: u64,
+    /// The version of the sender's metadata image.
+    pub metadata_version: u64,
+    pub after: u64,
+    pub upto: u64,
+    pub announcements: Vec<Announcement>,
+}
+
+#[derive(Serialize, Deserialize)]
+struct JsonBatch {
+    led: Vec<JsonAnnouncement>,
+    incarnation: u64,
+}
+
+#[derive(Serialize, Deserialize)]
+struct JsonAnnouncement {
+    group: GroupId,
+    term: u64,
+    in_sync: Vec<BrokerId>,
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    has_ended: bool,
+}
+
+impl AnnouncementBatch {
+    pub fn into_binary(mut self) -> Bytes {
+        let mut out = Vec::new();
+        for number in [
+            self.incarnation,
+            self.metadata_version,
+            self.after,
+            self.upto,
+        ] {
+            varint::put(&mut out, number);
+        }
+        self.announcements
+            .sort_unstable_by_key(|announcement| announcement.group);
+        let mut previous = 0;
+        for Announcement {
+            group,
+            leader,
+            has_ended,
+        } in self.announcements
+        {
+            varint::put(&mut out, group.0 - previous);
+            varint::put(&mut out, leader.term);
+            varint::put(
+                &mut out,
+                2 * leader.in_sync.len() as u64 + u64::from(has_ended),
+            );
+            for broker in &*leader.in_sync {
+                varint::put(&mut out, broker.cast_unsigned().into());
+            }
+            previous = group.0;
+        }
+        out.into()
+    }
+
+    /// Decodes a batch that the broker `from` has sent. Returns `None` if it is malformed.
+    pub fn from_binary(from: BrokerId, mut body: &[u8]) -> Option<AnnouncementBatch> {
+        let mut batch = AnnouncementBatch {
+            incarnation: varint::get(&mut body)?,
+            metadata_version: varint::get(&mut body)?,
+            after: varint::get(&mut body)?,
+            upto: varint::get(&mut body)?,
+            announcements: Vec::new(),
+        };
+        let mut group = 0_u64;
+        while !body.is_empty() {
+            group = group.checked_add(varint::get(&mut body)?)?;
+            let term = varint::get(&mut body)?;
+            let size_and_end = varint::get(&mut body)?;
+            // The ISR grows as it is read, so a false size allocates nothing.
+            let mut in_sync = Vec::new();
+            for _ in 0..size_and_end / 2 {
+                in_sync.push(u32::try_from(varint::get(&mut body)?).ok()?.cast_signed());
+            }
+            batch.announcements.push(Announcement {
+                group: GroupId(group),
+                leader: LeaderAndIsr {
+                    term,
+                    broker: from,
+                    in_sync: in_sync.into(),
+                },
+                has_ended: size_and_end % 2 == 1,
+            });
+        }
+        Some(batch)
+    }
+
+    pub fn into_json(self) -> Bytes {
+        let led = self
+            .announcements
+            .into_iter()
+            .map(|announcement| JsonAnnouncement {
+                group: announcement.group,
+                term: announcement.leader.term,
+                in_sync: announcement.leader.in_sync.to_vec(),
+                has_ended: announcement.has_ended,
+            });
+        encode(&JsonBatch {
+            led: led.collect(),
+            incarnation: self.incarnation,
+        })
+    }
+
+    pub fn from_json(from: BrokerId, body: &[u8]) -> Option<AnnouncementBatch> {
+        let batch: JsonBatch = decode(from, body)?;
+        let announcements = batch.led.into_iter().map(|led| Announcement {
+            group: led.group,
+            leader: LeaderAndIsr {
+                term: led.term,
+                broker: from,
+                in_sync: led.in_sync.into(),
+            },
+            has_ended: led.has_ended,
+        });
+        Some(AnnouncementBatch {
+            incarnation: batch.incarnation,
+            announcements: announcements.collect(),
+            ..AnnouncementBatch::default()
+        })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proptest::collection::{btree_map, vec};
+    use proptest::prelude::*;
+
+    const FROM: BrokerId = 5;
+
+    fn announcement(group: u64, term: u64, in_sync: &[BrokerId], has_ended: bool) -> Announcement {
+        Announcement {
+            group: GroupId(group),
+            leader: LeaderAndIsr {
+                term,
+                broker: FROM,
+                in_sync: in_sync.into(),
+            },
+            has_ended,
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn binary_batch_round_trips(
+            [incarnation, metadata_version, after, upto] in any::<[u64; 4]>(),
+            led in btree_map(any::<u64>(), any::<(u64, Vec<BrokerId>, bool)>(), 0..8),
+        ) {
+            let announcements = led
+                .iter()
+                .map(|(group, (term, isr, ended))| announcement(*group, *term, isr, *ended))
+                .collect();
+            let batch =
+                AnnouncementBatch { incarnation, metadata_version, after, upto, announcements };
+            let mut unsorted = batch.clone();
+            unsorted.announcements.reverse();
+            let decoded = AnnouncementBatch::from_binary(FROM, &unsorted.into_binary());
+            prop_assert_eq!(decoded, Some(batch));
+        }
+
+        #[test]
+        fn arbitrary_bytes_decode_to_no_more_than_their_size(body in vec(any::<u8>(), 0..64)) {
+            let batch = AnnouncementBatch::from_binary(FROM, &body).unwrap_or_default();
+            let sizes = batch.announcements.iter().map(|led| 3 + led.leader.in_sync.len());
+            prop_assert!(sizes.sum::<usize>() <= body.len());
+        }
+    }
+
+    #[test]
+    fn json_batch_has_the_format_of_the_previous_release() {
+        let json = concat!(
+            r#"{"led":[{"group":4,"term":3,"in_sync":[5,6]},"#,
+            r#"{"group":7,"term":2,"in_sync":[5],"has_ended":true}],"incarnation":9}"#
+        );
+        let batch = AnnouncementBatch {
+            incarnation: 9,
+            announcements: vec![
+                announcement(4, 3, &[5, 6], false),
+                announcement(7, 2, &[5], true),
+            ],
+            ..AnnouncementBatch::default()
+        };
+        assert_eq!(batch.clone().into_json(), json);
+        assert_eq!(
+            AnnouncementBatch::from_json(FROM, json.as_bytes()),
+            Some(batch)
+        );
+    }
+}

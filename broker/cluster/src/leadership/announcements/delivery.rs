@@ -1,0 +1,92 @@
+//! The sending side of announcements: one task for each other broker, with one batch in flight.
+
+use super::batch::AnnouncementBatch;
+use crate::leadership::LeaderCache;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// Bounds how long one batch occupies the connection and the recipient's leader cache.
+pub(super) const MAX_BATCH_ANNOUNCEMENTS: usize = 2_000;
+
+/// The delay before a batch is sent again. It doubles with each failure.
+const MIN_BACKOFF: Duration = Duration::from_millis(10);
+const MAX_BACKOFF: Duration = Duration::from_secs(1);
+
+/// The protocol that a recipient understands.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(in crate::leadership) enum AnnouncementProtocol {
+    /// Binary batches in requests. The response is the recipient's position.
+    Acknowledged,
+    /// The JSON notifications of the previous release, which are lost if the connection breaks.
+    Notifications,
+}
+
+/// Another broker, as the task that sends announcements to it sees it.
+pub(super) trait Recipient {
+    fn is_up(&self) -> bool;
+
+    /// Sends `batch`. Returns the position that the recipient has reached, if that is known.
+    fn send(
+        &self,
+        protocol: AnnouncementProtocol,
+        batch: AnnouncementBatch,
+    ) -> impl Future<Output = Option<u64>> + Send;
+}
+
+/// Keeps `recipient` informed of this broker's leaderships. `connections` changes whenever a
+/// connection to the recipient is established. Returns when that channel closes.
+pub(super) async fn deliver(
+    leaders: &LeaderCache,
+    recipient: &impl Recipient,
+    mut connections: watch::Receiver<AnnouncementProtocol>,
+) {
+    let mut position = 0;
+    loop {
+        let protocol = *connections.borrow_and_update();
+        if protocol == AnnouncementProtocol::Notifications {
+            position = 0;
+        }
+        let next_connection = tokio::select! {
+            biased;
+            changed = connections.changed() => changed,
+            () = send_changes(leaders, recipient, protocol, &mut position) => {
+                connections.changed().await
+            }
+        };
+        if next_connection.is_err() {
+            return;
+        }
+    }
+}
+
+/// Sends the changes after `position` for as long as the recipient is up. The first batch is sent
+/// even if it is empty, because only the response reveals that a restarted recipient has nothing.
+async fn send_changes(
+    leaders: &LeaderCache,
+    recipient: &impl Recipient,
+    protocol: AnnouncementProtocol,
+    position: &mut u64,
+) {
+    let mut backoff = MIN_BACKOFF;
+    while recipient.is_up() {
+        let after = *position;
+        let (announcements, upto) = leaders.own_changes(after, MAX_BATCH_ANNOUNCEMENTS);
+        let batch = AnnouncementBatch {
+            after,
+            upto,
+            announcements,
+            ..AnnouncementBatch::default()
+        };
+        match recipient.send(protocol, batch).await {
+            Some(reached) if reached == upto || reached != after => {
+                (*position, backoff) = (reached, MIN_BACKOFF);
+                leaders.wait_for_own_change(reached).await;
+            }
+            // The batch or its response was lost, or the recipient has no space for it yet.
+            _ => {
+                tokio::time::sleep(backoff).await;
+                backoff = MAX_BACKOFF.min(backoff * 2);
+            }
+        }
+    }
+}

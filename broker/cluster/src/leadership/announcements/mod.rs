@@ -1,0 +1,144 @@
+//! Leader announcements: how every node learns the leader and the ISR of every partition.
+//!
+//! A broker numbers the changes to its own leaderships, and each other broker remembers the
+//! *position* up to which it has received them. The sender sends the current state of the
+//! leaderships that have changed since, and the recipient responds with its new position. A broker
+//! that reconnects therefore receives only what it has missed, and a slow one receives only the
+//! latest state of each partition.
+//!
+//! `announcer` records local changes, `delivery` sends them in `batch`es, and `inbox` receives
+//! them.
+//!
+//! **Invariant:** a recipient at position P has the current state of every leadership of the sender
+//! that last changed at or before P.
+
+mod announcer;
+mod batch;
+mod delivery;
+mod inbox;
+#[cfg(test)]
+mod tests;
+
+pub(crate) use batch::Announcement;
+pub(super) use delivery::AnnouncementProtocol;
+pub(super) use inbox::AnnouncementInbox;
+
+use super::Leadership;
+use crate::connections::dispatcher::{ANNOUNCE_LEADERS, BrokerInfo, LEADER_CHANGES, decode};
+use batch::AnnouncementBatch;
+use delivery::Recipient;
+use millrace_metadata::{BrokerId, MetadataImage};
+use std::collections::hash_map::Entry;
+use std::sync::Arc;
+use std::time::Duration;
+use tokio::sync::watch;
+
+/// How long a batch waits for its response before it is sent again.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+
+struct RemoteBroker {
+    leadership: Arc<Leadership>,
+    id: BrokerId,
+}
+
+impl Recipient for RemoteBroker {
+    fn is_up(&self) -> bool {
+        self.leadership.context.is_up(self.id)
+    }
+
+    async fn send(&self, protocol: AnnouncementProtocol, batch: AnnouncementBatch) -> Option<u64> {
+        let context = &self.leadership.context;
+        let batch = AnnouncementBatch {
+            incarnation: self.leadership.incarnation,
+            metadata_version: context.metadata.get()?.image().version,
+            ..batch
+        };
+        let (peers, upto) = (context.peers(), batch.upto);
+        match protocol {
+            AnnouncementProtocol::Acknowledged => {
+                let body = batch.into_binary();
+                let response = peers.request(self.id, LEADER_CHANGES, body, RESPONSE_TIMEOUT);
+                decode::<Option<u64>>(self.id, &response.await.ok()?)?
+            }
+            AnnouncementProtocol::Notifications => {
+                let is_queued = peers.notify(self.id, ANNOUNCE_LEADERS, batch.into_json());
+                tokio::task::yield_now().await;
+                is_queued.then_some(upto)
+            }
+        }
+    }
+}
+
+impl Leadership {
+    /// Discards what is known about the earlier process and disk of a broker that is connecting.
+    pub(crate) fn on_handshake(&self, broker: BrokerId, info: &BrokerInfo) {
+        self.inbox
+            .lock()
+            .on_process(&self.leaders, broker, info.incarnation);
+        if let Some(metadata) = self.context.metadata.get()
+            && let Some(registered) = metadata.image().brokers.get(&broker)
+            && registered.metadata_replica != info.metadata_replica
+        {
+            self.health.mark_wiped(broker);
+        }
+    }
+
+    /// Starts or resumes the announcements to a broker after a connection to it was established.
+    pub(crate) fn announce_leaders_to(self: &Arc<Self>, broker: BrokerId) {
+        let protocol = if self.context.reads_compact_messages(broker) {
+            AnnouncementProtocol::Acknowledged
+        } else {
+            AnnouncementProtocol::Notifications
+        };
+        let connections = match self.recipients.lock().entry(broker) {
+            Entry::Occupied(known) => {
+                known.get().send_replace(protocol);
+                return;
+            }
+            Entry::Vacant(new) => new.insert(watch::Sender::new(protocol)).subscribe(),
+        };
+        let recipient = RemoteBroker {
+            leadership: self.clone(),
+            id: broker,
+        };
+        let delivery = async move {
+            delivery::deliver(&recipient.leadership.leaders, &recipient, connections).await;
+        };
+        let stop = self.context.stop.clone();
+        self.context
+            .tasks
+            .spawn(stop.run_until_cancelled_owned(delivery));
+    }
+
+    /// Handles a `LEADER_CHANGES` request. Returns the position from which `from` should continue.
+    pub(crate) fn on_leader_changes(&self, from: BrokerId, body: &[u8]) -> Option<u64> {
+        let Some(batch) = AnnouncementBatch::from_binary(from, body) else {
+            tracing::warn!(
+                from,
+                "cannot decode the leader announcements of another broker"
+            );
+            return None;
+        };
+        // The image is read under the lock, so that `confirm_announcements` cannot miss a batch.
+        let mut inbox = self.inbox.lock();
+        let image = self.context.metadata.get()?.image();
+        inbox.on_batch(&self.leaders, &image, from, batch)
+    }
+
+    /// Handles an `ANNOUNCE_LEADERS` notification, which only the previous release sends.
+    pub(crate) fn on_announcement_notification(&self, from: BrokerId, body: &[u8]) {
+        if let Some(metadata) = self.context.metadata.get()
+            && let Some(batch) = AnnouncementBatch::from_json(from, body)
+        {
+            let mut inbox = self.inbox.lock();
+            // The notifications of a new process may arrive before its handshake is reported.
+            inbox.on_process(&self.leaders, from, batch.incarnation);
+            inbox.accept(&self.leaders, &metadata.image(), from, batch);
+        }
+    }
+
+    /// Accepts the announcements that had to wait for the metadata in `image`.
+    pub(crate) fn confirm_announcements(&self, image: &MetadataImage) {
+        self.inbox.lock().confirm(&self.leaders, image);
+    }
+}
