@@ -77,6 +77,8 @@ pub trait GroupLog: raft::Storage {
     fn take_snapshot_request(&mut self) -> Option<u64>;
     /// Stores the requested snapshot, which `raft` picks up on its next attempt.
     fn offer_snapshot(&mut self, snapshot: Snapshot);
+    /// Releases unused memory. Called when the group quiesces.
+    fn shrink(&mut self) {}
 }
 
 /// The log shared by many groups. Batches become durable in submission order.
@@ -198,6 +200,8 @@ pub trait StateMachine {
     /// Replaces the state with the snapshot's `data`. The bulk data that it refers to has already
     /// been transferred.
     fn restore(&mut self, snapshot: &Snapshot) -> Result<(), Self::Fault>;
+    /// Releases unused memory. Called when the group quiesces.
+    fn shrink(&mut self) {}
 }
 
 /// The point at which a proposal is acknowledged.

@@ -407,6 +407,12 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
         self.machine.become_follower(self.node.raft.term, 0);
     }
 
+    /// Releases unused memory. Called when the group quiesces.
+    pub(super) fn shrink(&mut self) {
+        let (node, machine) = (&mut self.node, &mut self.machine);
+        super::shrink::release_buffers(node, machine, &mut self.proposals, &mut self.writes);
+    }
+
     /// Closes the replica, and withdraws its write from the open batch.
     pub(super) fn close(self, batch: &mut LogBatch) -> (L, S) {
         self.writes.withdraw(batch);

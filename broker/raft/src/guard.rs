@@ -43,7 +43,8 @@ pub enum OpenError {
 
 pub(super) struct GuardedLog<L> {
     pub(super) log: L,
-    start: RaftState,
+    /// The hard state that `raft` starts with.
+    start: HardState,
     first: Cell<u64>,
     last: Cell<u64>,
     fault: RefCell<Option<String>>,
@@ -53,7 +54,7 @@ pub(super) struct GuardedLog<L> {
 impl<L: GroupLog> GuardedLog<L> {
     /// Opens the log, checking everything that `raft` would otherwise assert at startup.
     pub(super) fn open(log: L, applied: u64, membership: u64) -> Result<Self, OpenError> {
-        let mut start = log.initial_state()?;
+        let mut start = log.initial_state()?.hard_state;
         let (first, last) = (log.first_index()?, log.last_index()?);
         if applied + 1 < first || applied > last {
             return Err(OpenError::Gap {
@@ -63,7 +64,7 @@ impl<L: GroupLog> GuardedLog<L> {
             });
         }
         let last_term = log.term(last)?;
-        let hard_state = &mut start.hard_state;
+        let hard_state = &mut start;
         if *hard_state == HardState::default() {
             // The log was just bootstrapped at an index above 0, so no vote was cast in its term.
             hard_state.term = last_term;
@@ -116,7 +117,8 @@ impl<L: GroupLog> GuardedLog<L> {
 
 impl<L: GroupLog> Storage for GuardedLog<L> {
     fn initial_state(&self) -> raft::Result<RaftState> {
-        Ok(self.start.clone())
+        let conf_state = self.log.initial_state()?.conf_state;
+        Ok(RaftState::new(self.start.clone(), conf_state))
     }
 
     fn entries(

@@ -36,6 +36,7 @@ mod ready;
 pub mod reply;
 pub mod runtime;
 pub mod settings;
+mod shrink;
 mod slots;
 mod status;
 mod waiters;

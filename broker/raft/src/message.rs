@@ -7,16 +7,17 @@ use super::node::{Node, ReplicaFault};
 use super::ready::WritePipeline;
 use millrace_common::ports::GroupLog;
 
-/// Holds the messages that raft cannot handle yet, until the group delivers them again.
+/// Holds the messages that raft cannot handle yet, until the group delivers them again. They are
+/// boxed, because every group has an inbox and few ever use it.
 #[derive(Default)]
 pub(super) struct Inbox {
     /// A second snapshot is held here until the first is durable and restored, because raft would
     /// otherwise confuse the two.
-    held_snapshot: Option<Message>,
+    held_snapshot: Option<Box<Message>>,
     /// The leader's request to take over is held here until a committed membership change is
     /// applied, such as the removal of that leader. Raft would drop the request, and the group
     /// would have no leader for an election timeout.
-    held_timeout_now: Option<Message>,
+    held_timeout_now: Option<Box<Message>>,
 }
 
 impl Inbox {
@@ -25,11 +26,11 @@ impl Inbox {
     }
 
     pub(super) fn take_snapshot(&mut self) -> Option<Message> {
-        self.held_snapshot.take()
+        self.held_snapshot.take().map(|message| *message)
     }
 
     pub(super) fn take_timeout_now(&mut self) -> Option<Message> {
-        self.held_timeout_now.take()
+        self.held_timeout_now.take().map(|message| *message)
     }
 
     /// Returns the message to step into raft now, or `None` if it is held.
@@ -42,13 +43,13 @@ impl Inbox {
         let log = &node.raft.raft_log;
         match message.get_msg_type() {
             MessageType::MsgSnapshot if writes.awaits_snapshot(node) => {
-                self.held_snapshot = Some(message);
+                self.held_snapshot = Some(Box::new(message));
                 return Ok(None);
             }
             MessageType::MsgTimeoutNow
                 if log.applied < log.committed.min(writes.last_change_index()) =>
             {
-                self.held_timeout_now = Some(message);
+                self.held_timeout_now = Some(Box::new(message));
                 return Ok(None);
             }
             // A heartbeat's commit index never exceeds what this replica has acknowledged as

@@ -237,6 +237,10 @@ impl WritePipeline {
         self.unsynced.clear();
     }
 
+    pub(super) fn shrink(&mut self) {
+        self.unsynced.shrink_to_fit();
+    }
+
     /// Removes this group's write from a batch that has not been submitted.
     pub(super) fn withdraw(self, batch: &mut LogBatch) {
         batch.discard(self.batch_position);

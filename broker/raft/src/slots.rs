@@ -28,10 +28,14 @@ impl Hasher for MultiplicativeHasher {
     }
 }
 
+/// Slots are allocated this many at a time. A single vector would copy all groups when it grows,
+/// which is more than 100 MiB in one step on a large broker.
+const SLOTS_PER_CHUNK: usize = 256;
+
 /// Maps group IDs to slots. The slot of a removed group is reused.
 pub(super) struct GroupSlots<G> {
     slot_indexes: HashMap<GroupId, usize, BuildHasherDefault<MultiplicativeHasher>>,
-    groups: Vec<Option<G>>,
+    chunks: Vec<Vec<Option<G>>>,
     free: Vec<usize>,
 }
 
@@ -39,7 +43,7 @@ impl<G> GroupSlots<G> {
     pub(super) fn new() -> Self {
         GroupSlots {
             slot_indexes: HashMap::default(),
-            groups: Vec::new(),
+            chunks: Vec::new(),
             free: Vec::new(),
         }
     }
@@ -53,11 +57,13 @@ impl<G> GroupSlots<G> {
     }
 
     pub(super) fn at(&self, slot: usize) -> Option<&G> {
-        self.groups.get(slot)?.as_ref()
+        let chunk = self.chunks.get(slot / SLOTS_PER_CHUNK)?;
+        chunk.get(slot % SLOTS_PER_CHUNK)?.as_ref()
     }
 
     pub(super) fn at_mut(&mut self, slot: usize) -> Option<&mut G> {
-        self.groups.get_mut(slot)?.as_mut()
+        let chunk = self.chunks.get_mut(slot / SLOTS_PER_CHUNK)?;
+        chunk.get_mut(slot % SLOTS_PER_CHUNK)?.as_mut()
     }
 
     pub(super) fn get(&self, id: GroupId) -> Option<&G> {
@@ -70,11 +76,16 @@ impl<G> GroupSlots<G> {
 
     /// Inserts a group that is not present yet, and returns its slot.
     pub(super) fn insert(&mut self, id: GroupId, group: G) -> usize {
-        let slot = self.free.pop().unwrap_or_else(|| {
-            self.groups.push(None);
-            self.groups.len() - 1
-        });
-        self.groups[slot] = Some(group);
+        // Without a free slot, the slots below `len` are all in use.
+        let slot = self.free.pop().unwrap_or(self.len());
+        if slot == self.chunks.len() * SLOTS_PER_CHUNK {
+            self.chunks.push(Vec::with_capacity(SLOTS_PER_CHUNK));
+        }
+        let chunk = &mut self.chunks[slot / SLOTS_PER_CHUNK];
+        match chunk.get_mut(slot % SLOTS_PER_CHUNK) {
+            Some(free) => *free = Some(group),
+            None => chunk.push(Some(group)),
+        }
         self.slot_indexes.insert(id, slot);
         slot
     }
@@ -82,16 +93,17 @@ impl<G> GroupSlots<G> {
     pub(super) fn remove(&mut self, id: GroupId) -> Option<(usize, G)> {
         let slot = self.slot_indexes.remove(&id)?;
         self.free.push(slot);
-        Some((slot, self.groups[slot].take()?))
+        let group = self.chunks[slot / SLOTS_PER_CHUNK][slot % SLOTS_PER_CHUNK].take()?;
+        Some((slot, group))
     }
 
     /// Iterates over the groups in an arbitrary but deterministic order.
     pub(super) fn iter(&self) -> impl Iterator<Item = &G> {
-        self.groups.iter().flatten()
+        self.chunks.iter().flatten().flatten()
     }
 
     pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut G> {
-        self.groups.iter_mut().flatten()
+        self.chunks.iter_mut().flatten().flatten()
     }
 }
 
@@ -111,5 +123,21 @@ mod tests {
             assert_eq!(slots.get(GroupId(id)), Some(&id));
         }
         assert_eq!((slots.len(), slots.iter().count()), (100, 100));
+    }
+
+    #[test]
+    fn groups_stay_in_place_while_others_are_added() {
+        let mut slots = GroupSlots::new();
+        slots.insert(GroupId(0), 0);
+        let address = |slots: &GroupSlots<u64>| slots.at(0).map(std::ptr::from_ref);
+        let before = address(&slots);
+        for id in 1..1_000 {
+            assert_eq!(slots.insert(GroupId(id), id), id as usize);
+            assert_eq!(address(&slots), before);
+        }
+        assert_eq!(slots.remove(GroupId(300)), Some((300, 300)));
+        assert_eq!(slots.insert(GroupId(1_000), 300), 300);
+        assert_eq!(slots.insert(GroupId(1_001), 1_000), 1_000);
+        assert!(slots.iter().copied().eq(0..=1_000));
     }
 }

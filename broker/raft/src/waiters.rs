@@ -40,6 +40,11 @@ impl<O, R> Waiters<O, R> {
         self.persisted.len() + self.committed.len()
     }
 
+    pub(super) fn shrink(&mut self) {
+        self.persisted.shrink_to_fit();
+        self.committed.shrink_to_fit();
+    }
+
     pub(super) fn wait(&mut self, index: u64, ack: Ack, result: Result<O, R>, reply: Reply<O, R>) {
         let (queue, voters) = match ack {
             Ack::Proposed => return reply.send(result.map_err(RaftError::Rejected)),

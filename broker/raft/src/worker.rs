@@ -213,6 +213,11 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         Some(self.groups.get(group)?.replica.status())
     }
 
+    #[cfg(test)]
+    pub(super) fn node(&self, group: GroupId) -> Option<&Node<L::Log>> {
+        Some(&self.groups.get(group)?.replica.node)
+    }
+
     pub fn transport(&mut self) -> &mut T {
         &mut self.transport
     }
@@ -555,6 +560,9 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         let before = std::mem::replace(&mut group.tick_mode, tick_mode);
         if before == tick_mode {
             return;
+        }
+        if tick_mode == TickMode::Quiesced {
+            group.replica.shrink();
         }
         let quiesced = &mut self.quiesced[slot % QUIESCED_TICK_DIVISOR];
         match before {

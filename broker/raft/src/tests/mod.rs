@@ -8,5 +8,6 @@ mod network;
 mod quiescence;
 mod read_index;
 mod runtime;
+mod shrink;
 mod simulation;
 mod single;

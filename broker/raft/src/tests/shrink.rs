@@ -1,0 +1,35 @@
+//! Tests of the memory that a quiesced group keeps.
+
+use super::network::{Cluster, GROUP};
+
+const PEERS: [u64; 3] = [1, 2, 3];
+
+/// Returns the capacity of raft's buffers for unstable entries and in-flight appends.
+fn buffer_capacity(cluster: &mut Cluster, peer: u64) -> usize {
+    let raft = &cluster.worker(peer).node(GROUP).unwrap().raft;
+    let followers = raft.prs().iter();
+    let in_flight = followers.map(|(_, progress)| progress.ins.buffer_capacity());
+    raft.raft_log.unstable.entries.capacity() + in_flight.sum::<usize>()
+}
+
+#[test]
+fn quiesced_group_releases_its_buffers() {
+    let mut cluster = Cluster::new(&PEERS, &[]);
+    cluster.wire.1.borrow_mut().extend(PEERS);
+    cluster.elect(1);
+    for command in ["a", "b"] {
+        let response = cluster.append(1, command, 3);
+        cluster.settle();
+        assert_eq!(response.get(), Some(Ok(command.to_owned())));
+        assert!(
+            !PEERS
+                .map(|peer| buffer_capacity(&mut cluster, peer))
+                .contains(&0)
+        );
+        cluster.tick(20);
+        assert_eq!(
+            PEERS.map(|peer| buffer_capacity(&mut cluster, peer)),
+            [0; 3]
+        );
+    }
+}
