@@ -40,6 +40,9 @@ const TOTAL_SHARES: usize = 32;
 /// The memory outside all pools that a hostile client can make one connection use.
 const CONNECTION_BYTES: usize = 64 << 10;
 
+/// The memory that is planned for one idle replica.
+const REPLICA_BYTES: usize = 8 << 10;
+
 impl MemoryHolder {
     /// Returns the holder's metric label and its number of shares.
     fn describe(self) -> (&'static str, usize) {
@@ -114,6 +117,18 @@ impl MemoryPlan {
     /// it is at most `total_bytes` in addition to the pools.
     pub fn max_connections(self) -> usize {
         self.total_bytes / CONNECTION_BYTES
+    }
+
+    /// Returns the default limit on a broker's replicas. Their memory belongs to no pool, and at
+    /// this limit idle replicas take half of `total_bytes` in addition to the pools.
+    pub fn max_replicas(self) -> usize {
+        self.total_bytes / 2 / REPLICA_BYTES
+    }
+
+    /// Returns the default limit on the metadata image, which belongs to no pool either. The upper
+    /// bound is the largest metadata snapshot that a node accepts.
+    pub fn max_metadata_bytes(self) -> usize {
+        (self.total_bytes / 16).clamp(32 << 20, 1 << 30)
     }
 
     /// Returns a holder's usage, with its share as the limit.

@@ -178,8 +178,8 @@ broker_config! {
     sealed_run_bytes: u64 = "millrace.sealed.run.bytes";
     pack_threshold_bytes: u64 = "millrace.pack.threshold.bytes";
     erase_delay_ms: i64 = "millrace.erase.delay.ms";
-    metadata_max_bytes: usize = "millrace.metadata.max.bytes";
-    max_replicas_per_broker: usize = "millrace.max.replicas.per.broker";
+    metadata_max_bytes: i64 = "millrace.metadata.max.bytes";
+    max_replicas_per_broker: i32 = "millrace.max.replicas.per.broker";
     ignore_dynamic_connection_limits: bool = "millrace.ignore.dynamic.connection.limits";
     raft_workers: usize = "millrace.raft.workers";
     raft_tick_ms: u64 = "millrace.raft.tick.ms";

@@ -168,6 +168,10 @@ pub struct BrokerRecord {
     pub is_dedicated_controller: bool,
     #[prost(bool, tag = "11")]
     pub is_cordoned: bool,
+    /// The node's `millrace.memory.bytes`, or 0 if it is unknown. An older release may ignore this,
+    /// because it only affects which changes the active controller accepts.
+    #[prost(uint64, tag = "12")]
+    pub memory_bytes: u64,
 }
 
 #[derive(Clone, PartialEq, prost::Message)]

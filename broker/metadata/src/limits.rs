@@ -3,14 +3,18 @@
 //! They are checked before a change is proposed and never when it is applied, so replicas with
 //! different settings still agree, and an image that is already too large still loads. A change
 //! that does not grow the image is always allowed. A tenant may only use its share of each limit.
+//!
+//! A limit that is not configured follows from the memory that the nodes have registered, and not
+//! from that of the active controller, which may be a small dedicated one.
 
 use super::BrokerId;
 use super::acls::{AclRecord, Permission};
 use super::change::{ChangeKind, ConfigsChanged, MetadataChange, PartitionRecord};
 use super::command::{MetadataCommand, MetadataRejection};
-use super::image::{ConfigResource, MetadataImage};
+use super::image::{Broker, ConfigResource, MetadataImage};
 use super::quotas;
 use super::usage;
+use millrace_common::memory_plan::MemoryPlan;
 use millrace_config::BrokerConfig;
 use millrace_limits::{Holdings, Ledger, ShareRule};
 use std::collections::BTreeMap;
@@ -31,27 +35,49 @@ const DENIAL_ALLOWANCE_BYTES: usize = 1 << 20;
 /// How far commands may grow the image.
 #[derive(Clone, Copy, Debug)]
 pub struct MetadataLimits {
-    /// `millrace.metadata.max.bytes`
-    pub image_bytes: usize,
-    /// `millrace.max.replicas.per.broker`
-    pub replicas_per_broker: usize,
+    /// `millrace.metadata.max.bytes`, if it is configured.
+    pub image_bytes: Option<usize>,
+    /// `millrace.max.replicas.per.broker`, if it is configured.
+    pub replicas_per_broker: Option<usize>,
     /// `millrace.principal.share.percent`
     pub shares: ShareRule,
 }
 
 impl MetadataLimits {
     pub const UNLIMITED: MetadataLimits = MetadataLimits {
-        image_bytes: usize::MAX,
-        replicas_per_broker: usize::MAX,
+        image_bytes: Some(usize::MAX),
+        replicas_per_broker: Some(usize::MAX),
         shares: ShareRule::DEFAULT,
     };
 
     pub fn from_config(config: &BrokerConfig) -> MetadataLimits {
         MetadataLimits {
-            image_bytes: config.metadata_max_bytes,
-            replicas_per_broker: config.max_replicas_per_broker,
+            image_bytes: usize::try_from(config.metadata_max_bytes).ok(),
+            replicas_per_broker: usize::try_from(config.max_replicas_per_broker).ok(),
             shares: ShareRule::new(config.principal_share_percent),
         }
+    }
+
+    /// Returns the limit on the image. Every node holds it, so the smallest node decides.
+    fn max_image_bytes(self, image: &MetadataImage) -> usize {
+        self.image_bytes
+            .unwrap_or_else(|| smallest_plan(image).max_metadata_bytes())
+    }
+
+    /// Returns the limit on the replicas of `broker`.
+    fn max_replicas(self, image: &MetadataImage, broker: BrokerId) -> usize {
+        self.replicas_per_broker.unwrap_or_else(|| {
+            let plan = image.brokers.get(&broker).and_then(|node| plan_of(node));
+            plan.unwrap_or_else(|| smallest_plan(image)).max_replicas()
+        })
+    }
+
+    /// Returns the number of replicas that every broker may have.
+    pub fn max_replicas_of_all(self, image: &MetadataImage) -> usize {
+        let nodes = image.brokers.values();
+        let brokers = nodes.filter(|node| !node.is_dedicated_controller);
+        let limits = brokers.map(|broker| self.max_replicas(image, broker.id));
+        limits.min().unwrap_or(usize::MAX)
     }
 
     /// Checks that `change` fits in a log entry and does not grow `image` beyond the limits.
@@ -72,22 +98,22 @@ impl MetadataLimits {
             }
             _ => 0,
         };
-        if after > before && total > self.image_bytes.saturating_add(allowance) {
+        let limit = self.max_image_bytes(image);
+        if after > before && total > limit.saturating_add(allowance) {
             return Err(MetadataRejection::LimitExceeded(format!(
                 "the cluster metadata would grow to {total} bytes, but \
-                 millrace.metadata.max.bytes is {}: delete topics, configs or quotas, or raise \
-                 the setting",
-                self.image_bytes
+                 millrace.metadata.max.bytes is {limit}: delete topics, configs or quotas, or \
+                 raise the setting"
             )));
         }
         for (broker, added) in added_replicas(image, change) {
             let total = image.usage.replicas(broker) + added;
-            if total > self.replicas_per_broker {
+            let limit = self.max_replicas(image, broker);
+            if total > limit {
                 return Err(MetadataRejection::LimitExceeded(format!(
                     "broker {broker} would have {total} replicas, but \
-                     millrace.max.replicas.per.broker is {}: delete topics, use other brokers, or \
-                     raise the setting",
-                    self.replicas_per_broker
+                     millrace.max.replicas.per.broker is {limit}: delete topics, use other \
+                     brokers, or raise the setting"
                 )));
             }
         }
@@ -125,7 +151,7 @@ impl MetadataLimits {
             check(
                 held.bytes,
                 next.usage.bytes(),
-                self.image_bytes,
+                self.max_image_bytes(image),
                 unit,
                 setting,
             )?;
@@ -134,7 +160,13 @@ impl MetadataLimits {
             let (held, total) = (held.replicas(broker), next.usage.replicas(broker));
             let unit = format!("replicas on broker {broker}");
             let setting = "millrace.max.replicas.per.broker";
-            check(held, total, self.replicas_per_broker, &unit, setting)?;
+            check(
+                held,
+                total,
+                self.max_replicas(image, broker),
+                &unit,
+                setting,
+            )?;
         }
         Ok(())
     }
@@ -149,10 +181,25 @@ impl MetadataLimits {
         }
         let ledger = |capacity, holdings| Ledger::with_holdings(capacity, self.shares, holdings);
         [
-            ("metadata", ledger(self.image_bytes, bytes)),
-            ("replicas", ledger(self.replicas_per_broker, replicas)),
+            ("metadata", ledger(self.max_image_bytes(image), bytes)),
+            (
+                "replicas",
+                ledger(self.max_replicas(image, broker), replicas),
+            ),
         ]
     }
+}
+
+fn plan_of(node: &Broker) -> Option<MemoryPlan> {
+    let total_bytes = usize::try_from(node.memory_bytes).ok()?;
+    (total_bytes > 0).then_some(MemoryPlan { total_bytes })
+}
+
+/// Returns the plan of the node with the least memory, among those whose memory is known.
+fn smallest_plan(image: &MetadataImage) -> MemoryPlan {
+    let plans = image.brokers.values().filter_map(|node| plan_of(node));
+    let smallest = plans.min_by_key(|plan| plan.total_bytes);
+    smallest.unwrap_or(MemoryPlan::DEFAULT)
 }
 
 impl MetadataCommand {

@@ -8,8 +8,8 @@ mod shares;
 fn limited(image_bytes: usize, replicas_per_broker: usize) -> TestController {
     let mut controller = TestController::new();
     controller.machine.limits = MetadataLimits {
-        image_bytes,
-        replicas_per_broker,
+        image_bytes: Some(image_bytes),
+        replicas_per_broker: Some(replicas_per_broker),
         ..MetadataLimits::UNLIMITED
     };
     controller
@@ -67,7 +67,7 @@ fn full_image_rejects_growth_and_accepts_other_changes() {
     assert_eq!(restored.usage, controller.image().usage);
 
     // The image is now over the limit, as it may be after an upgrade.
-    controller.machine.limits.image_bytes = 1;
+    controller.machine.limits.image_bytes = Some(1);
     for growth in [
         create("u", 1),
         add_partitions(id, 4),
@@ -142,4 +142,76 @@ fn any_number_of_replicas_is_reported_in_commands_within_the_limit() {
         }
     }
     assert!(reported == topics);
+}
+
+/// Returns a controller with the default limits. It has a broker for each entry of `brokers_mib`,
+/// with that much memory, and a dedicated controller.
+fn with_memory(brokers_mib: &[u64], controller_mib: u64) -> TestController {
+    let mut controller = TestController::upgraded(0);
+    controller.machine.limits = MetadataLimits {
+        image_bytes: None,
+        replicas_per_broker: None,
+        ..MetadataLimits::UNLIMITED
+    };
+    for (id, mib) in (0..).zip(brokers_mib.iter().chain([&controller_mib])) {
+        let node = Broker {
+            memory_bytes: mib << 20,
+            is_dedicated_controller: id as usize == brokers_mib.len(),
+            ..upgraded_broker(id)
+        };
+        controller
+            .submit(MetadataCommand::RegisterBroker(node))
+            .unwrap();
+    }
+    controller
+}
+
+/// Returns the limits on the metadata in MiB, and on the replicas of `broker`.
+fn capacities(controller: &TestController, broker: BrokerId) -> (usize, usize) {
+    let pools = controller.machine.limits.pools(&controller.image(), broker);
+    let [bytes, replicas] = pools.map(|(_, ledger)| ledger.capacity());
+    (bytes >> 20, replicas)
+}
+
+#[test]
+fn default_replica_limit_follows_the_memory_of_each_broker() {
+    let mut controller = with_memory(&[64, 128], 64);
+    let on = |name, broker, count| {
+        create_with(
+            name,
+            count,
+            Placement::Manual(vec![vec![broker]; count as usize]),
+        )
+    };
+    assert_exceeds(controller.submit(on("a", 0, 4_097)), "broker is 4096");
+    controller.submit(on("a", 0, 4_096)).unwrap();
+    controller.submit(on("b", 1, 8_192)).unwrap();
+    assert_exceeds(controller.submit(on("c", 1, 1)), "broker is 8192");
+    let limits = controller.machine.limits;
+    assert_eq!(limits.max_replicas_of_all(&controller.image()), 4_096);
+}
+
+#[test]
+fn small_dedicated_controller_limits_the_metadata_but_not_the_replicas() {
+    assert_eq!(capacities(&with_memory(&[2048], 2048), 0), (128, 131_072));
+    let controller = with_memory(&[2048], 64);
+    assert_eq!(capacities(&controller, 0), (32, 131_072));
+    let limits = controller.machine.limits;
+    assert_eq!(limits.max_replicas_of_all(&controller.image()), 131_072);
+}
+
+#[test]
+fn broker_with_unknown_memory_counts_as_the_smallest_node() {
+    assert_eq!(capacities(&with_memory(&[0, 2048], 1024), 0), (64, 65_536));
+    assert_eq!(capacities(&with_memory(&[0], 0), 0), (32, 32_768));
+}
+
+#[test]
+fn registration_from_an_older_release_has_no_memory() {
+    let mut json = serde_json::to_value(broker(0)).unwrap();
+    json.as_object_mut()
+        .unwrap()
+        .remove("memory_bytes")
+        .unwrap();
+    assert_eq!(serde_json::from_value::<Broker>(json).unwrap(), broker(0));
 }

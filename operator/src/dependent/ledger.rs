@@ -60,8 +60,8 @@ const ENTRY_OVERHEAD_BYTES: usize = 6;
 /// takes at this rate, and are then written together.
 const WRITE_BYTES_PER_SECOND: f64 = 256.0 * 1024.0;
 /// The broker metadata for the ACLs of other namespaces' users, of which each namespace has a
-/// share. It is half of the default `millrace.metadata.max.bytes`. The brokers apply no share,
-/// because the operator is a super user.
+/// share. It is half of the smallest default of `millrace.metadata.max.bytes`. The brokers apply no
+/// share, because the operator is a super user.
 const ACL_CAPACITY_BYTES: usize = 16 << 20;
 /// The Secrets that are read at once. Their memory is charged only when they have arrived.
 const LOAD_SLOTS: usize = 4;

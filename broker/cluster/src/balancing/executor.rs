@@ -354,7 +354,7 @@ impl Executor {
                 is_balancing,
                 tolerance_percent: config.balancer_tolerance_percent,
                 max_replicas: millrace_metadata::MetadataLimits::from_config(&config)
-                    .replicas_per_broker,
+                    .max_replicas_of_all(&image),
             });
             (load, plan)
         });

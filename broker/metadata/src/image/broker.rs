@@ -26,6 +26,10 @@ pub struct Broker {
     pub is_dedicated_controller: bool,
     /// All of the broker's log directories are in `cordoned.log.dirs`.
     pub is_cordoned: bool,
+    /// The node's effective `millrace.memory.bytes`. It is 0 if an older release sent or recorded
+    /// the registration.
+    #[serde(default)]
+    pub memory_bytes: u64,
 }
 
 /// An advertised listener of a broker.
@@ -54,6 +58,7 @@ impl Broker {
             features: record.features.clone(),
             is_dedicated_controller: record.is_dedicated_controller,
             is_cordoned: record.is_cordoned,
+            memory_bytes: record.memory_bytes,
         })
     }
 
@@ -68,6 +73,7 @@ impl Broker {
             features: self.features.clone(),
             is_dedicated_controller: self.is_dedicated_controller,
             is_cordoned: self.is_cordoned,
+            memory_bytes: self.memory_bytes,
         }
     }
 

@@ -25,7 +25,7 @@ fn tenant_leaves_room_for_other_tenants_and_all_tenants_for_administrators() {
     ];
     for grow in growths {
         let mut controller = TestController::upgraded(1);
-        controller.machine.limits.image_bytes = 80_000;
+        controller.machine.limits.image_bytes = Some(80_000);
         for tenant in 0..20 {
             // Uncommitted changes count too.
             for number in 0..80 {
@@ -47,7 +47,7 @@ fn tenant_leaves_room_for_other_tenants_and_all_tenants_for_administrators() {
 #[test]
 fn tenant_cannot_fill_one_broker_and_can_always_delete() {
     let mut controller = TestController::upgraded(3);
-    controller.machine.limits.replicas_per_broker = 16;
+    controller.machine.limits.replicas_per_broker = Some(16);
     let on_broker_1 = |name, count| {
         create_with(
             name,

@@ -86,6 +86,7 @@ impl Server {
         admin_state.set_starting("registering with the metadata");
         let mut effective = EffectiveConfig::new(config.clone());
         effective.update(&metadata.image());
+        let plan = memory::plan(&config);
         let broker = metadata::Broker {
             is_dedicated_controller: config.is_dedicated_controller,
             is_cordoned: effective.current().are_all_log_dirs_cordoned(),
@@ -96,6 +97,7 @@ impl Server {
             metadata_replica: identity.metadata_replica,
             metadata_directory: identity.metadata_directory_id,
             features: features::supported(),
+            memory_bytes: plan.total_bytes as u64,
         };
         tokio::select! {
             registered = register(&metadata, &config, &identity, broker) => registered?,
@@ -130,7 +132,6 @@ impl Server {
             .wait_for_leaders(tokio::time::Instant::now() + STARTUP_LEADER_WAIT)
             .await;
         replicas.cluster().spawn_balancer(config.clone());
-        let plan = memory::plan(&config);
         let memory = MemoryPools::new(plan, &config);
         let groups = GroupCoordinators::start(
             replicas.clone(),

@@ -34,13 +34,15 @@ settings! {
         "The longest time that a record stays in any file of a running broker after retention, \
          compaction or a deletion has removed it. Strays, salvage files and offline replicas are \
          exempt. A shorter delay causes more disk writes.";
-    "millrace.metadata.max.bytes", Long, "33554432", Between(1_048_576, 1_073_741_824), Medium, ReadOnly, Supported,
+    "millrace.metadata.max.bytes", Long, "-1", BetweenOr(1_048_576, 1_073_741_824, -1), Medium, ReadOnly, Supported,
         "The limit on the estimated memory for topics, configs and quotas, which every broker \
-         holds. Changes that would grow them further are rejected. The active controller's value \
-         applies.";
-    "millrace.max.replicas.per.broker", Int, "15000", AtLeast(1), Medium, ReadOnly, Supported,
-        "How many partition replicas may be assigned to one broker. An idle replica takes about 13 \
-         KiB of memory. The active controller's value applies.";
+         holds. Changes that would grow them further are rejected. With -1, it is a sixteenth of \
+         the smallest node's millrace.memory.bytes, between 32 MiB and 1 GiB. The active \
+         controller's value applies.";
+    "millrace.max.replicas.per.broker", Int, "-1", BetweenOr(1, 2_147_483_647, -1), Medium, ReadOnly, Supported,
+        "How many partition replicas may be assigned to one broker. With -1, each broker may have \
+         one for every 16 KiB of its millrace.memory.bytes, so 131,072 with 2 GiB. An idle replica \
+         takes up to 8 KiB in addition to that memory. The active controller's value applies.";
     "millrace.ignore.dynamic.connection.limits", Boolean, "false", Any, Low, ReadOnly, Supported,
         "Whether to ignore the connection limits and connection rate quotas that were set at \
          runtime. Enable it temporarily if they keep administrators from connecting.";
