@@ -8,8 +8,8 @@
 //! is alone in a partition is therefore never delayed, and still leaves room for the next.
 
 use crate::producers::MAX_PRODUCERS;
+use crate::small_map::SmallMap;
 use millrace_limits::{Holder, Holdings, ShareRule};
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -31,8 +31,8 @@ struct LastWrite {
 #[derive(Debug, Default)]
 pub(super) struct ActiveProducers {
     /// Each producer's last write by its serial number, so the first is displaced next.
-    writes: BTreeMap<u64, LastWrite>,
-    serial_by_producer: BTreeMap<i64, u64>,
+    writes: SmallMap<u64, LastWrite>,
+    serial_by_producer: SmallMap<i64, u64>,
     last_serial: u64,
     counts: Holdings,
 }
@@ -71,6 +71,10 @@ impl ActiveProducers {
         {
             self.remove_oldest();
         }
+        if self.writes.is_empty() {
+            // Empty maps keep their memory.
+            *self = ActiveProducers::default();
+        }
     }
 
     fn make_room_for(&mut self, holder: &Holder) -> bool {
@@ -88,11 +92,12 @@ impl ActiveProducers {
     }
 
     fn oldest(&self) -> Option<&LastWrite> {
-        self.writes.values().next()
+        self.writes.first().map(|(_, write)| write)
     }
 
     fn remove_oldest(&mut self) {
-        if let Some((_, write)) = self.writes.pop_first() {
+        let oldest = self.writes.first().map(|(serial, _)| *serial);
+        if let Some(write) = oldest.and_then(|serial| self.writes.remove(&serial)) {
             self.serial_by_producer.remove(&write.producer_id);
             self.counts.subtract(&write.owner, 1);
         }

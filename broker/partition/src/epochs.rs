@@ -58,6 +58,7 @@ impl LeaderEpochs {
         {
             self.entries.pop();
         }
+        self.entries.reserve_exact(1);
         self.entries.push(EpochStart { epoch, start });
         true
     }

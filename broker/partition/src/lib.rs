@@ -25,6 +25,8 @@ pub mod config;
 pub mod epochs;
 pub mod producer;
 pub mod producers;
+pub mod signals;
+mod small_map;
 pub mod state;
 mod tail;
 #[cfg(test)]

@@ -309,6 +309,7 @@ impl Producer {
         if self.recent.len() == MAX_RECENT_BATCHES {
             self.recent.pop_front();
         }
+        self.recent.reserve_exact(1);
         self.recent.push_back(RecentBatch {
             first_sequence: batch.first_sequence,
             last_sequence: batch.last_sequence(),

@@ -3,9 +3,10 @@
 
 use super::codec::{DecodeError, Reader, encoded_count};
 use super::producer::{EndMarker, MAX_RECENT_BATCHES, Producer, ProducerBatch, RecentBatch};
+use super::small_map::SmallMap;
 use bytes::{BufMut, BytesMut};
 use millrace_common::ids::Offset;
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 
 /// The maximum number of producers tracked per partition. Beyond it, the producer that has been
 /// idle longest is evicted as if it had expired. Producers with an open transaction are never
@@ -23,11 +24,11 @@ const NO_TRANSACTION: i64 = -1;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ProducerStates {
-    by_id: BTreeMap<i64, Producer>,
+    by_id: SmallMap<i64, Producer>,
     /// Producer ids by whether they have an open transaction, and then by last written offset.
-    eviction_order: BTreeMap<(bool, Offset), i64>,
+    eviction_order: SmallMap<(bool, Offset), i64>,
     /// Open transactions by their first offset.
-    open: BTreeMap<Offset, i64>,
+    open: SmallMap<Offset, i64>,
 }
 
 impl ProducerStates {
@@ -49,12 +50,12 @@ impl ProducerStates {
 
     /// Returns the first offset of the oldest open transaction.
     pub fn first_unstable(&self) -> Option<Offset> {
-        self.open.keys().next().copied()
+        self.open.first().map(|(offset, _)| *offset)
     }
 
     /// Returns the last offset written by any tracked producer.
     pub fn last_offset(&self) -> Option<Offset> {
-        self.by_id.values().map(Producer::last_offset).max()
+        self.iter().map(|(_, producer)| producer.last_offset).max()
     }
 
     /// Updates the state for an appended batch.
@@ -101,7 +102,7 @@ impl ProducerStates {
 
     fn evict_beyond(&mut self, limit: usize) {
         while self.by_id.len() > limit {
-            let Some((&(false, _), &producer_id)) = self.eviction_order.first_key_value() else {
+            let Some((&(false, _), &producer_id)) = self.eviction_order.first() else {
                 return;
             };
             self.remove(producer_id);
@@ -111,7 +112,7 @@ impl ProducerStates {
     pub(super) fn encode(&self, out: &mut BytesMut) {
         out.put_u8(VERSION);
         out.put_u32(encoded_count(self.by_id.len()));
-        for (producer_id, producer) in &self.by_id {
+        for (producer_id, producer) in self.by_id.iter() {
             out.put_i64(*producer_id);
             out.put_i16(producer.epoch);
             out.put_i32(producer.coordinator_epoch);
@@ -151,7 +152,8 @@ impl ProducerStates {
             };
             if producers
                 .by_id
-                .last_key_value()
+                .iter()
+                .next_back()
                 .is_some_and(|(last, _)| *last >= producer_id)
             {
                 return Err(reader.invalid(
@@ -221,7 +223,7 @@ fn decode_recent(reader: &mut Reader<'_>) -> Result<VecDeque<RecentBatch>, Decod
 #[derive(Clone, Debug, Default)]
 pub struct IdleProducers {
     /// Each producer's last offset, and the local time at which that offset was first observed.
-    since: BTreeMap<i64, (Offset, i64)>,
+    since: SmallMap<i64, (Offset, i64)>,
 }
 
 impl IdleProducers {
@@ -233,7 +235,7 @@ impl IdleProducers {
         expiration_ms: i64,
     ) -> Vec<i64> {
         let mut expired = Vec::new();
-        let mut since = BTreeMap::new();
+        let mut since = SmallMap::default();
         for (id, producer) in producers.iter() {
             match self.since.get(&id) {
                 Some((last_offset, idle_since_ms)) if *last_offset == producer.last_offset => {

@@ -162,6 +162,11 @@ impl UncommittedTail {
         Some((entry.index, entry.log_start))
     }
 
+    pub(super) fn shrink(&mut self) {
+        self.producers.shrink_to_fit();
+        self.in_flight.shrink_to_fit();
+    }
+
     /// Drops the state that `committed` covers now that the entry at `index` is applied.
     /// `producer_ids` are the producers with batches in that entry.
     pub(super) fn on_applied(

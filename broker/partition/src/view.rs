@@ -6,6 +6,7 @@ use super::active_producers::ActiveProducers;
 use super::command::PartitionRejection;
 use super::epochs::{LeaderEpochs, leader_epoch_of};
 use super::producer::{ProducerBatch, is_ahead};
+use super::signals::MaintenanceSignals;
 use super::verification::Verifications;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{GroupId, PeerId};
@@ -170,6 +171,16 @@ struct History {
     aborted: AbortedIndex,
     /// `aborted` has every transaction whose marker is at or above this offset.
     aborted_from: Offset,
+    /// The signals of the log directory that hosts this replica.
+    maintenance: Option<(GroupId, Arc<MaintenanceSignals>)>,
+}
+
+impl History {
+    fn signal_aborted(&self) {
+        if let Some((group, signals)) = &self.maintenance {
+            signals.note_aborted(*group, self.aborted.entries().len());
+        }
+    }
 }
 
 /// The set of partitions whose role has changed. Its size is bounded by the number of partitions.
@@ -235,6 +246,7 @@ impl PartitionView {
                     epochs,
                     aborted,
                     aborted_from: positions.high_watermark,
+                    maintenance: None,
                 }),
                 is_closed: AtomicBool::new(false),
                 role_changes: OnceLock::new(),
@@ -249,6 +261,18 @@ impl PartitionView {
     pub fn subscribe_role_changes(&self, group: GroupId, role_changes: &Arc<RoleChanges>) {
         let _ = self.shared.role_changes.set((group, role_changes.clone()));
         role_changes.insert(group);
+    }
+
+    /// Sends this replica's signals to a log directory, in place of any earlier one. Repeats those
+    /// that the current state calls for, because the directory may not have acted on them.
+    pub fn subscribe_maintenance(&self, group: GroupId, signals: &Arc<MaintenanceSignals>) {
+        let mut history = self.shared.history.lock();
+        history.maintenance = Some((group, signals.clone()));
+        history.signal_aborted();
+        drop(history);
+        if self.positions().log_start > Offset(0) {
+            signals.note_log_start_moved();
+        }
     }
 
     /// Records that a client's batch was, or may have been, rejected with a retriable error. For
@@ -414,7 +438,11 @@ impl PartitionView {
             )
         };
         let role_changed = leadership(&positions) != leadership(&before);
+        let has_log_start_moved = positions.log_start != before.log_start;
         drop(positions);
+        if has_log_start_moved && let Some((_, signals)) = &self.shared.history.lock().maintenance {
+            signals.note_log_start_moved();
+        }
         if role_changed && let Some((group, role_changes)) = self.shared.role_changes.get() {
             role_changes.insert(*group);
         }
@@ -428,13 +456,16 @@ impl PartitionView {
     }
 
     pub(super) fn publish_abort(&self, transaction: AbortedTransaction) {
-        self.shared.history.lock().aborted.push(transaction);
+        let mut history = self.shared.history.lock();
+        history.aborted.push(transaction);
+        history.signal_aborted();
     }
 
     pub(super) fn reset_aborted(&self, aborted: &AbortedIndex, complete_from: Offset) {
         let mut history = self.shared.history.lock();
         history.aborted.clone_from(aborted);
         history.aborted_from = complete_from;
+        history.signal_aborted();
     }
 
     pub(super) fn trim_aborted(&self, start: Offset) {

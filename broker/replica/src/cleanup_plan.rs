@@ -32,6 +32,22 @@ pub(crate) fn retention(config: &TopicConfig) -> Retention {
     }
 }
 
+/// Returns whether [`seal_tail_if_due`] or a compaction round has anything to do. An error counts
+/// as work, so that the round reports it.
+pub(crate) fn is_compaction_due(
+    log_dir: &LogDir,
+    group: GroupId,
+    config: &TopicConfig,
+    params: &CompactionParams,
+) -> bool {
+    let mut would_seal = false;
+    let checked = seal_tail_if_due(log_dir, group, config, params, &mut || {
+        would_seal = true;
+        false
+    });
+    would_seal || checked.is_err() || !matches!(round_end(log_dir, group, config, params), Ok(None))
+}
+
 /// Seals the stable part of the tail if a record has waited for `max.compaction.lag.ms`, or if
 /// Kafka would roll a segment and the dirty ratio justifies a round. Returns true for the former.
 ///

@@ -28,7 +28,7 @@ impl CorruptReplicas {
         self.0.lock().contains_key(&group)
     }
 
-    fn list(&self) -> Vec<(GroupId, Arc<str>)> {
+    pub fn list(&self) -> Vec<(GroupId, Arc<str>)> {
         let replicas = self.0.lock();
         let all = replicas
             .iter()

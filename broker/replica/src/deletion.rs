@@ -88,9 +88,9 @@ impl Engine {
         else {
             return BTreeSet::new();
         };
-        self.handles
-            .write()
-            .retain(|group, _| !groups.contains(group));
+        for group in groups {
+            self.handles.write().remove(group);
+        }
         let origins = BTreeMap::from_iter(
             groups
                 .iter()

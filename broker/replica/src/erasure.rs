@@ -3,13 +3,12 @@
 
 use super::log_dir_host::LogDirHost;
 use super::maintenance::{release_segments, seal, seal_slice};
-use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
+use millrace_metadata as metadata;
 use millrace_process::clock::now_ms;
 use millrace_storage as storage;
 use millrace_storage::erase::{Eraser, ErasureHost};
 use millrace_storage::seal::{self, Checkpoint, SealScope};
-use std::collections::BTreeMap;
 use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
@@ -54,10 +53,18 @@ impl ErasureTask {
 impl LogDirHost {
     /// Counts the replicas that are exempt from erasure because they are not running.
     pub(super) fn erasure_exempt_replicas(&self) -> usize {
-        let has_failed = self.log_thread.has_failed();
-        let stored = self.stored_partitions(&Default::default()).into_iter();
-        let stopped = stored.filter(|group| has_failed || self.is_stopped(*group));
-        stopped.count() + self.log_dir.groups.corrupt().len()
+        let groups = &self.log_dir.groups;
+        let stored = groups
+            .count()
+            .saturating_sub(groups.get(metadata::GROUP).is_ok().into());
+        let corrupt = self.corrupt.list().into_iter();
+        let offline = corrupt.filter(|(group, _)| self.find(*group).is_some());
+        let running = if self.log_thread.has_failed() {
+            0
+        } else {
+            self.partition_count().saturating_sub(offline.count())
+        };
+        stored.saturating_sub(running) + groups.corrupt().len()
     }
 }
 
@@ -67,12 +74,12 @@ struct MaintenanceContext<'a> {
 }
 
 impl ErasureHost for MaintenanceContext<'_> {
-    fn log_starts(&self) -> BTreeMap<GroupId, Offset> {
-        let partitions = self.host.partitions().into_iter();
-        partitions
-            .filter(|shared| !self.host.corrupt.contains(shared.group))
-            .map(|shared| (shared.group, shared.view.positions().log_start))
-            .collect()
+    fn is_running(&self, id: GroupId) -> bool {
+        id != metadata::GROUP && !self.host.is_stopped(id)
+    }
+
+    fn take_log_start_moved(&self) -> bool {
+        self.host.signals.take_log_start_moved()
     }
 
     fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint> {

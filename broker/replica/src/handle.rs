@@ -93,7 +93,7 @@ impl PartitionHandle {
     /// Returns the corruption that took this replica offline, if any. Intact data can still be
     /// read.
     pub fn fault(&self) -> Option<&storage::Error> {
-        self.shared.corruption.get()
+        self.shared.corruption.get().map(Box::as_ref)
     }
 
     /// Returns true if the replica accepts no more records because it is corrupt or its directory

@@ -29,6 +29,7 @@ mod groups;
 mod handle;
 mod log_dir_host;
 mod maintenance;
+mod maintenance_queries;
 mod metadata_host;
 mod mover;
 mod network;
@@ -369,7 +370,7 @@ impl Engine {
                     has_failed || is_hung(&host.path),
                     !log_dir.space.has_free_space(),
                     is_cordoned(&host.path),
-                    log_dir.groups.ids().len(),
+                    log_dir.groups.count(),
                 )
             })
             .collect();

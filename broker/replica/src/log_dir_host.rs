@@ -14,6 +14,7 @@ use bytes::Bytes;
 use millrace_common::liveness::StepTimer;
 use millrace_common::ports::{GroupId, PeerId, StateMachine as _};
 use millrace_metadata as metadata;
+use millrace_partition::signals::MaintenanceSignals;
 use millrace_partition::{Partition, PartitionFault, RoleChanges, TopicConfig};
 use millrace_raft::runtime::{self, RuntimeSettings, WorkerThread};
 use millrace_raft::{GroupConfig, RaftRole, RaftStatus, Worker};
@@ -55,6 +56,9 @@ pub(super) struct LogDirHost {
     partitions: RwLock<BTreeMap<GroupId, Arc<SharedPartition>>>,
     max_entry_bytes: usize,
     role_changes: Arc<RoleChanges>,
+    pub signals: Arc<MaintenanceSignals>,
+    /// The partitions that may have log compaction enabled.
+    pub compacted: Mutex<BTreeSet<GroupId>>,
     pub imports: ImportQueue,
     pub corrupt: CorruptReplicas,
     this: Weak<LogDirHost>,
@@ -234,6 +238,8 @@ impl LogDirHost {
             partitions: RwLock::default(),
             max_entry_bytes,
             role_changes: role_changes.clone(),
+            signals: Arc::default(),
+            compacted: Mutex::default(),
             imports: ImportQueue::default(),
             corrupt,
             this: this.clone(),
@@ -281,11 +287,12 @@ impl LogDirHost {
     pub fn start_with(
         &self,
         new: Vec<(GroupId, ReplicaSpec)>,
-        mut load: impl FnMut(GroupId, TopicConfig) -> Result<LoadedReplica, Error>,
+        mut load: impl FnMut(GroupId, Arc<TopicConfig>) -> Result<LoadedReplica, Error>,
     ) -> Vec<(GroupId, Result<PartitionHandle, Error>)> {
         let (sender, receiver) = channel();
         let mut views = BTreeMap::new();
         let mut failed = Vec::new();
+        let mut shared_config = Arc::new(TopicConfig::default());
         for (group, spec) in new {
             let ReplicaSpec {
                 peer,
@@ -293,16 +300,21 @@ impl LogDirHost {
                 config,
                 won_election,
             } = spec;
-            let loaded = load(group, config).and_then(|(machine, applied, mut log)| {
-                let mut config = group_config(group, peer, applied);
-                if let Some(election) = won_election {
-                    let last_old_index = prepare_survivor(&self.log_dir, &mut log, election)
-                        .inspect_err(|reason| self.corrupt.insert(group, reason))
-                        .map_err(|reason| Error::Group { group, reason })?;
-                    config.membership_index = applied.max(last_old_index);
-                }
-                Ok((machine, config, log))
-            });
+            // The partitions of a topic are adjacent, and share one copy of its configuration.
+            if *shared_config != config {
+                shared_config = Arc::new(config);
+            }
+            let loaded =
+                load(group, shared_config.clone()).and_then(|(machine, applied, mut log)| {
+                    let mut config = group_config(group, peer, applied);
+                    if let Some(election) = won_election {
+                        let last_old_index = prepare_survivor(&self.log_dir, &mut log, election)
+                            .inspect_err(|reason| self.corrupt.insert(group, reason))
+                            .map_err(|reason| Error::Group { group, reason })?;
+                        config.membership_index = applied.max(last_old_index);
+                    }
+                    Ok((machine, config, log))
+                });
             match loaded {
                 Ok((machine, group_config, log)) => {
                     let parts = (machine.view(), machine.config().clone(), peer);
@@ -340,9 +352,7 @@ impl LogDirHost {
                             (peer, members),
                             self.location(group),
                         ));
-                        let mut partitions = self.partitions.write();
-                        partitions.insert(group, shared.clone());
-                        drop(partitions);
+                        self.register(&shared);
                         shared
                             .view
                             .subscribe_role_changes(group, &self.role_changes);
@@ -363,7 +373,7 @@ impl LogDirHost {
         started
     }
 
-    fn load(&self, group: GroupId, config: TopicConfig) -> Result<LoadedReplica, Error> {
+    fn load(&self, group: GroupId, config: Arc<TopicConfig>) -> Result<LoadedReplica, Error> {
         let start = self
             .log_dir
             .groups
@@ -470,9 +480,7 @@ impl LogDirHost {
         let added = receiver
             .recv_timeout(WORKER_TIMEOUT)
             .unwrap_or_else(|_| Err("timed out waiting for the raft worker".to_owned()));
-        let mut partitions = self.partitions.write();
-        partitions.insert(group, shared.clone());
-        drop(partitions);
+        self.register(shared);
         // Update the location even if the start failed, because the data is now in this directory.
         shared.set_location(self.location(group));
         shared.apply_config();
@@ -484,6 +492,16 @@ impl LogDirHost {
         shared.set_location(self.location(shared.group));
     }
 
+    /// Makes a running partition known to readers and to the maintenance thread.
+    fn register(&self, shared: &Arc<SharedPartition>) {
+        self.partitions.write().insert(shared.group, shared.clone());
+        // Signal afterwards, so that the maintenance thread finds the partition when it acts.
+        shared
+            .view
+            .subscribe_maintenance(shared.group, &self.signals);
+        self.note_cleanup_policy(shared);
+    }
+
     /// Unregisters a partition that has moved to another directory.
     pub fn unregister(&self, group: GroupId) {
         self.partitions.write().remove(&group);
@@ -491,6 +509,10 @@ impl LogDirHost {
 
     pub fn find(&self, group: GroupId) -> Option<Arc<SharedPartition>> {
         self.partitions.read().get(&group).cloned()
+    }
+
+    pub fn partition_count(&self) -> usize {
+        self.partitions.read().len()
     }
 
     pub fn partitions(&self) -> Vec<Arc<SharedPartition>> {

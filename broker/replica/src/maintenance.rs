@@ -15,15 +15,13 @@ use crate::cleanup_plan;
 use crate::compaction;
 use millrace_common::append_times::AppendTimes;
 use millrace_common::ports::{Ack, GroupId};
-use millrace_metadata as metadata;
-use millrace_partition::cleaner::LastProducerBatch;
+use millrace_partition::signals::MAX_RECENT_ABORTED;
 use millrace_partition::{Command, Positions, Role, SetLogStart};
 use millrace_process::clock::now_ms;
 use millrace_storage as storage;
 use millrace_storage::aborted;
 use millrace_storage::retention::{self, Retention};
 use millrace_storage::seal::{self, Checkpoint, SealReport, SealScope};
-use std::collections::HashMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender, channel};
@@ -53,8 +51,9 @@ const MAX_BUSY_EXPIRE_STEPS: usize = 16;
 /// The pause between releasing two log segments, since each release takes the log's lock.
 const SEGMENT_RELEASE_PAUSE: Duration = Duration::from_millis(2);
 
-/// A partition is sealed early once it has this many aborted transactions in memory.
-const MAX_RECENT_ABORTED: usize = 1024;
+/// Retention and log compaction look at this many partitions at a time. It also bounds the log
+/// starts that retention has in the workers' queues.
+const PARTITIONS_PER_SLICE: usize = 1024;
 
 /// How often the log size is checked.
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
@@ -228,7 +227,7 @@ fn run(
         if due(&mut retention_at, retention_wait) {
             // Keep the short initial interval until partitions have started, which may take longer
             // in a cluster.
-            if !host.partitions().is_empty() {
+            if host.partition_count() > 0 {
                 retention_wait = options.retention_check_interval;
             }
             run_retention(host, urgent);
@@ -242,9 +241,7 @@ fn run(
         if due(&mut producers_at, options.producer_expiry_check_interval) {
             let now_ms = now_ms();
             let ids = host.log_dir.groups.ids();
-            host.visit(ids, move |_, visit| {
-                visit.machine.expire_producers(now_ms);
-            });
+            host.query(&ids, move |_, visit| visit.machine.expire_producers(now_ms));
         }
     }
 }
@@ -297,13 +294,36 @@ pub(super) fn seal_slice(host: &LogDirHost, urgent: &AtomicBool) -> Result<SealS
 
 /// Seals the partitions that have many aborted transactions in memory, which moves those to disk.
 fn seal_aborted(host: &LogDirHost, urgent: &AtomicBool) {
-    let partitions = host.partitions().into_iter();
-    let due = partitions.filter(|shared| shared.view.aborted_count() >= MAX_RECENT_ABORTED);
-    let ids: Vec<GroupId> = due.map(|shared| shared.group).collect();
-    if !ids.is_empty() {
-        // `seal` logs its errors, and the next check retries.
-        let _ = seal(host, ids, SealScope::All, urgent);
+    let aborted_count = |group| {
+        host.find(group)
+            .map_or(0, |shared| shared.view.aborted_count())
+    };
+    let mut ids = Vec::from_iter(host.signals.take_many_aborted());
+    ids.retain(|group| aborted_count(*group) >= MAX_RECENT_ABORTED);
+    if ids.is_empty() {
+        return;
     }
+    // `seal` logs its errors, and the next check retries.
+    let _ = seal(host, ids.clone(), SealScope::All, urgent);
+    for group in ids {
+        host.signals.note_aborted(group, aborted_count(group));
+    }
+}
+
+/// Iterates over `partitions` in slices. Keeps sealing between them, because the log keeps filling.
+fn slices<'a>(
+    host: &'a LogDirHost,
+    partitions: &'a [Arc<SharedPartition>],
+    urgent: &'a AtomicBool,
+) -> impl Iterator<Item = &'a [Arc<SharedPartition>]> {
+    let slices = partitions.chunks(PARTITIONS_PER_SLICE).enumerate();
+    slices.map(|(index, slice)| {
+        if index > 0 {
+            // `seal_slice` logs its errors, and the maintenance loop retries it later.
+            let _ = seal_slice(host, urgent);
+        }
+        slice
+    })
 }
 
 /// Frees the oldest segment from groups that cannot be sealed, and returns how many pinned it.
@@ -347,9 +367,10 @@ pub(super) struct SealRound {
 
 /// Releases unneeded log segments, letting the log thread run after each.
 pub(super) fn release_segments(host: &LogDirHost) -> Result<(), storage::Error> {
+    let needed = host.log_dir.first_needed_segment();
     // This fails only if the log has failed, after which nothing can be written.
     let next = || {
-        let released = host.log_dir.release_oldest_segment();
+        let released = host.log_dir.log.release_before(needed);
         released.inspect_err(|error| host.log_thread.mark_failed(error))
     };
     while next()? {
@@ -415,7 +436,11 @@ pub(super) fn seal(
 }
 
 pub(super) fn run_retention(host: &LogDirHost, urgent: &AtomicBool) {
-    advance_log_starts(host, now_ms());
+    let mut led = host.partitions();
+    led.retain(|shared| shared.view.positions().role == Role::Leader);
+    for slice in slices(host, &led, urgent) {
+        advance_log_starts(host, slice, now_ms());
+    }
     let log_start = |shared: &SharedPartition| shared.view.positions().log_start;
     let partitions = host.partitions();
     let expired = partitions
@@ -468,11 +493,9 @@ fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>, urgent: &AtomicBool) {
 
 /// Proposes new log start offsets according to retention, and waits until they are applied or the
 /// timeout expires.
-fn advance_log_starts(host: &LogDirHost, now_ms: i64) {
+fn advance_log_starts(host: &LogDirHost, partitions: &[Arc<SharedPartition>], now_ms: i64) {
     let (applied_tx, applied_rx) = channel();
-    let mut partitions = host.partitions();
-    partitions.retain(|shared| shared.view.positions().role == Role::Leader);
-    let mut states = host.cleanup_states(partitions.iter().map(|shared| shared.group).collect());
+    let mut states = host.cleanup_states(partitions);
     for shared in partitions {
         let config = shared.config.read().clone();
         let retention = cleanup_plan::retention(&config);
@@ -515,32 +538,63 @@ fn advance_log_starts(host: &LogDirHost, now_ms: i64) {
     {}
 }
 
+fn compaction_params(
+    shared: &SharedPartition,
+    (positions, append_times): (Positions, AppendTimes),
+    options: &MaintenanceOptions,
+) -> compaction::CompactionParams {
+    compaction::CompactionParams {
+        now_ms: now_ms(),
+        log_start: positions.log_start,
+        last_stable: positions.last_stable,
+        append_times,
+        delete_horizon_ms: shared.delete_horizon_ms.load(Ordering::Relaxed),
+        buffer_bytes: options.cleaner_buffer_bytes,
+        step_bytes: options.cleaner_step_bytes,
+        hash_key: [random_salt(), random_salt()],
+        is_overdue: false,
+    }
+}
+
+/// Returns the `partitions` that log compaction has work for. It queries them all at once, so that
+/// an idle partition costs no round trip to its worker.
+fn due_for_compaction<'a>(
+    host: &'a LogDirHost,
+    partitions: &'a [Arc<SharedPartition>],
+    options: &'a MaintenanceOptions,
+) -> Vec<&'a Arc<SharedPartition>> {
+    let mut states = host.cleanup_states(partitions);
+    let due = partitions.iter().filter(|shared| {
+        states.remove(&shared.group).is_some_and(|state| {
+            let config = shared.config.read().clone();
+            let params = compaction_params(shared, state, options);
+            cleanup_plan::is_compaction_due(&host.log_dir, shared.group, &config, &params)
+        })
+    });
+    due.collect()
+}
+
 /// Runs a compaction round on each partition where one is due. Returns true if a full key map left
 /// work that should continue without the backoff.
 fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool) -> bool {
     let mut has_backlog = false;
     let mut sealed_at = Instant::now();
-    for shared in host.partitions() {
+    let partitions = host.compacted_partitions();
+    let slices = slices(host, &partitions, urgent);
+    for shared in slices.flat_map(|slice| due_for_compaction(host, slice, options)) {
         let config = shared.config.read().clone();
         if !config.cleanup_policy.is_compact() || shared.corruption.get().is_some() {
             continue;
         }
         let group = shared.group;
-        let Some((positions, append_times)) = host.cleanup_states(vec![group]).remove(&group)
+        // Query again, because the rounds of earlier partitions may have taken long.
+        let Some(state) = host
+            .cleanup_states(std::slice::from_ref(shared))
+            .remove(&group)
         else {
             continue;
         };
-        let mut params = compaction::CompactionParams {
-            now_ms: now_ms(),
-            log_start: positions.log_start,
-            last_stable: positions.last_stable,
-            append_times,
-            delete_horizon_ms: shared.delete_horizon_ms.load(Ordering::Relaxed),
-            buffer_bytes: options.cleaner_buffer_bytes,
-            step_bytes: options.cleaner_step_bytes,
-            hash_key: [random_salt(), random_salt()],
-            is_overdue: false,
-        };
+        let mut params = compaction_params(shared, state, options);
         // Ignore errors: a failure is already logged, or the partition was deleted. The runs that
         // are already sealed can still be compacted.
         let mut seal_run = || {
@@ -553,7 +607,7 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
         // Between steps, keep sealing because the log keeps filling, and check for shutdown so that
         // it need not wait for a large partition.
         let mut should_continue = || {
-            // Rate-limit sealing, because there may be thousands of partitions with nothing to
+            // Rate-limit sealing, because there may be thousands of partitions with little to
             // compact.
             if sealed_at.elapsed() >= POLL_INTERVAL {
                 // `seal_slice` logs its errors, and the maintenance loop retries it later.
@@ -614,60 +668,4 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
         }
     }
     has_backlog
-}
-
-impl LogDirHost {
-    /// Returns a checkpoint of each group's state machine. Groups whose worker is overloaded are
-    /// left out.
-    pub(super) fn checkpoints(&self, mut ids: Vec<GroupId>) -> Vec<Checkpoint> {
-        if ids.is_empty() {
-            return Vec::new();
-        }
-        let (sender, receiver) = channel();
-        ids.retain(|group| {
-            let Some(checkpoint) = self.checkpoint_if_stopped(*group) else {
-                return true;
-            };
-            let _ = sender.send(checkpoint);
-            false
-        });
-        if let (Some(metadata), true) = (&self.metadata, ids.contains(&metadata::GROUP)) {
-            metadata.checkpoint(sender.clone());
-        }
-        self.visit(ids, move |group, visit| match visit.machine_snapshot() {
-            Ok(machine) => {
-                let conf_state = visit.conf_state.clone();
-                let _ = sender.send(Checkpoint {
-                    group,
-                    applied: visit.applied,
-                    conf_state,
-                    state_machine: machine,
-                    aborted: visit.machine.recent_aborted().to_vec(),
-                });
-            }
-            Err(error) => tracing::error!(%group, %error, "cannot take a checkpoint"),
-        });
-        // The iterator ends when the workers have dropped the closures.
-        receiver.into_iter().collect()
-    }
-
-    /// Returns each group's offsets and append times as of the same entry. Groups that are offline
-    /// or whose worker is overloaded are left out.
-    fn cleanup_states(&self, ids: Vec<GroupId>) -> HashMap<GroupId, (Positions, AppendTimes)> {
-        let (sender, receiver) = channel();
-        self.visit(ids, move |group, visit| {
-            let positions = visit.machine.view().positions();
-            let _ = sender.send((group, (positions, visit.machine.append_times().clone())));
-        });
-        receiver.into_iter().collect()
-    }
-
-    /// Returns the last batch of each active producer, which compaction must keep.
-    fn last_producer_batches(&self, group: GroupId) -> HashMap<i64, LastProducerBatch> {
-        let (sender, receiver) = channel();
-        self.visit(vec![group], move |_, visit| {
-            let _ = sender.send(visit.machine.last_producer_batches());
-        });
-        receiver.into_iter().flatten().collect()
-    }
 }

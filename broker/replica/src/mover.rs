@@ -449,7 +449,7 @@ fn switch(
             let reason = TakeOverError::OutcomeUnknown(error.clone()).to_string();
             let _ = shared
                 .corruption
-                .set(storage::Error::Group { group, reason });
+                .set(Box::new(storage::Error::Group { group, reason }));
             Err(MoveError::OwnerUnknown(error))
         }
         Err(kept) => {

@@ -31,9 +31,9 @@ pub(super) struct SharedPartition {
     /// The group's replicas and their brokers.
     members: RwLock<Arc<[(PeerId, BrokerId)]>>,
     /// The first corruption found, if any.
-    pub corruption: OnceLock<storage::Error>,
+    pub corruption: OnceLock<Box<storage::Error>>,
     /// The state when that corruption took the replica offline. Its log is sealed up to there.
-    pub last_checkpoint: Arc<OnceLock<Checkpoint>>,
+    pub last_checkpoint: Arc<OnceLock<Box<Checkpoint>>>,
     /// The bytes that clients have produced and fetched since the last load report.
     pub produced_bytes: AtomicU64,
     pub fetched_bytes: AtomicU64,
@@ -71,7 +71,7 @@ impl SharedPartition {
     pub fn new(
         group: GroupId,
         view: PartitionView,
-        config: TopicConfig,
+        config: Arc<TopicConfig>,
         max_entry_bytes: usize,
         (peer, members): (PeerId, Vec<(PeerId, BrokerId)>),
         location: ReplicaLocation,
@@ -79,7 +79,7 @@ impl SharedPartition {
         SharedPartition {
             group,
             view,
-            config: RwLock::new(Arc::new(config)),
+            config: RwLock::new(config),
             max_entry_bytes,
             peer,
             members: RwLock::new(members.into()),
@@ -241,7 +241,7 @@ impl SharedPartition {
     /// Takes this replica offline if `error` indicates corruption. Other replicas in the directory
     /// are not affected.
     pub fn check_corruption(&self, error: &storage::Error) {
-        if !error.is_corruption() || self.corruption.set(error.clone()).is_err() {
+        if !error.is_corruption() || self.corruption.set(Box::new(error.clone())).is_err() {
             return;
         }
         if let Ok(host) = self.host() {
@@ -254,13 +254,13 @@ impl SharedPartition {
                     && let Some(machine) = worker.machine_mut(group)
                     && let Ok(state_machine) = machine.snapshot()
                 {
-                    let _ = last_checkpoint.set(Checkpoint {
+                    let _ = last_checkpoint.set(Box::new(Checkpoint {
                         group,
                         applied: status.applied,
                         conf_state: status.membership,
                         state_machine,
                         aborted: machine.recent_aborted().to_vec(),
-                    });
+                    }));
                 }
                 worker.take_offline(group, &reason);
             });
@@ -281,10 +281,11 @@ impl SharedPartition {
     pub fn apply_config(&self) {
         let config = self.config.read().clone();
         if let Ok(host) = self.host() {
+            host.note_cleanup_policy(self);
             let group = self.group;
             host.call(group, move |worker| {
                 if let Some(machine) = worker.machine_mut(group) {
-                    machine.set_config((*config).clone());
+                    machine.set_config(config);
                 }
             });
         }

@@ -27,6 +27,7 @@ impl LogDirHost {
             Partition::aborted_in_snapshot_row(&stored.state_machine).unwrap_or_default();
         let shared = self.find(group);
         let last = shared.and_then(|shared| shared.last_checkpoint.get().cloned());
+        let last = last.map(|last| *last);
         let newer = last.filter(|last| last.applied >= stored.applied);
         Some(newer.unwrap_or(stored))
     }

@@ -74,6 +74,7 @@ pub fn import_run(
     if import.next_offset <= sealed_to {
         return Ok(false);
     }
+    log_dir.erasure.note_import(id);
     log_dir.sweep_orphans(&group)?;
     // The generation is what records the purge across a restart.
     let generation = match purged_to {

@@ -31,6 +31,9 @@ use std::sync::Arc;
 /// bounds the memory that one call uses.
 pub(super) const MAX_SEAL_BATCH_BYTES: u64 = 32 << 20;
 
+/// The most groups in one row update. Preparing the update blocks appends.
+pub(super) const MAX_SEAL_BATCH_GROUPS: usize = 4096;
+
 /// A large run is read in chunks of this size, so that the data is still in the CPU cache when it
 /// is written.
 const READ_CHUNK_BYTES: u64 = 256 << 10;
@@ -152,6 +155,9 @@ pub fn throttled(
     let mut batch = SealBatch::default();
     let mut truncations = Vec::new();
     for checkpoint in checkpoints {
+        if truncations.len() >= MAX_SEAL_BATCH_GROUPS {
+            write_rows(log_dir, std::mem::take(&mut truncations), &mut report)?;
+        }
         let Ok(group) = log_dir.groups.get(checkpoint.group) else {
             continue;
         };
@@ -217,7 +223,7 @@ pub fn throttled(
         update.added.push(run);
         batch.updates.push(update);
         batch.bytes += bytes;
-        if batch.bytes >= MAX_SEAL_BATCH_BYTES {
+        if batch.bytes >= MAX_SEAL_BATCH_BYTES || batch.updates.len() >= MAX_SEAL_BATCH_GROUPS {
             write_batch(log_dir, std::mem::take(&mut batch), &mut report, throttle)?;
         }
     }

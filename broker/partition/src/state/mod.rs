@@ -26,15 +26,16 @@ use millrace_common::append_times::AppendTimes;
 use millrace_common::ids::Offset;
 use millrace_common::ports::{BOOTSTRAP_TERM, MergeResult, PeerId, PreparedCommand, StateMachine};
 use raft::eraftpb::{Entry, Snapshot};
+use std::sync::Arc;
 
 #[derive(Debug)]
 pub struct Partition {
-    config: TopicConfig,
+    config: Arc<TopicConfig>,
     /// The maximum entry size of this replica's log.
     max_entry_bytes: usize,
     committed: CommittedState,
     /// Present while this replica is the leader.
-    tail: Option<UncommittedTail>,
+    tail: Option<Box<UncommittedTail>>,
     pending: Option<PendingEntry>,
     /// The producers whose transactions `pending` ends, each with the last epoch that it ends.
     pending_ends: Vec<(i64, i16)>,
@@ -45,23 +46,27 @@ pub struct Partition {
 impl Partition {
     /// Creates an empty partition. Merging appends never grows an entry beyond `max_entry_bytes`.
     /// The caller must reject a single append that exceeds it.
-    pub fn new(config: TopicConfig, max_entry_bytes: usize) -> Partition {
-        Partition::with_state(config, max_entry_bytes, CommittedState::empty())
+    pub fn new(config: impl Into<Arc<TopicConfig>>, max_entry_bytes: usize) -> Partition {
+        Partition::with_state(config.into(), max_entry_bytes, CommittedState::empty())
     }
 
     /// Restores a partition from `row`, the output of [`StateMachine::snapshot`]. Entries after the
     /// snapshot's index are applied afterwards.
     pub fn from_snapshot_row(
-        config: TopicConfig,
+        config: impl Into<Arc<TopicConfig>>,
         max_entry_bytes: usize,
         row: &[u8],
     ) -> Result<Partition, PartitionFault> {
         let committed = CommittedState::decode(row)?;
-        Ok(Partition::with_state(config, max_entry_bytes, committed))
+        Ok(Partition::with_state(
+            config.into(),
+            max_entry_bytes,
+            committed,
+        ))
     }
 
     fn with_state(
-        config: TopicConfig,
+        config: Arc<TopicConfig>,
         max_entry_bytes: usize,
         committed: CommittedState,
     ) -> Partition {
@@ -95,14 +100,14 @@ impl Partition {
         self.view.clone()
     }
 
-    pub fn config(&self) -> &TopicConfig {
+    pub fn config(&self) -> &Arc<TopicConfig> {
         &self.config
     }
 
     /// Replaces the configuration, starting with the next command. `apply` does not read it, so
     /// replicas may change it at different times.
-    pub fn set_config(&mut self, config: TopicConfig) {
-        self.config = config;
+    pub fn set_config(&mut self, config: impl Into<Arc<TopicConfig>>) {
+        self.config = config.into();
     }
 
     /// Returns the largest timestamp ever committed, or -1.
@@ -191,7 +196,7 @@ impl Partition {
     /// Discards the uncommitted state and publishes the new role and term to the view.
     fn set_role(&mut self, term: u64, role: Role, tail: Option<UncommittedTail>) {
         self.pending = None;
-        self.tail = tail;
+        self.tail = tail.map(Box::new);
         self.view.verifications().cancel_all();
         let epochs = match &self.tail {
             Some(tail) => &tail.epochs,
@@ -409,5 +414,12 @@ impl StateMachine for Partition {
             positions.log_end = high_watermark;
         });
         Ok(())
+    }
+
+    fn shrink(&mut self) {
+        self.pending_ends.shrink_to_fit();
+        if let Some(tail) = &mut self.tail {
+            tail.shrink();
+        }
     }
 }

@@ -9,6 +9,7 @@ mod histories;
 mod rejections;
 mod replicas;
 mod scripts;
+mod signals;
 use super::view::RETRY_WINDOW;
 use super::*;
 use bytes::Bytes;

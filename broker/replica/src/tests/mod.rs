@@ -2,6 +2,7 @@
 
 mod cleanup;
 mod deferred_read;
+mod idle;
 mod isolation;
 mod moves;
 mod replication;

@@ -25,7 +25,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use parking_lot::Mutex;
 use pass::{ErasurePass, PassProgress};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
@@ -37,8 +37,11 @@ const MAX_CHECK_AGE_MS: i64 = 10_000;
 
 /// The operations of a pass that need the running replicas or the real RocksDB.
 pub trait ErasureHost {
-    /// Returns the log start offset of each running partition replica.
-    fn log_starts(&self) -> BTreeMap<GroupId, Offset>;
+    /// Returns whether the group is a partition replica that is running.
+    fn is_running(&self, id: GroupId) -> bool;
+    /// Returns whether, since the last call, a running replica has moved its log start offset, or a
+    /// replica has started with one above zero.
+    fn take_log_start_moved(&self) -> bool;
     fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint>;
     /// Seals or relocates entries of the oldest segment, and releases unneeded segments. Returns
     /// whether any entries left the segment.
@@ -78,6 +81,8 @@ pub struct ErasureSignals {
     runs_removed: AtomicBool,
     /// The time of the oldest removal that a replica may have brought from another directory.
     inherited_ms: Mutex<Option<i64>>,
+    /// The groups that may have an unfinished import.
+    importing: Mutex<BTreeSet<GroupId>>,
     status: Mutex<ErasureStatus>,
 }
 
@@ -89,6 +94,10 @@ impl ErasureSignals {
 
     pub(crate) fn note_removal(&self) {
         self.removed.store(true, Ordering::SeqCst);
+    }
+
+    pub(crate) fn note_import(&self, id: GroupId) {
+        self.importing.lock().insert(id);
     }
 
     /// Takes on the deadline of the directory from which a replica has moved here. Otherwise, each
@@ -116,6 +125,19 @@ fn earlier(a_ms: Option<i64>, b_ms: Option<i64>) -> Option<i64> {
     a_ms.into_iter().chain(b_ms).min()
 }
 
+fn is_importing(log_dir: &LogDir, id: GroupId) -> bool {
+    import::is_unfinished(log_dir, id).unwrap_or(false)
+}
+
+/// Counts the running replicas with an unfinished import, and forgets the finished imports.
+fn count_importing(log_dir: &LogDir, host: &dyn ErasureHost) -> usize {
+    let mut ids = std::mem::take(&mut *log_dir.erasure.importing.lock());
+    ids.retain(|id| is_importing(log_dir, *id));
+    let running = ids.iter().filter(|id| host.is_running(**id)).count();
+    log_dir.erasure.importing.lock().append(&mut ids);
+    running
+}
+
 /// Notices removals in one log directory and schedules passes. It must run on the thread that
 /// seals, imports and compacts.
 pub struct Eraser {
@@ -125,8 +147,6 @@ pub struct Eraser {
     /// The last index of each partition replica at startup. A replica's log start offset may be
     /// outdated until it has applied that entry again.
     replaying: BTreeMap<GroupId, u64>,
-    /// The log start offset and number of log truncations of each replica at the last check.
-    seen: BTreeMap<GroupId, (Offset, u64)>,
     /// The time of the oldest removal that the running pass does not cover.
     pending_ms: Option<i64>,
     /// The running pass, and the time of the oldest removal that it covers.
@@ -146,6 +166,9 @@ impl Eraser {
             Ok(row) => row.map(|row| decode_timestamp(&row).unwrap_or(overdue_ms)),
             Err(_) => Some(overdue_ms),
         };
+        let importing = log_dir.groups.ids().into_iter();
+        let importing = Vec::from_iter(importing.filter(|id| is_importing(log_dir, *id)));
+        log_dir.erasure.importing.lock().extend(importing);
         let groups = log_dir.groups.all().into_iter();
         let with_records = groups.filter(|group| group.log.log_end() > Offset(0));
         let mut eraser = Eraser {
@@ -155,21 +178,23 @@ impl Eraser {
             replaying: with_records
                 .map(|group| (group.log.id(), group.log.last_index()))
                 .collect(),
-            seen: BTreeMap::new(),
             pending_ms: stored_ms,
             pass: None,
             stored_ms,
             failed_ms: None,
         };
-        eraser.check_for_removals(log_dir, &BTreeMap::new(), now_ms);
-        eraser.publish(log_dir);
+        eraser.check_for_removals(log_dir, now_ms);
+        eraser.publish(log_dir, 0);
         eraser
     }
 
     /// Checks for removals, and does one step of a pass if one is due. Returns true if the next
     /// step should follow without a pause.
     pub fn step(&mut self, log_dir: &LogDir, host: &dyn ErasureHost, now_ms: i64) -> bool {
-        let is_due = self.is_pass_due(now_ms) && !self.awaits_replicas(host, now_ms);
+        if (now_ms - self.started_ms).abs() >= MAX_STARTUP_WAIT_MS.min(self.delay_ms / 3) {
+            self.replaying.clear();
+        }
+        let is_due = self.is_pass_due(now_ms) && !self.awaits_replicas(host);
         if is_due {
             self.pass = self
                 .pending_ms
@@ -178,16 +203,19 @@ impl Eraser {
         }
         // A removal that is noticed only now is left to the next pass, because truncated entries
         // may still be queued for the log.
-        let running = host.log_starts();
-        self.check_for_removals(log_dir, &running, now_ms);
-        self.publish(log_dir);
+        if host.take_log_start_moved() {
+            log_dir.erasure.note_removal();
+        }
+        self.check_for_removals(log_dir, now_ms);
+        let importing_replicas = count_importing(log_dir, host);
+        self.publish(log_dir, importing_replicas);
         self.store(log_dir);
         let Some((pass, since_ms)) = &mut self.pass else {
             return false;
         };
         let since_ms = *since_ms;
         let is_urgent = now_ms - since_ms >= self.delay_ms / 3 * 2;
-        match pass.step(log_dir, host, &running, is_urgent) {
+        match pass.step(log_dir, host, is_urgent) {
             PassProgress::Advanced => return true,
             PassProgress::Waiting => return false,
             PassProgress::Finished => {
@@ -202,7 +230,7 @@ impl Eraser {
         }
         self.pass = None;
         self.store(log_dir);
-        self.publish(log_dir);
+        self.publish(log_dir, importing_replicas);
         false
     }
 
@@ -219,15 +247,12 @@ impl Eraser {
     }
 
     /// Returns true while replicas are still starting. A pass would take them for exempt.
-    fn awaits_replicas(&mut self, host: &dyn ErasureHost, now_ms: i64) -> bool {
-        if (now_ms - self.started_ms).abs() >= MAX_STARTUP_WAIT_MS.min(self.delay_ms / 3) {
-            self.replaying.clear();
-        }
+    fn awaits_replicas(&mut self, host: &dyn ErasureHost) -> bool {
         let started = self
             .replaying
             .keys()
             .copied()
-            .filter(|id| self.seen.contains_key(id));
+            .filter(|id| host.is_running(*id));
         let checkpoints = host.checkpoints(started.collect());
         for Checkpoint { group, applied, .. } in checkpoints {
             if self
@@ -241,21 +266,9 @@ impl Eraser {
         !self.replaying.is_empty()
     }
 
-    fn check_for_removals(
-        &mut self,
-        log_dir: &LogDir,
-        running: &BTreeMap<GroupId, Offset>,
-        now_ms: i64,
-    ) {
+    fn check_for_removals(&mut self, log_dir: &LogDir, now_ms: i64) {
         let mut removed = log_dir.erasure.removed.swap(false, Ordering::SeqCst);
         removed |= log_dir.erasure.runs_removed.swap(false, Ordering::SeqCst);
-        self.seen.retain(|id, _| running.contains_key(id));
-        for (id, log_start) in running {
-            if let Ok(group) = log_dir.groups.get(*id) {
-                let state = (*log_start, group.log.rewinds());
-                removed |= self.seen.insert(*id, state).unwrap_or_default() != state;
-            }
-        }
         if removed && self.pending_ms.is_none() {
             // The removal may have happened right after the previous check.
             self.pending_ms = Some(self.checked_ms);
@@ -269,10 +282,9 @@ impl Eraser {
         earlier(self.pass.as_ref().map(|(_, at)| *at), self.pending_ms)
     }
 
-    fn publish(&self, log_dir: &LogDir) {
-        let is_importing = |id: &&GroupId| import::is_unfinished(log_dir, **id).unwrap_or(false);
+    fn publish(&self, log_dir: &LogDir, importing_replicas: usize) {
         let status = ErasureStatus {
-            importing_replicas: self.seen.keys().filter(is_importing).count(),
+            importing_replicas,
             oldest_removal_ms: self.oldest_removal_ms(),
             checked_ms: Some(self.checked_ms),
             salvage_files: log_dir.salvage.count(),

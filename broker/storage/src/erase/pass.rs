@@ -8,9 +8,7 @@ use super::{ErasureHost, sweep, trim};
 use crate::error::Error;
 use crate::log_dir::LogDir;
 use crate::seal::{Checkpoint, MAX_SEAL_BATCH_BYTES};
-use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
-use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
 /// A pass abandons a segment or a group after this many consecutive steps without progress.
@@ -63,7 +61,6 @@ impl ErasurePass {
         &mut self,
         log_dir: &LogDir,
         host: &dyn ErasureHost,
-        running: &BTreeMap<GroupId, Offset>,
         is_urgent: bool,
     ) -> PassProgress {
         if !log_dir.space.has_free_space() {
@@ -73,7 +70,7 @@ impl ErasurePass {
             PassStage::Roll => self.roll(log_dir),
             PassStage::Vacate(below) => self.vacate(log_dir, host, below),
             PassStage::Runs(from) => {
-                let progress = self.clean_runs(log_dir, running, from);
+                let progress = self.clean_runs(log_dir, host, from);
                 log_dir.erasure.runs_removed.store(false, Ordering::SeqCst);
                 progress
             }
@@ -118,7 +115,7 @@ impl ErasurePass {
     fn clean_runs(
         &mut self,
         log_dir: &LogDir,
-        running: &BTreeMap<GroupId, Offset>,
+        host: &dyn ErasureHost,
         from: GroupId,
     ) -> Result<PassProgress, Error> {
         let (mut checkpoints, mut bytes, mut next) = (Vec::new(), 0, Some(from));
@@ -130,7 +127,7 @@ impl ErasurePass {
                 sweep::sweep_through_next_group(log_dir, at, &mut |error| self.fail(error.into()))?;
             next = swept.map(|id| GroupId(id.0 + 1));
             // A replica that is not running is exempt.
-            let id = swept.filter(|id| running.contains_key(id));
+            let id = swept.filter(|id| host.is_running(*id));
             if let Some(checkpoint) = id.and_then(|id| log_dir.groups.stored_checkpoint(id)) {
                 bytes += trim::bytes_to_trim(log_dir, &checkpoint);
                 checkpoints.push(checkpoint);

@@ -30,7 +30,7 @@ use millrace_common::ids::Offset;
 use millrace_common::ports::GroupId;
 use parking_lot::Mutex;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock, Weak};
 
 struct Inner {
@@ -55,6 +55,8 @@ struct Shared {
     /// Lock-free copies of the values in `inner`, because raft queries both many times per entry.
     truncated_index: AtomicU64,
     last_index: AtomicU64,
+    /// Set when a staged write replaces entries, until the log thread notices.
+    has_rewound: AtomicBool,
     inner: Mutex<Inner>,
 }
 
@@ -76,6 +78,7 @@ impl GroupLog {
                 reader,
                 truncated_index: AtomicU64::new(row.truncated_index),
                 last_index: AtomicU64::new(row.truncated_index),
+                has_rewound: AtomicBool::new(false),
                 inner: Mutex::new(Inner {
                     slots: Slots::after(row.truncated_index, row.truncated_term, row.next_offset),
                     gap: None,

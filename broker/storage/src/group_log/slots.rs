@@ -8,6 +8,8 @@ use millrace_common::ids::Offset;
 use raft::eraftpb::{Entry, EntryType, Snapshot};
 use std::collections::VecDeque;
 
+const MAX_SHORT_LOG_ENTRIES: usize = 32;
+
 /// The index record of one entry. There is one per entry in the log, so it must stay small.
 pub(super) struct Slot {
     pub term: u64,
@@ -261,6 +263,15 @@ impl Slots {
         }
         shrink(&mut self.payloads);
     }
+
+    /// Releases the unused capacity of a short log. A long one would have to be copied each time
+    /// that its group quiesces and wakes.
+    pub fn shrink_if_short(&mut self) {
+        if self.slots.len() <= MAX_SHORT_LOG_ENTRIES {
+            self.slots.shrink_to_fit();
+            self.payloads.shrink_to_fit();
+        }
+    }
 }
 
 /// Releases excess capacity. Otherwise each partition would keep the memory from its busiest period
@@ -351,5 +362,14 @@ mod tests {
         assert_eq!(in_memory(&slots), [0; 0]);
         slots.truncate_through(6);
         assert_eq!((slots.truncated_index, slots.last_index()), (5, 5));
+    }
+
+    #[test]
+    fn only_a_short_log_is_shrunk() {
+        let (mut short, mut long) = (slots(1..3), slots(1..41));
+        short.shrink_if_short();
+        long.shrink_if_short();
+        assert_eq!((short.slots.capacity(), short.payloads.capacity()), (2, 2));
+        assert!(long.slots.capacity() > 40);
     }
 }

@@ -6,6 +6,7 @@ use crate::log::{self, LogReader, RecordLocation};
 use millrace_common::ports::{self, GroupWrite};
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, StorageError};
+use std::sync::atomic::Ordering;
 
 impl GroupLog {
     /// Looks up the entries in `low..high` that fit in `max_bytes`, and at least one. Does not read
@@ -153,6 +154,7 @@ impl raft::Storage for GroupLog {
 impl ports::GroupLog for GroupLog {
     fn stage(&mut self, write: &GroupWrite) {
         let mut inner = self.shared.inner.lock();
+        let rewinds = inner.rewinds;
         if let Some(hard_state) = &write.hard_state {
             inner.hard_state = hard_state.clone();
         }
@@ -164,6 +166,9 @@ impl ports::GroupLog for GroupLog {
         if let Some(first) = write.entries.first() {
             inner.rewinds += u64::from(first.index <= inner.slots.last_index());
             inner.slots.truncate_from(first.index);
+        }
+        if inner.rewinds > rewinds {
+            self.shared.has_rewound.store(true, Ordering::SeqCst);
         }
         for entry in &write.entries {
             // The leader assigns contiguous offsets, and entries from a peer are validated before
@@ -196,5 +201,9 @@ impl ports::GroupLog for GroupLog {
 
     fn offer_snapshot(&mut self, snapshot: Snapshot) {
         self.shared.inner.lock().snapshot = Some(snapshot);
+    }
+
+    fn shrink(&mut self) {
+        self.shared.inner.lock().slots.shrink_if_short();
     }
 }

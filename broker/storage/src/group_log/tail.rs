@@ -5,6 +5,7 @@ use super::{GroupLog, Inner};
 use crate::log::{self, RecordLocation};
 use crate::rows::GroupRow;
 use raft::eraftpb::Entry;
+use std::sync::atomic::Ordering;
 
 /// Changes when entries are replaced or committed, but not when entries are appended.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -27,9 +28,9 @@ impl GroupLog {
         self.shared.inner.lock().tail_version()
     }
 
-    /// Returns how often entries were overwritten or replaced by a snapshot.
-    pub(crate) fn rewinds(&self) -> u64 {
-        self.shared.inner.lock().rewinds
+    /// Returns whether entries were overwritten or replaced by a snapshot since the last call.
+    pub(crate) fn take_rewound(&self) -> bool {
+        self.shared.has_rewound.swap(false, Ordering::SeqCst)
     }
 
     /// Returns the version and size of the log. Returns `None` if it has staged writes, because

@@ -22,6 +22,9 @@ impl LogDir {
             let Some(group) = group else {
                 continue;
             };
+            if group.log.take_rewound() {
+                self.erasure.note_removal();
+            }
             if let Some(snapshot) = &write.snapshot {
                 // Append the earlier writes first, so that they precede the position at which the
                 // group's log restarts.

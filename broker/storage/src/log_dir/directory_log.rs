@@ -178,14 +178,13 @@ impl DirectoryLog {
         Ok((locations, used))
     }
 
-    /// Recycles the oldest segment if it is closed and precedes `needed`. Returns whether it did.
-    pub(super) fn release_before(
-        &self,
-        log: &mut SharedLog,
-        needed: Option<u64>,
-    ) -> Result<bool, Error> {
-        let active = log.active_segment();
-        let released = log.release_next(needed.unwrap_or(active).min(active))?;
+    /// Recycles the oldest segment if it precedes `needed`, which must be a result of
+    /// [`super::LogDir::first_needed_segment`]. Returns whether it did. Blocks appends while it
+    /// runs, which can take a while on a busy disk.
+    pub fn release_before(&self, needed: u64) -> Result<bool, Error> {
+        let mut log = self.lock();
+        // This syncs first, so the writes that made the segment unneeded are durable.
+        let released = log.release_next(needed)?;
         let oldest = log.oldest_segment();
         let mut relocated = self.relocated.lock();
         relocated.retain(|segment, _| *segment >= oldest);

@@ -37,7 +37,7 @@ pub(crate) struct SealedState {
     /// Set while another directory takes the group over. Its rows and runs must not change.
     pub frozen: bool,
     /// Set when a relocation finds an unreadable entry, so that the copy is not attempted again.
-    pub unreadable: Option<Error>,
+    pub unreadable: Option<Box<Error>>,
 }
 
 /// The state from which a group starts after [`LogDir::open`] or [`LogDir::create`].

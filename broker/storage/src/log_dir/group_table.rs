@@ -43,7 +43,10 @@ impl GroupTable {
     }
 
     pub(super) fn remove_all(&self, ids: &BTreeSet<GroupId>) {
-        self.online.write().retain(|id, _| !ids.contains(id));
+        let mut online = self.online.write();
+        for id in ids {
+            online.remove(id);
+        }
     }
 
     pub(super) fn remove_corrupt(&self, id: GroupId) {
@@ -69,6 +72,11 @@ impl GroupTable {
             .get(&id)
             .cloned()
             .ok_or(Error::UnknownGroup(id))
+    }
+
+    /// Returns the number of groups that are not corrupt.
+    pub fn count(&self) -> usize {
+        self.online.read().len()
     }
 
     pub fn ids(&self) -> Vec<GroupId> {

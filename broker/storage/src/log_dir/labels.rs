@@ -3,6 +3,7 @@
 //! A label identifies a replica even if the cluster metadata has forgotten it. Storage only keeps
 //! the label, moves it and deletes it together with its group.
 
+use super::opening::READAHEAD_BYTES;
 use crate::column_families::{ColumnFamilies, ColumnFamily};
 use crate::error::Error;
 use crate::keys;
@@ -84,16 +85,22 @@ pub(super) fn read_labels(
 ) -> Result<BTreeMap<GroupId, Arc<ReplicaLabel>>, Error> {
     let mut labels = BTreeMap::new();
     let (from, to) = keys::labels();
-    column_families.scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, value| {
-        if let Some(group) = keys::parse_group(key) {
-            match ReplicaLabel::decode(value) {
-                Ok(label) => {
-                    labels.insert(group, Arc::new(label));
+    column_families.scan(
+        ColumnFamily::Rows,
+        &from,
+        &to,
+        READAHEAD_BYTES,
+        &mut |key, value| {
+            if let Some(group) = keys::parse_group(key) {
+                match ReplicaLabel::decode(value) {
+                    Ok(label) => {
+                        labels.insert(group, Arc::new(label));
+                    }
+                    Err(error) => tracing::warn!(%group, %error, "ignoring the label of a replica"),
                 }
-                Err(error) => tracing::warn!(%group, %error, "ignoring the label of a replica"),
             }
-        }
-        true
-    })?;
+            true
+        },
+    )?;
     Ok(labels)
 }

@@ -218,21 +218,22 @@ impl LogDir {
         self
     }
 
-    /// Recycles the oldest segment if no group needs it, and returns whether it did. Blocks appends
-    /// while it runs, which can take a while on a busy disk.
-    pub fn release_oldest_segment(&self) -> Result<bool, Error> {
-        // While the log is locked, every written entry has a known location, so none is missed.
-        let mut log = self.log.lock();
+    /// Returns a segment number below which no group needs the log, now or later. It looks at every
+    /// group, so it does not block appends meanwhile.
+    pub fn first_needed_segment(&self) -> u64 {
+        // Every entry in an earlier segment has a known location by now, so none is missed.
+        let active = self.log.lock().active_segment();
         // List the incoming groups first. A completed move adds the group before it removes the
         // incoming copy, so this order cannot miss it.
         let mut groups = self.groups.incoming_groups();
         groups.extend(self.groups.all());
-        let needed = groups
-            .iter()
-            .filter_map(|group| group.oldest_needed())
-            .map(|at| at.segment)
-            .min();
-        self.log.release_before(&mut log, needed)
+        let needed = groups.iter().filter_map(|group| group.oldest_needed());
+        needed.map(|at| at.segment).fold(active, u64::min)
+    }
+
+    /// Recycles the oldest segment if no group needs it, and returns whether it did.
+    pub fn release_oldest_segment(&self) -> Result<bool, Error> {
+        self.log.release_before(self.first_needed_segment())
     }
 
     /// Returns the activity counters since the directory was opened.

@@ -12,6 +12,9 @@ use std::collections::BTreeMap;
 /// The format version of the log directory as a whole.
 const FORMAT_VERSION: u8 = 4;
 
+/// The rows are read once and then kept decoded. Reading ahead keeps them out of the block cache.
+pub(super) const READAHEAD_BYTES: usize = 256 << 10;
+
 pub(super) fn check_format(column_families: &dyn ColumnFamilies) -> Result<(), Error> {
     match column_families.get(ColumnFamily::Rows, keys::FORMAT_VERSION_KEY)? {
         Some(version) if version[..] == [FORMAT_VERSION] => Ok(()),
@@ -59,26 +62,32 @@ pub(super) fn read_rows(
 ) -> Result<BTreeMap<GroupId, GroupRow>, Error> {
     let mut rows = BTreeMap::new();
     let (from, to) = keys::groups();
-    column_families.scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, value| {
-        let Some(id) = keys::parse_group(key) else {
-            return true;
-        };
-        match GroupRow::decode(value) {
-            Ok(row) => {
-                rows.insert(id, row);
+    column_families.scan(
+        ColumnFamily::Rows,
+        &from,
+        &to,
+        READAHEAD_BYTES,
+        &mut |key, value| {
+            let Some(id) = keys::parse_group(key) else {
+                return true;
+            };
+            match GroupRow::decode(value) {
+                Ok(row) => {
+                    rows.insert(id, row);
+                }
+                Err(error) => {
+                    corrupt.insert(
+                        id,
+                        Error::Row {
+                            key: key.to_vec(),
+                            error,
+                        },
+                    );
+                }
             }
-            Err(error) => {
-                corrupt.insert(
-                    id,
-                    Error::Row {
-                        key: key.to_vec(),
-                        error,
-                    },
-                );
-            }
-        }
-        true
-    })?;
+            true
+        },
+    )?;
     Ok(rows)
 }
 
@@ -90,24 +99,31 @@ pub(super) fn read_runs(
 ) -> Result<BTreeMap<GroupId, Vec<SealedRun>>, Error> {
     let mut runs: BTreeMap<GroupId, Vec<SealedRun>> = BTreeMap::new();
     let (from, to) = keys::runs();
-    column_families.scan(ColumnFamily::Rows, &from, &to, 0, &mut |key, value| {
-        let Some((id, ..)) = keys::parse_run(key).filter(|(id, ..)| rows.contains_key(id)) else {
-            return true;
-        };
-        match SealedRun::decode(value) {
-            Ok(run) => runs.entry(id).or_default().push(run),
-            Err(error) => {
-                corrupt.insert(
-                    id,
-                    Error::Row {
-                        key: key.to_vec(),
-                        error,
-                    },
-                );
+    column_families.scan(
+        ColumnFamily::Rows,
+        &from,
+        &to,
+        READAHEAD_BYTES,
+        &mut |key, value| {
+            let Some((id, ..)) = keys::parse_run(key).filter(|(id, ..)| rows.contains_key(id))
+            else {
+                return true;
+            };
+            match SealedRun::decode(value) {
+                Ok(run) => runs.entry(id).or_default().push(run),
+                Err(error) => {
+                    corrupt.insert(
+                        id,
+                        Error::Row {
+                            key: key.to_vec(),
+                            error,
+                        },
+                    );
+                }
             }
-        }
-        true
-    })?;
+            true
+        },
+    )?;
     for (id, runs) in &mut runs {
         runs.sort_by_key(|run| run.base_offset);
         if let Some(pair) = runs

@@ -74,7 +74,7 @@ pub fn tails(
             Ok(Some((version, copies))) => copied.push((group, version, copies)),
             Ok(None) | Err(Error::Log(log::Error::Full { .. })) => {}
             Err(error) if error.is_corruption() => {
-                group.sealed.lock().unreadable = Some(error.clone());
+                group.sealed.lock().unreadable = Some(Box::new(error.clone()));
                 report.corrupt.push((group.log.id(), error));
             }
             Err(error) => return Err(error),
@@ -109,7 +109,7 @@ fn copy_tail(
     if sealed.row.is_quarantined() {
         return Ok(None);
     }
-    if let Some(error) = &sealed.unreadable {
+    if let Some(error) = sealed.unreadable.as_deref() {
         return Err(error.clone());
     }
     let Some((version, _)) = group.log.settled_tail(&sealed.row).filter(|_| has_space) else {

@@ -112,6 +112,7 @@ fn receive(
     log_dir.groups.remove_incoming(id);
     log_dir.cache_entries(&batch);
     log_dir.erasure.inherit(&from.erasure);
+    log_dir.erasure.note_import(id);
     Ok(start)
 }
 

@@ -117,8 +117,10 @@ fn idle_directory_is_not_rewritten() {
         harness.disk.ops() + harness.column_families.ops()
     };
     let before = ops(&model);
+    model.host.lookups.set(0);
     model.run_seconds(5 * DELAY_SECONDS);
     assert_eq!((ops(&model), model.pending_seconds()), (before, 0));
+    assert_eq!(model.host.lookups.get(), 0, "idle replicas were polled");
 }
 
 #[test]

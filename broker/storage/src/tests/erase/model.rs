@@ -17,6 +17,7 @@ use millrace_common::ports::{GroupId, GroupLog as _, GroupWrite};
 use millrace_wire::batch::split;
 use millrace_wire::{BatchBuilder, BatchSettings};
 use raft::eraftpb::{Entry, HardState};
+use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -32,6 +33,9 @@ pub const FIRST_TIMESTAMP_MS: i64 = 1_000_000;
 pub struct FakeHost {
     pub harness: Harness,
     pub stopped: BTreeSet<GroupId>,
+    /// How often the eraser has asked about a replica.
+    pub lookups: Cell<usize>,
+    reported_starts: RefCell<BTreeSet<(GroupId, Offset)>>,
 }
 
 impl FakeHost {
@@ -50,11 +54,18 @@ impl FakeHost {
 }
 
 impl ErasureHost for FakeHost {
-    fn log_starts(&self) -> BTreeMap<GroupId, Offset> {
+    fn is_running(&self, id: GroupId) -> bool {
+        self.lookups.set(self.lookups.get() + 1);
+        self.harness.log_dir.groups.get(id).is_ok() && !self.stopped.contains(&id)
+    }
+
+    fn take_log_start_moved(&self) -> bool {
         let ids = self.harness.log_dir.groups.ids().into_iter();
-        ids.filter(|id| !self.stopped.contains(id))
-            .map(|id| (id, self.harness.checkpoint(id.0).log_start()))
-            .collect()
+        let running = ids.filter(|id| !self.stopped.contains(id));
+        let starts = running.map(|id| (id, self.harness.checkpoint(id.0).log_start()));
+        let starts: BTreeSet<_> = starts.filter(|(_, start)| *start > Offset(0)).collect();
+        let before = self.reported_starts.replace(starts.clone());
+        !starts.is_subset(&before)
     }
 
     fn checkpoints(&self, ids: Vec<GroupId>) -> Vec<Checkpoint> {
@@ -105,6 +116,8 @@ impl ErasureModel {
             host: FakeHost {
                 harness,
                 stopped: BTreeSet::new(),
+                lookups: Cell::new(0),
+                reported_starts: RefCell::default(),
             },
             now_ms: 0,
             next_value: 0,
@@ -253,6 +266,7 @@ impl ErasureModel {
     pub fn crash(mut self, seed: u64) -> ErasureModel {
         self.host.harness = self.host.harness.crash(seed).expect("reopen");
         assert!(self.host.harness.log_dir.groups.corrupt().is_empty());
+        self.host.reported_starts.take();
         self.eraser = Eraser::new(&self.host.harness.log_dir, DELAY, self.now_ms);
         self
     }

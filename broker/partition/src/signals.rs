@@ -1,0 +1,39 @@
+//! How partitions tell their log directory's maintenance thread that it has work, so that the
+//! thread need not poll idle partitions.
+
+use millrace_common::ports::GroupId;
+use parking_lot::Mutex;
+use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+/// A partition is sealed early once it has this many aborted transactions in memory.
+pub const MAX_RECENT_ABORTED: usize = 1024;
+
+/// The events in the partitions of one log directory that the maintenance thread has not taken yet.
+#[derive(Debug, Default)]
+pub struct MaintenanceSignals {
+    has_log_start_moved: AtomicBool,
+    many_aborted: Mutex<BTreeSet<GroupId>>,
+}
+
+impl MaintenanceSignals {
+    pub(super) fn note_log_start_moved(&self) {
+        self.has_log_start_moved.store(true, Ordering::SeqCst);
+    }
+
+    /// Returns whether any partition has removed records by moving its log start offset.
+    pub fn take_log_start_moved(&self) -> bool {
+        self.has_log_start_moved.swap(false, Ordering::SeqCst)
+    }
+
+    /// Reports `group` if it has [`MAX_RECENT_ABORTED`] aborted transactions in memory.
+    pub fn note_aborted(&self, group: GroupId, count: usize) {
+        if count >= MAX_RECENT_ABORTED {
+            self.many_aborted.lock().insert(group);
+        }
+    }
+
+    pub fn take_many_aborted(&self) -> BTreeSet<GroupId> {
+        std::mem::take(&mut *self.many_aborted.lock())
+    }
+}
