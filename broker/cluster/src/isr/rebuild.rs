@@ -214,28 +214,22 @@ impl IsrManager {
         image: &MetadataImage,
         errors: Vec<(GroupId, Arc<str>)>,
     ) -> Vec<CorruptReplica> {
-        let errors: HashMap<GroupId, Arc<str>> = errors.into_iter().collect();
-        let mut corrupt = Vec::new();
-        for topic in image.topics.values() {
-            for (index, partition) in (0..).zip(&topic.partitions) {
-                if let Some(error) = errors.get(&partition.group)
-                    && let Some(peer) = partition.peer_of(self.context.me)
-                    && partition.created.contains(&self.context.me)
-                {
-                    corrupt.push(CorruptReplica {
-                        group: partition.group,
-                        peer,
-                        topic: topic.id,
-                        name: topic.name.clone(),
-                        partition: index,
-                        replicas: partition.replicas.len(),
-                        error: error.clone(),
-                    });
-                }
-            }
-        }
-        corrupt.truncate(MAX_REBUILDS_PER_ROUND);
-        corrupt
+        let registered = errors.into_iter().filter_map(|(group, error)| {
+            let (topic, index) = image.topics.locate(group)?;
+            let partition = &topic.partitions[index];
+            let peer = partition.peer_of(self.context.me)?;
+            let is_created = partition.created.contains(&self.context.me);
+            is_created.then(|| CorruptReplica {
+                group,
+                peer,
+                topic: topic.id,
+                name: topic.name.clone(),
+                partition: index as u32,
+                replicas: partition.replicas.len(),
+                error,
+            })
+        });
+        registered.take(MAX_REBUILDS_PER_ROUND).collect()
     }
 
     /// Asks each partition's leader whether the replica can be abandoned, and returns the approved

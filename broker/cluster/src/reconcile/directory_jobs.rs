@@ -15,8 +15,12 @@ use tokio_util::task::TaskTracker;
 
 /// How long a reconciliation waits for a job. A hung directory causes this delay only once.
 const JOB_TIMEOUT: Duration = Duration::from_secs(5);
-/// The timeout at startup, when one job starts all replicas of a directory.
+/// The timeout at startup, when the raft workers are also replaying the logs.
 const STARTUP_JOB_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// The most replicas in one job. More could exceed the timeout on a healthy disk, and would fill a
+/// raft worker's queue, which then drops the messages of all its groups.
+const MAX_REPLICAS_PER_JOB: usize = 4096;
 
 struct OverdueJob {
     groups: Vec<GroupId>,
@@ -103,8 +107,8 @@ impl DirectoryJobs {
         None
     }
 
-    /// Runs `job` once for each directory, with the items whose replicas it holds. Returns the
-    /// results of the jobs that were not deferred.
+    /// Runs `job` for each directory, with batches of the items whose replicas it holds. Returns
+    /// the results of the jobs that were not deferred.
     pub fn run_by_directory<I: Send + 'static, T: Send + 'static>(
         &mut self,
         items: Vec<(GroupId, I)>,
@@ -115,10 +119,43 @@ impl DirectoryJobs {
             let directory = self.engine.directory_of(item.0).unwrap_or_default();
             by_directory.entry(directory).or_default().push(item);
         }
-        let results = by_directory.into_iter().filter_map(|(directory, items)| {
+        let results = batches(by_directory).filter_map(|(directory, items)| {
             let groups = items.iter().map(|(group, _)| *group).collect();
             self.run(directory, groups, move |engine| job(engine, items))
         });
         results.collect()
+    }
+}
+
+/// Splits each directory's items into the batches for one job each.
+pub fn batches<T>(
+    by_directory: BTreeMap<String, Vec<T>>,
+) -> impl Iterator<Item = (String, Vec<T>)> {
+    by_directory.into_iter().flat_map(|(directory, items)| {
+        let mut items = items.into_iter();
+        std::iter::from_fn(move || {
+            let batch = Vec::from_iter(items.by_ref().take(MAX_REPLICAS_PER_JOB));
+            (!batch.is_empty()).then(|| (directory.clone(), batch))
+        })
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use millrace_replica::test_util::options;
+
+    #[tokio::test]
+    async fn many_replicas_are_split_into_bounded_jobs() {
+        let dir = tempfile::tempdir().expect("a temporary directory");
+        let engine = Engine::open_dormant(&options(&[dir.path()])).expect("the engine opens");
+        let mut jobs = DirectoryJobs::new(Arc::new(engine), TaskTracker::new());
+        let items = Vec::from_iter((0..10_000).map(|id| (GroupId(id), ())));
+        let batches = jobs.run_by_directory(items.clone(), |_, batch| batch);
+        assert_eq!(
+            Vec::from_iter(batches.iter().map(Vec::len)),
+            [4096, 4096, 1808]
+        );
+        assert!(batches.concat() == items);
     }
 }

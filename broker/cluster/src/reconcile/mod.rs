@@ -25,8 +25,7 @@ use millrace_common::metrics::Metrics;
 use millrace_common::ports::GroupId;
 use millrace_config::BrokerConfig;
 use millrace_metadata as metadata;
-use millrace_partition::Role;
-use millrace_replica::{self as replica, Engine};
+use millrace_replica::Engine;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{mpsc, watch};
@@ -114,21 +113,17 @@ impl Replicas {
         self.hosted.borrow().clone()
     }
 
-    /// Waits until every local replica is a serving leader, a follower or offline, or until
+    /// Waits until every newly started replica is a serving leader, a follower or offline, or until
     /// `deadline`. Clients that connect earlier would get not-leader errors.
     pub async fn wait_for_leaders(&self, deadline: tokio::time::Instant) {
-        loop {
-            let hosted = self.hosted();
-            let handles = hosted.topics.values().flat_map(|topic| &topic.partitions);
-            let is_electing = |handle: &replica::PartitionHandle| {
-                let positions = handle.positions();
-                let follows = matches!(positions.role, Role::Follower { .. });
-                !positions.is_serving_leader() && !follows && !handle.is_offline()
-            };
-            if !handles.flatten().any(is_electing) || tokio::time::Instant::now() >= deadline {
-                return;
+        let starting = self.hosted().starting.clone();
+        for handle in starting.iter() {
+            while topic::awaits_leader(handle) {
+                if tokio::time::Instant::now() >= deadline {
+                    return;
+                }
+                tokio::time::sleep(LEADER_POLL_INTERVAL).await;
             }
-            tokio::time::sleep(LEADER_POLL_INTERVAL).await;
         }
     }
 

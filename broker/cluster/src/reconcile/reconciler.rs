@@ -2,9 +2,9 @@
 
 use super::action::{LocalReplicas, ReplicaAction, replica_action, unassigned};
 use super::changes::{Changes, UpdatedTopic};
-use super::directory_jobs::DirectoryJobs;
+use super::directory_jobs::{DirectoryJobs, batches};
 use super::effective_config::EffectiveConfig;
-use super::topic::{HostedTopic, HostedTopics};
+use super::topic::{HostedTopic, HostedTopics, awaits_leader};
 use super::{evidence, labeling};
 use crate::{Cluster, ReplicationThrottles, ThrottleSpec};
 use millrace_common::injected::{self, InjectedBug};
@@ -128,9 +128,12 @@ impl Reconciler {
                 .topics
                 .retain(|name| image.topics.contains_key(name));
         }
+        let mut starting = self.hosted.starting.to_vec();
         for updated in changes.updated {
-            self.update_hosted_topic(updated, &config);
+            starting.extend(self.update_hosted_topic(updated, &config));
         }
+        starting.retain(awaits_leader);
+        self.hosted.starting = starting.into();
         self.cluster
             .context()
             .replica_changes
@@ -374,7 +377,7 @@ impl Reconciler {
         let placed = self
             .engine
             .place_replicas(&new, |path| jobs.is_hung(path), is_cordoned);
-        for (path, new) in placed.unwrap_or_default() {
+        for (path, new) in batches(placed.unwrap_or_default()) {
             let groups = new.iter().map(|(group, _)| *group).collect();
             let created = jobs.run(path.clone(), groups, move |engine| {
                 let created = engine.create_replicas_in(&path, &new);
@@ -565,7 +568,13 @@ impl Reconciler {
         }
     }
 
-    fn update_hosted_topic(&mut self, updated: UpdatedTopic, broker: &BrokerConfig) {
+    /// Returns the replicas of the topic that were not running before.
+    fn update_hosted_topic(
+        &mut self,
+        updated: UpdatedTopic,
+        broker: &BrokerConfig,
+    ) -> Vec<replica::PartitionHandle> {
+        let mut started = Vec::new();
         let for_engine = self.engine_config(&updated.config, broker);
         let before = self.hosted.topic_by_id(&updated.topic.id);
         let mut partitions = before
@@ -583,6 +592,10 @@ impl Reconciler {
             if self.is_pending(partition, handle.as_ref()) {
                 self.pending.insert(partition.group);
             }
+            let peer = |handle: &Option<replica::PartitionHandle>| Some(handle.as_ref()?.peer());
+            if peer(&partitions[index]) != peer(&handle) {
+                started.extend(handle.clone());
+            }
             partitions[index] = handle;
         }
         self.hosted.insert(HostedTopic {
@@ -591,6 +604,7 @@ impl Reconciler {
             config: updated.config,
             topic: updated.topic,
         });
+        started
     }
 }
 

@@ -4,6 +4,7 @@ use millrace_common::metrics::TopicCounters;
 use millrace_common::ports::GroupId;
 use millrace_config::TopicConfig;
 use millrace_metadata::{self as metadata, ChunkedVec};
+use millrace_partition::Role;
 use millrace_replica as replica;
 use rpds::HashTrieMapSync;
 use std::collections::BTreeSet;
@@ -21,6 +22,8 @@ pub struct HostedTopics {
     pub has_deferred: bool,
     /// The local replicas that the metadata does not account for. See [`super::evidence`].
     pub strays: Arc<BTreeSet<GroupId>>,
+    /// The replicas that had not found a leader since they started, as of this view.
+    pub(super) starting: Arc<[replica::PartitionHandle]>,
     pub topics: HashTrieMapSync<Arc<str>, Arc<HostedTopic>>,
     by_id: HashTrieMapSync<Uuid, Arc<HostedTopic>>,
 }
@@ -33,6 +36,13 @@ pub struct HostedTopic {
     /// replica is not created yet or is offline.
     pub partitions: ChunkedVec<Option<replica::PartitionHandle>>,
     pub counters: Arc<TopicCounters>,
+}
+
+/// Returns false once the replica is a serving leader or a follower, or is offline or deleted.
+pub(super) fn awaits_leader(handle: &replica::PartitionHandle) -> bool {
+    let positions = handle.positions();
+    let follows = matches!(positions.role, Role::Follower { .. });
+    !positions.is_serving_leader() && !follows && !handle.is_offline() && !handle.view().is_closed()
 }
 
 impl HostedTopics {
