@@ -41,7 +41,7 @@ const TOTAL_SHARES: usize = 32;
 const CONNECTION_BYTES: usize = 64 << 10;
 
 /// The memory that is planned for one idle replica.
-const REPLICA_BYTES: usize = 8 << 10;
+const REPLICA_BYTES: usize = 10 << 10;
 
 impl MemoryHolder {
     /// Returns the holder's metric label and its number of shares.

@@ -183,27 +183,27 @@ fn default_replica_limit_follows_the_memory_of_each_broker() {
             Placement::Manual(vec![vec![broker]; count as usize]),
         )
     };
-    assert_exceeds(controller.submit(on("a", 0, 4_097)), "broker is 4096");
-    controller.submit(on("a", 0, 4_096)).unwrap();
-    controller.submit(on("b", 1, 8_192)).unwrap();
-    assert_exceeds(controller.submit(on("c", 1, 1)), "broker is 8192");
+    assert_exceeds(controller.submit(on("a", 0, 3_277)), "broker is 3276");
+    controller.submit(on("a", 0, 3_276)).unwrap();
+    controller.submit(on("b", 1, 6_553)).unwrap();
+    assert_exceeds(controller.submit(on("c", 1, 1)), "broker is 6553");
     let limits = controller.machine.limits;
-    assert_eq!(limits.max_replicas_of_all(&controller.image()), 4_096);
+    assert_eq!(limits.max_replicas_of_all(&controller.image()), 3_276);
 }
 
 #[test]
 fn small_dedicated_controller_limits_the_metadata_but_not_the_replicas() {
-    assert_eq!(capacities(&with_memory(&[2048], 2048), 0), (128, 131_072));
+    assert_eq!(capacities(&with_memory(&[2048], 2048), 0), (128, 104_857));
     let controller = with_memory(&[2048], 64);
-    assert_eq!(capacities(&controller, 0), (32, 131_072));
+    assert_eq!(capacities(&controller, 0), (32, 104_857));
     let limits = controller.machine.limits;
-    assert_eq!(limits.max_replicas_of_all(&controller.image()), 131_072);
+    assert_eq!(limits.max_replicas_of_all(&controller.image()), 104_857);
 }
 
 #[test]
 fn broker_with_unknown_memory_counts_as_the_smallest_node() {
-    assert_eq!(capacities(&with_memory(&[0, 2048], 1024), 0), (64, 65_536));
-    assert_eq!(capacities(&with_memory(&[0], 0), 0), (32, 32_768));
+    assert_eq!(capacities(&with_memory(&[0, 2048], 1024), 0), (64, 52_428));
+    assert_eq!(capacities(&with_memory(&[0], 0), 0), (32, 26_214));
 }
 
 #[test]

@@ -41,8 +41,8 @@ settings! {
          controller's value applies.";
     "millrace.max.replicas.per.broker", Int, "-1", BetweenOr(1, 2_147_483_647, -1), Medium, ReadOnly, Supported,
         "How many partition replicas may be assigned to one broker. With -1, each broker may have \
-         one for every 16 KiB of its millrace.memory.bytes, so 131,072 with 2 GiB. An idle replica \
-         takes up to 8 KiB in addition to that memory. The active controller's value applies.";
+         one for every 20 KiB of its millrace.memory.bytes, so 104,857 with 2 GiB. An idle replica \
+         takes about 9 KiB in addition to that memory. The active controller's value applies.";
     "millrace.ignore.dynamic.connection.limits", Boolean, "false", Any, Low, ReadOnly, Supported,
         "Whether to ignore the connection limits and connection rate quotas that were set at \
          runtime. Enable it temporarily if they keep administrators from connecting.";
