@@ -43,6 +43,7 @@ mod ready;
 pub mod reply;
 pub mod runtime;
 pub mod settings;
+mod shrink;
 mod slots;
 mod stats;
 mod status;

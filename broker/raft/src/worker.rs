@@ -212,6 +212,11 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         Some(self.groups.get(group)?.replica.status())
     }
 
+    #[cfg(test)]
+    pub(super) fn node(&self, group: GroupId) -> Option<&Node<L::Log>> {
+        Some(&self.groups.get(group)?.replica.node)
+    }
+
     pub fn transport(&mut self) -> &mut T {
         &mut self.transport
     }
@@ -645,8 +650,11 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             group.is_dirty = true;
             self.dirty.push(slot);
         }
-        self.ticks
-            .set_mode(slot, group.replica.required_tick_mode());
+        let tick_mode = group.replica.required_tick_mode();
+        if group.replica.node.quiescence.is_quiesced() && self.ticks.is_awake(slot) {
+            group.replica.shrink();
+        }
+        self.ticks.set_mode(slot, tick_mode);
         update_election_queue(&mut self.elections, slot, &group.replica, &self.transport);
     }
 

@@ -11,5 +11,6 @@ mod overload;
 mod quiescence;
 mod read_index;
 mod runtime;
+mod shrink;
 mod simulation;
 mod single;
