@@ -554,9 +554,10 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
 
     /// Closes the replica, and withdraws its write from the open batch.
     pub(super) fn close(self, batch: &mut LogBatch, transport: &mut impl Transport) -> (L, S) {
-        if self.fault.is_none() && self.node.is_leader() && self.node.quiescence.is_quiesced() {
-            // An unmarked heartbeat wakes the followers. An unavailability notice would start
-            // elections in every partition of a topic that is being deleted.
+        if self.fault.is_none() && self.node.is_leader() {
+            // An unmarked heartbeat wakes the followers, which may be quiesced even if the leader
+            // has just woken up. An unavailability notice would start elections in every partition
+            // of a topic that is being deleted.
             let followers = self.node.other_peers();
             liveness::send_to(&self.node, MessageType::MsgHeartbeat, followers, transport);
         }

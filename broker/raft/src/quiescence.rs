@@ -61,8 +61,18 @@ pub(super) fn tick_idle_leader(
     state.idle_ticks = state.idle_ticks.saturating_add(ticks);
     let is_due = !state.is_quiesced && state.idle_ticks >= state.quiesce_after_ticks as usize;
     if is_due && can_quiesce(node, liveness, transport) {
+        mark_down_peers_inactive(node, transport);
         node.quiescence.is_quiesced = true;
         node.ping();
+    }
+}
+
+/// Replaces the quorum check, which does not run while quiesced. A broker may return without its
+/// replica, so a follower that was down must respond again before it counts as active.
+fn mark_down_peers_inactive(node: &mut Node<impl GroupLog>, transport: &impl Transport) {
+    let (group, leader) = (node.group(), node.peer());
+    for (peer, progress) in node.raft.mut_prs().iter_mut() {
+        progress.recent_active &= *peer == leader || transport.is_up(group, *peer);
     }
 }
 
@@ -75,15 +85,11 @@ pub(super) fn recheck(
     if !node.quiescence.is_quiesced {
         return;
     }
-    let (group, leader) = (node.group(), node.raft.leader_id);
     let stays_quiesced = if node.is_leader() {
-        // The quorum check, which would clear these flags, does not run while quiesced.
-        for (peer, progress) in node.raft.mut_prs().iter_mut() {
-            progress.recent_active &= *peer == leader || transport.is_up(group, *peer);
-        }
+        mark_down_peers_inactive(node, transport);
         can_quiesce(node, liveness, transport)
     } else {
-        transport.is_responsive(group, leader)
+        transport.is_responsive(node.group(), node.raft.leader_id)
     };
     if !stays_quiesced {
         node.quiescence.wake();

@@ -162,6 +162,10 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             is_dirty: false,
         };
         let slot = self.groups.insert(config.group, group);
+        if self.rechecks_left > 0 {
+            // The cursor may now have one more slot to pass before it wraps around.
+            self.rechecks_left += 1;
+        }
         self.with_slot(slot, |group, _| {
             group.check_state_change()?;
             group.campaign_if_sole_voter()

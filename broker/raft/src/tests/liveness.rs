@@ -1,8 +1,9 @@
 //! Tests of replicas that are late, or have failed, on brokers that are up.
 
-use super::network::{Cluster, GROUP};
+use super::network::{Cluster, GROUP, open};
 use crate::RaftRole;
 use crate::liveness::MAX_SILENT_TICKS;
+use millrace_common::ports::GroupId;
 
 const PEERS: [u64; 3] = [1, 2, 3];
 
@@ -69,6 +70,34 @@ fn quiesced_followers_replace_a_leader_whose_worker_hangs() {
 }
 
 #[test]
+fn opening_a_replica_does_not_hide_a_liveness_change_from_other_groups() {
+    let mut cluster = quiesced_cluster();
+    cluster.partitioned.insert(1);
+    report_hung(&mut cluster, 1);
+    for peer in [2, 3] {
+        let node = cluster.node(peer);
+        open(&mut node.worker, &node.disk, GroupId(8), peer);
+    }
+    cluster.tick(TIMEOUT_TICKS);
+    assert!(has_other_leader(&cluster));
+}
+
+#[test]
+fn follower_is_inactive_if_its_broker_returns_without_it() {
+    let mut cluster = cluster();
+    // The leader is awake when the broker goes down, and quiesces before its next quorum check.
+    cluster.nodes.remove(&3);
+    cluster.wire.up.borrow_mut().remove(&3);
+    cluster.worker(1).liveness_changed();
+    cluster.tick(TIMEOUT_TICKS);
+    assert_eq!(cluster.worker(1).quiesced(), 1);
+    cluster.wire.up.borrow_mut().insert(3);
+    cluster.worker(1).liveness_changed();
+    cluster.tick(TIMEOUT_TICKS);
+    assert!(!cluster.status(1).progress[2].is_active);
+}
+
+#[test]
 fn leader_stays_if_another_worker_of_its_broker_hangs() {
     let mut cluster = quiesced_cluster();
     let term = cluster.status(1).term;
@@ -119,11 +148,16 @@ fn quiesced_followers_vote_when_their_leader_campaigns_after_a_restart() {
 
 #[test]
 fn followers_of_a_closed_leader_do_not_stay_quiesced() {
-    let mut cluster = quiesced_cluster();
-    cluster.worker(1).remove(GROUP);
-    cluster.nodes.remove(&1);
-    cluster.tick(MAX_SILENT_TICKS + TIMEOUT_TICKS);
-    assert!(has_other_leader(&cluster));
+    for is_leader_awake in [false, true] {
+        let mut cluster = quiesced_cluster();
+        if is_leader_awake {
+            cluster.worker(1).wake([GROUP]);
+        }
+        cluster.worker(1).remove(GROUP);
+        cluster.nodes.remove(&1);
+        cluster.tick(MAX_SILENT_TICKS + TIMEOUT_TICKS);
+        assert!(has_other_leader(&cluster), "awake: {is_leader_awake}");
+    }
 }
 
 #[test]
