@@ -49,6 +49,10 @@ impl ElectionQueue {
         self.waiting.len()
     }
 
+    pub(super) fn waiting_slots(&self) -> Vec<usize> {
+        self.positions.keys().copied().collect()
+    }
+
     pub(super) fn is_running(&self, slot: usize) -> bool {
         self.running.contains_key(&slot)
     }

@@ -113,9 +113,11 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
                 && !self.node.is_sole_replica_leader()
                 && self.election.requested != Some(LeaderChange::Campaign)
         };
+        // A transfer that has failed keeps rejecting commands until ticks time it out.
+        let blocks_clients = self.has_waiters() || self.node.raft.lead_transferee.is_some();
         if !needs_ticks {
             TickMode::Disabled
-        } else if self.has_waiters() || self.election.priority < Priority::Normal {
+        } else if blocks_clients || self.election.priority < Priority::Normal {
             TickMode::Urgent
         } else {
             TickMode::Normal

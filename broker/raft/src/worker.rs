@@ -391,7 +391,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// rejected until it completes or an election timeout passes; `status` shows the outcome.
     /// Ignored unless this replica is the leader and `to` is another voter.
     pub fn transfer_leader(&mut self, group: GroupId, to: PeerId) {
-        self.with_id(group, |group, _| {
+        self.with_id_without_waking(group, |group, _| {
             // A follower would forward the request to its leader.
             if group.node.is_leader() {
                 group.election.requested = Some(LeaderChange::TransferTo(to));
@@ -401,10 +401,26 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         self.start_elections();
     }
 
+    /// Drops the leadership transfers that are still waiting in the election queue.
+    pub fn cancel_waiting_transfers(&mut self) {
+        for slot in self.elections.waiting_slots() {
+            self.with_slot(slot, |group, _| {
+                if group.node.is_leader() {
+                    group.election.requested = None;
+                }
+                Ok(())
+            });
+        }
+    }
+
     /// Starts an election once the election queue has room, without waiting for the timeout.
+    /// Ignored if the replica follows a leader on a responsive broker, because that leader may have
+    /// been elected while this request was waiting for the worker.
     pub fn campaign(&mut self, group: GroupId) {
-        self.with_id(group, |group, _| {
-            group.request_campaign();
+        self.with_id_without_waking(group, |group, transport| {
+            if !transport.is_responsive(group.node.group(), group.node.raft.leader_id) {
+                group.request_campaign();
+            }
             Ok(())
         });
         self.start_elections();
@@ -413,10 +429,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
     /// Moves a group forward in the election queue and the tick schedule. [`Priority::Requested`]
     /// only applies while the group has no leader.
     pub fn prioritize(&mut self, group: GroupId, priority: Priority) {
-        let Some(slot) = self.groups.slot(group) else {
-            return;
-        };
-        self.with_slot(slot, |group, _| {
+        self.with_id_without_waking(group, |group, _| {
             if priority != Priority::Requested || group.node.raft.leader_id == raft::INVALID_ID {
                 group.election.priority = priority.min(group.election.priority);
             }
@@ -607,11 +620,20 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         id: GroupId,
         event: impl FnOnce(&mut RaftGroup<L::Log, S>, &mut T) -> Result<(), ReplicaFault>,
     ) {
+        self.with_id_without_waking(id, |group, transport| {
+            group.node.quiescence.wake();
+            event(group, transport)
+        });
+    }
+
+    /// Runs an event that only concerns the election queue. A group wakes when its turn comes.
+    fn with_id_without_waking(
+        &mut self,
+        id: GroupId,
+        event: impl FnOnce(&mut RaftGroup<L::Log, S>, &mut T) -> Result<(), ReplicaFault>,
+    ) {
         if let Some(slot) = self.groups.slot(id) {
-            self.with_slot(slot, |group, transport| {
-                group.node.quiescence.wake();
-                event(group, transport)
-            });
+            self.with_slot(slot, event);
         }
     }
 

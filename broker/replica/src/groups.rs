@@ -155,6 +155,13 @@ impl Engine {
         }
     }
 
+    /// See [`Worker::cancel_waiting_transfers`].
+    pub fn cancel_waiting_transfers(&self) {
+        for raft in self.log_dirs.iter().flat_map(|dir| dir.host.raft_handles()) {
+            raft.force_call(RaftWorker::cancel_waiting_transfers);
+        }
+    }
+
     /// Calls `report` with the raft status of each replicated group that is led locally, and is
     /// either awake or listed in `quiesced`. A worker with a full queue reports nothing.
     pub fn query_awake_leaders(

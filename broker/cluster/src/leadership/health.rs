@@ -241,6 +241,11 @@ impl Leadership {
             }
         }
         if !is_stalled && !is_full {
+            // One slow write must not go on to move tens of thousands of leaderships, whose
+            // elections could stall the other brokers' disks in turn.
+            if *checks > 0 && !self.health.is_leaving.load(Ordering::Relaxed) {
+                engine.cancel_waiting_transfers();
+            }
             *checks = 0;
             return;
         }

@@ -245,6 +245,43 @@ fn starved_workers_cause_no_elections() {
 }
 
 #[test]
+fn late_requests_to_campaign_do_not_disturb_elected_leaders() {
+    let mut simulation = Simulation::new();
+    for worker in simulation.workers() {
+        groups().for_each(|group| worker.campaign(group));
+        assert_eq!(worker.quiesced(), GROUPS as usize);
+    }
+}
+
+#[test]
+fn failed_transfer_times_out_while_many_groups_are_awake() {
+    let mut simulation = Simulation::new();
+    let (group, timeout) = (GroupId(0), simulation.settings.election_ticks);
+    let (leader, _) = simulation.leader(group).unwrap();
+    let worker = simulation.broker(leader).worker.as_mut().unwrap();
+    worker.wake(groups());
+    worker.transfer_leader(group, leader % 3 + 1);
+    (0..timeout).for_each(|_| worker.tick());
+    let response = append(worker, group, "a", Ack::Committed { voters: 2 });
+    assert_eq!(response.get(), None, "the command waits for its commit");
+}
+
+#[test]
+fn waiting_transfers_wake_no_group_and_can_be_cancelled() {
+    let mut simulation = Simulation::new();
+    let before = simulation.leaders();
+    let worker = simulation.broker(1).worker.as_mut().unwrap();
+    groups().for_each(|group| worker.transfer_leader(group, 2));
+    assert!(worker.stats().waiting_elections > 0);
+    assert_eq!(worker.stats().awake_groups, WORKER_LIMIT);
+    worker.cancel_waiting_transfers();
+    simulation.settle();
+    let after = simulation.leaders();
+    let moved = before.iter().zip(&after).filter(|(old, new)| old != new);
+    assert_eq!(moved.count(), WORKER_LIMIT);
+}
+
+#[test]
 fn losing_a_broker_that_leads_nothing_sends_no_messages() {
     let mut simulation = Simulation::new();
     simulation.kill(3);
