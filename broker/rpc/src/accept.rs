@@ -143,6 +143,16 @@ impl InboundGuard {
             detector.on_received(self.peer.id, wants_keepalive);
         }
     }
+
+    /// Waits until the failure detector times the broker out.
+    async fn timed_out(&self) {
+        loop {
+            self.peer.timeout_due.notified().await;
+            if self.context.detector.lock().is_timed_out(self.peer.id) {
+                return;
+            }
+        }
+    }
 }
 
 impl Drop for InboundGuard {
@@ -320,14 +330,24 @@ async fn admit(
 async fn serve_connection(connection: InboundGuard, mut reader: InboundReader) {
     let (broker, lane) = (connection.peer.id, connection.lane);
     tokio::select! {
+        // Reading precedes the timeout. The failure detector keeps ticking while this task's thread
+        // is blocked or not scheduled, and the broker's frames may be waiting in the socket.
+        biased;
+        () = connection.inbound.stop.cancelled() => {}
+        () = connection.context.stop.cancelled() => {}
         ended = read_frames(&connection, &mut reader) => match ended {
             Ok(()) => tracing::info!(broker, ?lane, "broker closed its connection"),
             Err(error) => connection.context.log_limited(|| {
                 tracing::warn!(broker, ?lane, %error, "inbound connection from broker failed");
             }),
         },
-        () = connection.inbound.stop.cancelled() => {}
-        () = connection.context.stop.cancelled() => {}
+        () = connection.timed_out(), if lane == Lane::Urgent => {
+            let idle_timeout = connection.context.settings.idle_timeout;
+            let error = format!("no data received for {idle_timeout:?}");
+            connection.context.log_limited(|| {
+                tracing::warn!(broker, ?lane, error, "inbound connection from broker failed");
+            });
+        }
     }
 }
 

@@ -64,6 +64,12 @@ struct Silence {
     is_reported_to_all: bool,
 }
 
+impl Silence {
+    fn is_timed_out(&self) -> bool {
+        self.ticks >= self.timeout_ticks
+    }
+}
+
 impl MonitoredLink {
     /// Expects a frame within `ticks` from now, unless one is already expected sooner.
     fn expect_frame(&mut self, ticks: u32) -> &Silence {
@@ -113,6 +119,11 @@ impl FailureDetector {
     /// Returns the number of ticks for which a frame from `broker` has been expected.
     pub(super) fn silent_ticks(&self, broker: BrokerId) -> u32 {
         self.silence(broker).map_or(0, |silence| silence.ticks)
+    }
+
+    /// Returns whether an [`Action::TimeOut`] still applies, because nothing has arrived since.
+    pub(super) fn is_timed_out(&self, broker: BrokerId) -> bool {
+        self.silence(broker).is_some_and(Silence::is_timed_out)
     }
 
     /// Must be called after every change to an urgent connection.
@@ -188,8 +199,7 @@ impl FailureDetector {
             }
             link.pings_sent = link.pings_sent.wrapping_add(1);
             link.pings_left = link.pings_left.saturating_sub(1);
-            let silence = link.expect_frame(self.timeout_ticks);
-            if silence.ticks >= silence.timeout_ticks {
+            if link.expect_frame(self.timeout_ticks).is_timed_out() {
                 actions.push((broker, Action::TimeOut));
             }
         }

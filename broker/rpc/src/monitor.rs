@@ -10,7 +10,6 @@ use tokio::time::MissedTickBehavior;
 use super::context::PeerContext;
 use super::detector::Action;
 use super::frame::{FrameKind, OutgoingFrame};
-use super::peer::Peer;
 use super::{BrokerId, Lane};
 
 pub(super) async fn monitor_loop(context: Arc<PeerContext>) {
@@ -59,22 +58,7 @@ pub(super) fn perform(context: &PeerContext, actions: Vec<(BrokerId, Action)>, p
                 // Other neighbors send the same report, so a dropped one is not repeated.
                 let _ = peer.queue(Lane::Urgent).push(report.frame(), None);
             }
-            Action::TimeOut => time_out(context, &peer),
+            Action::TimeOut => peer.timeout_due.notify_one(),
         }
     }
-}
-
-fn time_out(context: &PeerContext, peer: &Peer) {
-    let Some(connection) = peer.urgent().filter(|urgent| !urgent.stop.is_cancelled()) else {
-        return;
-    };
-    context.log_limited(|| {
-        tracing::warn!(
-            broker = peer.id,
-            lane = ?Lane::Urgent,
-            error = format!("no data received for {:?}", context.settings.idle_timeout),
-            "inbound connection from broker failed"
-        );
-    });
-    connection.stop.cancel();
 }

@@ -77,6 +77,8 @@ pub(super) struct Peer {
     pub(super) dial_locks: [tokio::sync::Mutex<()>; 2],
     /// Ends the backoff of each lane's dial task when the broker connects to this one.
     pub(super) redial: [Notify; 2],
+    /// Asks the reader of the inbound urgent connection to close it, unless frames are waiting.
+    pub(super) timeout_due: Notify,
     /// From the hello of the latest outbound urgent connection.
     pub(super) answers_pings: AtomicBool,
     /// Whether every address refused the last attempt to open the urgent connection.
@@ -107,6 +109,7 @@ impl Peer {
             dialer: Mutex::default(),
             dial_locks: Default::default(),
             redial: Default::default(),
+            timeout_due: Notify::new(),
             answers_pings: AtomicBool::new(false),
             refuses_connections: AtomicBool::new(false),
             inbound: Mutex::default(),

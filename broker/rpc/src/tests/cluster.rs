@@ -3,7 +3,7 @@
 use parking_lot::Mutex;
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::sync::Arc;
+use std::sync::{Arc, mpsc};
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -40,6 +40,8 @@ pub struct Recorder {
     pub broker_info: Bytes,
     /// Replaces the default keepalive payload.
     pub payload: Mutex<Option<Bytes>>,
+    /// Blocks the handling of the next notification until the sender is dropped.
+    pub notification_gate: Mutex<Option<mpsc::Receiver<()>>>,
     events: Mutex<Vec<Event>>,
     pub requests: Mutex<Vec<(BrokerId, RpcResponder)>>,
 }
@@ -114,6 +116,10 @@ impl PeerHandler for Recorder {
         self.add(Event::Raft(from, messages));
     }
     fn on_notification(&self, from: BrokerId, kind: u16, body: Bytes) {
+        let gate = self.notification_gate.lock().take();
+        if let Some(gate) = gate {
+            let _ = tokio::task::block_in_place(|| gate.recv());
+        }
         self.add(Event::Notification(from, kind, body));
     }
     fn on_request(&self, from: BrokerId, kind: u16, body: Bytes, responder: RpcResponder) {

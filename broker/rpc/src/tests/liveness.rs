@@ -155,6 +155,30 @@ async fn silent_broker_times_out() {
     assert!(one.peers.silence(2) >= Duration::from_secs(2));
 }
 
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn broker_whose_frames_wait_for_a_blocked_reader_stays_up() {
+    let idle_timeout = Duration::from_secs(2);
+    let impatient = PeerSettings {
+        idle_timeout,
+        ..settings(1)
+    };
+    let (one, two) = pair_of(impatient, settings(2)).await;
+    let (unblock, gate) = std::sync::mpsc::channel();
+    *one.recorder.notification_gate.lock() = Some(gate);
+    assert!(two.peers.notify(1, 7, Bytes::new()));
+    until("the timeout has passed", || {
+        one.peers.silence(2) > idle_timeout
+    })
+    .await;
+    assert!(two.peers.notify(1, 7, Bytes::new()));
+    drop(unblock);
+    one.until_recorded("both notifications arrive", |recorder| {
+        recorder.notifications().len() == 2
+    })
+    .await;
+    assert!(one.peers.is_up(2));
+}
+
 #[tokio::test]
 async fn reader_frees_its_buffer_while_it_waits_for_a_frame() {
     let (reporter, suspects) = (1, vec![2, -3]);
