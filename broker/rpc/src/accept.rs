@@ -144,6 +144,20 @@ impl InboundGuard {
         }
     }
 
+    /// Answers a ping on an idle link. Call [`Self::on_received`] afterwards, so that the next tick
+    /// corrects the payload if this answer overtakes a change to it.
+    fn answer_ping(&self) {
+        let (context, broker) = (&self.context, self.peer.id);
+        let answer = context.detector.lock().immediate_answer(broker);
+        if let Some(answer) = answer {
+            monitor::perform(
+                context,
+                vec![(broker, answer)],
+                &context.keepalive_payload(),
+            );
+        }
+    }
+
     /// Waits until the failure detector times the broker out.
     async fn timed_out(&self) {
         loop {
@@ -361,7 +375,11 @@ async fn read_frames(
         if connection.inbound.stop.is_cancelled() {
             break;
         }
-        connection.on_received(frame.kind == FrameKind::Ping);
+        let is_ping = frame.kind == FrameKind::Ping;
+        if is_ping {
+            connection.answer_ping();
+        }
+        connection.on_received(is_ping);
         let counters = &connection.peer.counters;
         PeerCounters::add(&counters.received_frames, 1);
         PeerCounters::add(

@@ -24,7 +24,7 @@ use super::BrokerId;
 use super::frame::SilenceReport;
 use super::ring::{Neighbors, Ring};
 
-/// A ping is answered on the other broker's next tick, so a shorter silence is normal.
+/// A ping may be answered on the other broker's next tick, so a shorter silence is normal.
 const MIN_SUSPICION_TICKS: u32 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -156,6 +156,13 @@ impl FailureDetector {
         if wants_keepalive {
             self.keepalives_due.insert(broker);
         }
+    }
+
+    /// Returns the answer to a ping if it must not wait for the next tick. A starved process often
+    /// runs its overdue tick before it reads the ping, and is paused again before the next tick. A
+    /// monitored link needs no such answer, because every tick sends a ping on it.
+    pub(super) fn immediate_answer(&self, broker: BrokerId) -> Option<Action> {
+        (!self.monitored.contains_key(&broker)).then_some(Action::Keepalive)
     }
 
     pub(super) fn on_payload_changed(&mut self) {

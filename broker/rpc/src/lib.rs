@@ -187,7 +187,7 @@ pub trait PeerHandler: Send + Sync + 'static {
     /// Returns the opaque description of this broker that is sent in every handshake, at most 16
     /// KiB.
     fn broker_info(&self) -> Bytes;
-    /// Returns the payload of a keepalive, at most 64 KiB. It is polled once per keepalive
+    /// Returns the payload of a keepalive, at most 64 KiB. It is polled at least once per keepalive
     /// interval. Each change is sent to all brokers, so it should change rarely.
     fn keepalive_payload(&self) -> Bytes;
     /// Decides whether an authenticated broker of this cluster may connect. An error is sent to

@@ -182,6 +182,17 @@ fn silence_is_zero_on_an_idle_link_and_grows_while_a_frame_is_expected() {
 }
 
 #[test]
+fn ping_is_answered_at_once_unless_every_tick_pings_its_sender() {
+    let mut cluster = Cluster::idle(SIZE);
+    let (detector, order) = (cluster.detector(0), ring_order());
+    assert_eq!(
+        detector.immediate_answer(order[50]),
+        Some(Action::Keepalive)
+    );
+    assert_eq!(detector.immediate_answer(order[0]), None);
+}
+
+#[test]
 fn changed_payload_is_sent_to_every_broker_on_the_next_tick() {
     let mut cluster = Cluster::idle(SIZE);
     cluster.detector(0).on_payload_changed();
