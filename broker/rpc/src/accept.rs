@@ -143,6 +143,30 @@ impl InboundGuard {
             detector.on_received(self.peer.id, wants_keepalive);
         }
     }
+
+    /// Answers a ping on an idle link. Call [`Self::on_received`] afterwards, so that the next tick
+    /// corrects the payload if this answer overtakes a change to it.
+    fn answer_ping(&self) {
+        let (context, broker) = (&self.context, self.peer.id);
+        let answer = context.detector.lock().immediate_answer(broker);
+        if let Some(answer) = answer {
+            monitor::perform(
+                context,
+                vec![(broker, answer)],
+                &context.keepalive_payload(),
+            );
+        }
+    }
+
+    /// Waits until the failure detector times the broker out.
+    async fn timed_out(&self) {
+        loop {
+            self.peer.timeout_due.notified().await;
+            if self.context.detector.lock().is_timed_out(self.peer.id) {
+                return;
+            }
+        }
+    }
 }
 
 impl Drop for InboundGuard {
@@ -320,14 +344,24 @@ async fn admit(
 async fn serve_connection(connection: InboundGuard, mut reader: InboundReader) {
     let (broker, lane) = (connection.peer.id, connection.lane);
     tokio::select! {
+        // Reading precedes the timeout. The failure detector keeps ticking while this task's thread
+        // is blocked or not scheduled, and the broker's frames may be waiting in the socket.
+        biased;
+        () = connection.inbound.stop.cancelled() => {}
+        () = connection.context.stop.cancelled() => {}
         ended = read_frames(&connection, &mut reader) => match ended {
             Ok(()) => tracing::info!(broker, ?lane, "broker closed its connection"),
             Err(error) => connection.context.log_limited(|| {
                 tracing::warn!(broker, ?lane, %error, "inbound connection from broker failed");
             }),
         },
-        () = connection.inbound.stop.cancelled() => {}
-        () = connection.context.stop.cancelled() => {}
+        () = connection.timed_out(), if lane == Lane::Urgent => {
+            let idle_timeout = connection.context.settings.idle_timeout;
+            let error = format!("no data received for {idle_timeout:?}");
+            connection.context.log_limited(|| {
+                tracing::warn!(broker, ?lane, error, "inbound connection from broker failed");
+            });
+        }
     }
 }
 
@@ -341,7 +375,11 @@ async fn read_frames(
         if connection.inbound.stop.is_cancelled() {
             break;
         }
-        connection.on_received(frame.kind == FrameKind::Ping);
+        let is_ping = frame.kind == FrameKind::Ping;
+        if is_ping {
+            connection.answer_ping();
+        }
+        connection.on_received(is_ping);
         let counters = &connection.peer.counters;
         PeerCounters::add(&counters.received_frames, 1);
         PeerCounters::add(

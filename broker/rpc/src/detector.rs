@@ -24,7 +24,7 @@ use super::BrokerId;
 use super::frame::SilenceReport;
 use super::ring::{Neighbors, Ring};
 
-/// A ping is answered on the other broker's next tick, so a shorter silence is normal.
+/// A ping may be answered on the other broker's next tick, so a shorter silence is normal.
 const MIN_SUSPICION_TICKS: u32 = 3;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -62,6 +62,12 @@ struct Silence {
     ticks: u32,
     timeout_ticks: u32,
     is_reported_to_all: bool,
+}
+
+impl Silence {
+    fn is_timed_out(&self) -> bool {
+        self.ticks >= self.timeout_ticks
+    }
 }
 
 impl MonitoredLink {
@@ -115,6 +121,11 @@ impl FailureDetector {
         self.silence(broker).map_or(0, |silence| silence.ticks)
     }
 
+    /// Returns whether an [`Action::TimeOut`] still applies, because nothing has arrived since.
+    pub(super) fn is_timed_out(&self, broker: BrokerId) -> bool {
+        self.silence(broker).is_some_and(Silence::is_timed_out)
+    }
+
     /// Must be called after every change to an urgent connection.
     pub(super) fn set_link(&mut self, broker: BrokerId, state: LinkState) {
         if state == LinkState::MayIdle {
@@ -145,6 +156,13 @@ impl FailureDetector {
         if wants_keepalive {
             self.keepalives_due.insert(broker);
         }
+    }
+
+    /// Returns the answer to a ping if it must not wait for the next tick. A starved process often
+    /// runs its overdue tick before it reads the ping, and is paused again before the next tick. A
+    /// monitored link needs no such answer, because every tick sends a ping on it.
+    pub(super) fn immediate_answer(&self, broker: BrokerId) -> Option<Action> {
+        (!self.monitored.contains_key(&broker)).then_some(Action::Keepalive)
     }
 
     pub(super) fn on_payload_changed(&mut self) {
@@ -188,8 +206,7 @@ impl FailureDetector {
             }
             link.pings_sent = link.pings_sent.wrapping_add(1);
             link.pings_left = link.pings_left.saturating_sub(1);
-            let silence = link.expect_frame(self.timeout_ticks);
-            if silence.ticks >= silence.timeout_ticks {
+            if link.expect_frame(self.timeout_ticks).is_timed_out() {
                 actions.push((broker, Action::TimeOut));
             }
         }
