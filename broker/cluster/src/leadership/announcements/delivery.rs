@@ -8,6 +8,12 @@ use tokio::sync::watch;
 /// Bounds how long one batch occupies the connection and the recipient's leader cache.
 pub(super) const MAX_BATCH_ANNOUNCEMENTS: usize = 2_000;
 
+/// How long a batch waits for its response. The wait is short at the start of a connection, and
+/// doubles with each failure, because the recipient drops its responses until its own side of the
+/// handshake is complete.
+const FIRST_RESPONSE_TIMEOUT: Duration = Duration::from_millis(100);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
+
 /// The delay before a batch is sent again. It doubles with each failure.
 const MIN_BACKOFF: Duration = Duration::from_millis(10);
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
@@ -25,11 +31,13 @@ pub(in crate::leadership) enum AnnouncementProtocol {
 pub(super) trait Recipient {
     fn is_up(&self) -> bool;
 
-    /// Sends `batch`. Returns the position that the recipient has reached, if that is known.
+    /// Sends `batch`. Returns the position that the recipient has reached, if that is known
+    /// within `timeout`.
     fn send(
         &self,
         protocol: AnnouncementProtocol,
         batch: AnnouncementBatch,
+        timeout: Duration,
     ) -> impl Future<Output = Option<u64>> + Send;
 }
 
@@ -67,7 +75,7 @@ async fn send_changes(
     protocol: AnnouncementProtocol,
     position: &mut u64,
 ) {
-    let mut backoff = MIN_BACKOFF;
+    let (mut backoff, mut timeout) = (MIN_BACKOFF, FIRST_RESPONSE_TIMEOUT);
     while recipient.is_up() {
         let after = *position;
         let (announcements, upto) = leaders.own_changes(after, MAX_BATCH_ANNOUNCEMENTS);
@@ -77,15 +85,16 @@ async fn send_changes(
             announcements,
             ..AnnouncementBatch::default()
         };
-        match recipient.send(protocol, batch).await {
+        match recipient.send(protocol, batch, timeout).await {
             Some(reached) if reached == upto || reached != after => {
-                (*position, backoff) = (reached, MIN_BACKOFF);
+                (*position, backoff, timeout) = (reached, MIN_BACKOFF, RESPONSE_TIMEOUT);
                 leaders.wait_for_own_change(reached).await;
             }
             // The batch or its response was lost, or the recipient has no space for it yet.
             _ => {
                 tokio::time::sleep(backoff).await;
                 backoff = MAX_BACKOFF.min(backoff * 2);
+                timeout = RESPONSE_TIMEOUT.min(timeout * 2);
             }
         }
     }

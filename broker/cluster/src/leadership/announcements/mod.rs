@@ -33,9 +33,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
 
-/// How long a batch waits for its response before it is sent again.
-const RESPONSE_TIMEOUT: Duration = Duration::from_secs(2);
-
 struct RemoteBroker {
     leadership: Arc<Leadership>,
     id: BrokerId,
@@ -46,7 +43,12 @@ impl Recipient for RemoteBroker {
         self.leadership.context.is_up(self.id)
     }
 
-    async fn send(&self, protocol: AnnouncementProtocol, batch: AnnouncementBatch) -> Option<u64> {
+    async fn send(
+        &self,
+        protocol: AnnouncementProtocol,
+        batch: AnnouncementBatch,
+        timeout: Duration,
+    ) -> Option<u64> {
         let context = &self.leadership.context;
         let batch = AnnouncementBatch {
             incarnation: self.leadership.incarnation,
@@ -57,7 +59,7 @@ impl Recipient for RemoteBroker {
         match protocol {
             AnnouncementProtocol::Acknowledged => {
                 let body = batch.into_binary();
-                let response = peers.request(self.id, LEADER_CHANGES, body, RESPONSE_TIMEOUT);
+                let response = peers.request(self.id, LEADER_CHANGES, body, timeout);
                 decode::<Option<u64>>(self.id, &response.await.ok()?)?
             }
             AnnouncementProtocol::Notifications => {

@@ -40,6 +40,8 @@ struct ReceivingBroker {
     inbox: AnnouncementInbox,
     image: MetadataImage,
     is_down: bool,
+    /// Whether the next batch arrives before the broker has a connection on which to respond.
+    is_connecting: bool,
     /// The number of batches that the send queue will reject.
     rejections: usize,
     /// The number of responses that will be lost.
@@ -82,7 +84,17 @@ impl Recipient for Mutex<ReceivingBroker> {
         !self.lock().is_down
     }
 
-    async fn send(&self, protocol: AnnouncementProtocol, batch: AnnouncementBatch) -> Option<u64> {
+    async fn send(
+        &self,
+        protocol: AnnouncementProtocol,
+        batch: AnnouncementBatch,
+        timeout: Duration,
+    ) -> Option<u64> {
+        let is_connecting = std::mem::take(&mut self.lock().is_connecting);
+        if is_connecting {
+            tokio::time::sleep(timeout).await;
+            return None;
+        }
         let broker = &mut *self.lock();
         if broker.rejections > 0 {
             broker.rejections -= 1;
@@ -205,6 +217,14 @@ async fn lost_response_repeats_one_batch() {
     let harness = Harness::new(AnnouncementProtocol::Acknowledged);
     harness.recipient.lock().lost_responses = 1;
     assert_eq!(harness.converge().await, [MAX_BATCH_ANNOUNCEMENTS; 4]);
+}
+
+#[tokio::test(start_paused = true)]
+async fn batch_that_overtakes_the_handshake_is_soon_sent_again() {
+    let harness = Harness::new(AnnouncementProtocol::Acknowledged);
+    harness.recipient.lock().is_connecting = true;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    assert!(harness.recipient.lock().first_leader().is_some());
 }
 
 #[tokio::test(start_paused = true)]
