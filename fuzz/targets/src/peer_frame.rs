@@ -2,6 +2,7 @@
 //! input, and must round-trip.
 
 use bytes::Bytes;
+use millrace_cluster::leadership::{Announcement, AnnouncementBatch, LeaderAndIsr};
 use millrace_common::ports::GroupId;
 use millrace_rpc::hello::{DialTarget, Hello};
 use millrace_rpc::{Lane, PeerAddress, messages};
@@ -9,6 +10,9 @@ use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
 
 /// The wire size of an entry with no context and no data.
 const MIN_ENTRY_BYTES: usize = 25;
+
+/// The broker that announces its leaderships.
+const SENDER: i32 = 3;
 
 pub fn run(input: &[u8]) -> bool {
     let frame = Bytes::copy_from_slice(input);
@@ -26,7 +30,32 @@ pub fn run(input: &[u8]) -> bool {
     if let Ok(hello) = &hello {
         assert_eq!(Hello::decode(&hello.encode()).as_ref(), Ok(hello));
     }
-    decoded.is_ok() || hello.is_ok()
+    let is_announcement_batch = check_announcements(input);
+    decoded.is_ok() || hello.is_ok() || is_announcement_batch
+}
+
+/// Returns true if `input` is a binary batch of leader announcements.
+fn check_announcements(input: &[u8]) -> bool {
+    let Some(batch) = AnnouncementBatch::from_binary(SENDER, input) else {
+        return false;
+    };
+    let sizes = batch
+        .announcements
+        .iter()
+        .map(|announcement| 3 + announcement.leader.in_sync.len());
+    assert!(sizes.sum::<usize>() <= input.len());
+    // The encoder may reorder announcements for the same group, which no broker sends.
+    if batch
+        .announcements
+        .is_sorted_by(|first, second| first.group < second.group)
+    {
+        let encoded = batch.clone().into_binary();
+        assert_eq!(
+            AnnouncementBatch::from_binary(SENDER, &encoded),
+            Some(batch)
+        );
+    }
+    true
 }
 
 pub fn seeds() -> Vec<Vec<u8>> {
@@ -61,9 +90,24 @@ pub fn seeds() -> Vec<Vec<u8>> {
             port: 9_093,
         }),
     };
+    let leader = LeaderAndIsr {
+        term: 7,
+        broker: SENDER,
+        in_sync: [SENDER, 4, 1_000].into(),
+    };
+    let announcements = AnnouncementBatch {
+        incarnation: 1 << 60,
+        metadata_version: 300,
+        after: 5,
+        upto: 7,
+        announcements: [9, 400]
+            .map(|group| Announcement::current(GroupId(group), leader.clone()))
+            .into(),
+    };
     vec![
         messages::encode(&[(GroupId(9), append), (GroupId(10), snapshot_message)]).to_vec(),
         hello.encode(),
+        announcements.into_binary().to_vec(),
     ]
 }
 

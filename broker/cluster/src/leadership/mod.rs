@@ -11,6 +11,7 @@ pub(crate) mod leaders;
 pub(crate) mod preferred_leader;
 mod unclean;
 
+pub use announcements::{Announcement, AnnouncementBatch};
 pub use leaders::{LeaderAndIsr, LeaderCache};
 pub use preferred_leader::PreferredElectionError;
 pub use unclean::UncleanElectionError;

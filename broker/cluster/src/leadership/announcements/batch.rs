@@ -17,9 +17,13 @@ use millrace_common::varint;
 use millrace_metadata::BrokerId;
 use serde::{Deserialize, Serialize};
 
+/// Bounds how long one batch occupies the connection and the recipient's leader cache. Recipients
+/// reject a larger binary batch, so the limit is part of the protocol.
+pub(super) const MAX_BATCH_ANNOUNCEMENTS: usize = 2_000;
+
 /// The state of one leadership.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Announcement {
+pub struct Announcement {
     pub group: GroupId,
     pub leader: LeaderAndIsr,
     pub has_ended: bool,
@@ -39,7 +43,7 @@ impl Announcement {
 /// The leaderships of one broker whose latest changes have positions above `after` and up to
 /// `upto`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct AnnouncementBatch {
+pub struct AnnouncementBatch {
     /// The incarnation of the sender.
     pub incarnation: u64,
     /// The version of the sender's metadata image.
@@ -109,6 +113,9 @@ impl AnnouncementBatch {
         };
         let mut group = 0_u64;
         while !body.is_empty() {
+            if batch.announcements.len() == MAX_BATCH_ANNOUNCEMENTS {
+                return None;
+            }
             group = group.checked_add(varint::get(&mut body)?)?;
             let term = varint::get(&mut body)?;
             let size_and_end = varint::get(&mut body)?;
@@ -209,6 +216,14 @@ mod tests {
             let sizes = batch.announcements.iter().map(|led| 3 + led.leader.in_sync.len());
             prop_assert!(sizes.sum::<usize>() <= body.len());
         }
+    }
+
+    #[test]
+    fn binary_batch_with_too_many_announcements_is_rejected() {
+        // The header has four numbers, and an announcement with an empty ISR has three.
+        let decode = |count: usize| AnnouncementBatch::from_binary(FROM, &vec![0; 4 + 3 * count]);
+        assert!(decode(MAX_BATCH_ANNOUNCEMENTS).is_some());
+        assert_eq!(decode(MAX_BATCH_ANNOUNCEMENTS + 1), None);
     }
 
     #[test]

@@ -1,12 +1,9 @@
 //! The sending side of announcements: one task for each other broker, with one batch in flight.
 
-use super::batch::AnnouncementBatch;
+use super::batch::{AnnouncementBatch, MAX_BATCH_ANNOUNCEMENTS};
 use crate::leadership::LeaderCache;
 use std::time::Duration;
 use tokio::sync::watch;
-
-/// Bounds how long one batch occupies the connection and the recipient's leader cache.
-pub(super) const MAX_BATCH_ANNOUNCEMENTS: usize = 2_000;
 
 /// How long a batch waits for its response. The wait is short at the start of a connection, and
 /// doubles with each failure, because the recipient drops its responses until its own side of the

@@ -19,13 +19,12 @@ mod inbox;
 #[cfg(test)]
 mod tests;
 
-pub(crate) use batch::Announcement;
+pub use batch::{Announcement, AnnouncementBatch};
 pub(super) use delivery::AnnouncementProtocol;
 pub(super) use inbox::AnnouncementInbox;
 
 use super::Leadership;
 use crate::connections::dispatcher::{ANNOUNCE_LEADERS, BrokerInfo, LEADER_CHANGES, decode};
-use batch::AnnouncementBatch;
 use delivery::Recipient;
 use millrace_metadata::{BrokerId, MetadataImage};
 use std::collections::hash_map::Entry;

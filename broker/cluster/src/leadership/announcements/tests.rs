@@ -1,6 +1,7 @@
 //! Tests of announcements from one broker to another, over a fake connection and on a paused clock.
 
-use super::delivery::{MAX_BATCH_ANNOUNCEMENTS, deliver};
+use super::batch::MAX_BATCH_ANNOUNCEMENTS;
+use super::delivery::deliver;
 use super::inbox::UNCONFIRMED_TTL;
 use super::*;
 use crate::leadership::{LeaderAndIsr, LeaderCache};
