@@ -51,8 +51,8 @@ pub struct PlannerInput<'a> {
     pub is_balancing: bool,
     /// `millrace.balancer.tolerance.percent`
     pub tolerance_percent: u32,
-    /// `millrace.max.replicas.per.broker`
-    pub max_replicas: usize,
+    /// Each broker's `millrace.max.replicas.per.broker`, whose default follows from its memory.
+    pub max_replicas: &'a dyn Fn(BrokerId) -> usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

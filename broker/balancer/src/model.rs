@@ -37,6 +37,7 @@ pub struct Node {
     pub available_bytes: u64,
     /// Its replicas' bytes plus the available space.
     pub capacity_bytes: u64,
+    max_replicas: usize,
 }
 
 pub struct PartitionModel<'a> {
@@ -83,7 +84,6 @@ pub struct Model<'a> {
     /// By topic number.
     pub wide_topics: BTreeMap<usize, WideTopic>,
     pub tolerance_percent: u32,
-    max_replicas: usize,
     /// The partitions that have been moved, each with the first goal that did so.
     moved: BTreeMap<usize, Goal>,
     /// The reassignments in progress that are to be cancelled.
@@ -109,7 +109,6 @@ impl<'a> Model<'a> {
             topic_count: image.topics.len(),
             wide_topics: BTreeMap::new(),
             tolerance_percent: input.tolerance_percent,
-            max_replicas: input.max_replicas,
             moved: BTreeMap::new(),
             cancelled: Vec::new(),
         };
@@ -243,6 +242,7 @@ impl<'a> Model<'a> {
                 _ => 0,
             },
             capacity_bytes: 0,
+            max_replicas: (input.max_replicas)(id),
         });
         self.nodes.len() - 1
     }
@@ -341,7 +341,7 @@ impl<'a> Model<'a> {
 
     pub fn has_space(&self, node: usize, partition: usize) -> bool {
         let node = &self.nodes[node];
-        node.partitions.len() < self.max_replicas
+        node.partitions.len() < node.max_replicas
             && node.available_bytes > self.partitions[partition].load.bytes
     }
 

@@ -29,6 +29,8 @@ pub struct TestCluster {
     /// Brokers that are not listed are up.
     pub statuses: BTreeMap<BrokerId, BrokerStatus>,
     pub capacity_bytes: BTreeMap<BrokerId, u64>,
+    /// Brokers that are not listed have no limit.
+    pub max_replicas: BTreeMap<BrokerId, usize>,
     /// Partitions that are not listed are empty, idle and free to move.
     pub partitions: HashMap<GroupId, PartitionStatus>,
     pub is_balancing: bool,
@@ -42,6 +44,7 @@ impl TestCluster {
             last_index: 0,
             statuses: BTreeMap::new(),
             capacity_bytes: BTreeMap::new(),
+            max_replicas: BTreeMap::new(),
             partitions: HashMap::new(),
             is_balancing: true,
         };
@@ -196,7 +199,7 @@ impl TestCluster {
             partition: &|group| self.partition_status(group),
             is_balancing: self.is_balancing,
             tolerance_percent: TOLERANCE_PERCENT,
-            max_replicas: usize::MAX,
+            max_replicas: &|id| self.max_replicas.get(&id).copied().unwrap_or(usize::MAX),
         })
     }
 

@@ -154,6 +154,17 @@ fn drain_is_blocked_by_bytes_that_do_not_fit() {
 }
 
 #[test]
+fn drain_depends_on_the_replica_limits_of_the_targets_only() {
+    let mut cluster = TestCluster::new(4);
+    cluster.create_topic_on(vec![vec![0, 1, 2]; 3], false);
+    cluster.statuses.insert(2, BrokerStatus::AboutToDrain);
+    cluster.max_replicas = [(2, 1), (3, 2)].into();
+    assert_blocked(&cluster, 2, 1, "millrace.max.replicas.per.broker");
+    cluster.max_replicas.insert(3, 3);
+    assert!(cluster.plan().blocked.is_empty());
+}
+
+#[test]
 fn offline_partition_delays_a_drain_without_lacking_capacity() {
     let mut cluster = TestCluster::new(2);
     let topic = cluster.create_topic_on(vec![vec![0]], false);

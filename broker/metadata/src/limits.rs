@@ -65,19 +65,11 @@ impl MetadataLimits {
     }
 
     /// Returns the limit on the replicas of `broker`.
-    fn max_replicas(self, image: &MetadataImage, broker: BrokerId) -> usize {
+    pub fn max_replicas(self, image: &MetadataImage, broker: BrokerId) -> usize {
         self.replicas_per_broker.unwrap_or_else(|| {
             let plan = image.brokers.get(&broker).and_then(|node| plan_of(node));
             plan.unwrap_or_else(|| smallest_plan(image)).max_replicas()
         })
-    }
-
-    /// Returns the number of replicas that every broker may have.
-    pub fn max_replicas_of_all(self, image: &MetadataImage) -> usize {
-        let nodes = image.brokers.values();
-        let brokers = nodes.filter(|node| !node.is_dedicated_controller);
-        let limits = brokers.map(|broker| self.max_replicas(image, broker.id));
-        limits.min().unwrap_or(usize::MAX)
     }
 
     /// Checks that `change` fits in a log entry and does not grow `image` beyond the limits.

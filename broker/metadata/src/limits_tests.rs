@@ -187,8 +187,6 @@ fn default_replica_limit_follows_the_memory_of_each_broker() {
     controller.submit(on("a", 0, 3_276)).unwrap();
     controller.submit(on("b", 1, 6_553)).unwrap();
     assert_exceeds(controller.submit(on("c", 1, 1)), "broker is 6553");
-    let limits = controller.machine.limits;
-    assert_eq!(limits.max_replicas_of_all(&controller.image()), 3_276);
 }
 
 #[test]
@@ -196,8 +194,6 @@ fn small_dedicated_controller_limits_the_metadata_but_not_the_replicas() {
     assert_eq!(capacities(&with_memory(&[2048], 2048), 0), (128, 104_857));
     let controller = with_memory(&[2048], 64);
     assert_eq!(capacities(&controller, 0), (32, 104_857));
-    let limits = controller.machine.limits;
-    assert_eq!(limits.max_replicas_of_all(&controller.image()), 104_857);
 }
 
 #[test]

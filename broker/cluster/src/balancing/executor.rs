@@ -18,7 +18,8 @@ use millrace_balancer::{
 use millrace_common::ports::GroupId;
 use millrace_config::BrokerConfig;
 use millrace_metadata::{
-    BrokerId, BrokerState, MetadataCommand, MetadataHandle, MetadataImage, MetadataRejection,
+    BrokerId, BrokerState, MetadataCommand, MetadataHandle, MetadataImage, MetadataLimits,
+    MetadataRejection,
 };
 use millrace_raft::{RaftError, RaftRole, RaftStatus};
 use std::collections::{BTreeMap, BTreeSet};
@@ -385,6 +386,7 @@ impl Executor {
         let is_hypothetical = statuses.any(|status| *status == BrokerStatus::AboutToDrain);
         let image = self.metadata.image();
         let (leadership, config) = (self.leadership.clone(), term.config.clone());
+        let limits = MetadataLimits::from_config(&config);
         let plan = with_load(term, move |load| {
             planner::plan(&PlannerInput {
                 image: &image,
@@ -397,8 +399,7 @@ impl Executor {
                 },
                 is_balancing: inputs.is_balancing,
                 tolerance_percent: config.balancer_tolerance_percent,
-                max_replicas: millrace_metadata::MetadataLimits::from_config(&config)
-                    .max_replicas_of_all(&image),
+                max_replicas: &|id| limits.max_replicas(&image, id),
             })
         })
         .await;

@@ -156,7 +156,7 @@ impl World {
             },
             is_balancing: true,
             tolerance_percent: TOLERANCE_PERCENT,
-            max_replicas: usize::MAX,
+            max_replicas: &|_| usize::MAX,
         })
     }
 
