@@ -61,22 +61,22 @@ impl MetadataLimits {
     /// Returns the limit on the image. Every node holds it, so the smallest node decides.
     fn max_image_bytes(self, image: &MetadataImage) -> usize {
         self.image_bytes
-            .unwrap_or_else(|| smallest_plan(image).max_metadata_bytes())
+            .unwrap_or_else(|| smallest_plan(nodes(image)).max_metadata_bytes())
     }
 
-    /// Returns the limit on the replicas of `broker`.
+    /// Returns the limit on the replicas of `broker`. A broker whose memory is unknown counts as
+    /// the smallest broker. The size of a dedicated controller says nothing about it.
     fn max_replicas(self, image: &MetadataImage, broker: BrokerId) -> usize {
         self.replicas_per_broker.unwrap_or_else(|| {
             let plan = image.brokers.get(&broker).and_then(|node| plan_of(node));
-            plan.unwrap_or_else(|| smallest_plan(image)).max_replicas()
+            let plan = plan.unwrap_or_else(|| smallest_plan(brokers(image)));
+            plan.max_replicas()
         })
     }
 
     /// Returns the number of replicas that every broker may have.
     pub fn max_replicas_of_all(self, image: &MetadataImage) -> usize {
-        let nodes = image.brokers.values();
-        let brokers = nodes.filter(|node| !node.is_dedicated_controller);
-        let limits = brokers.map(|broker| self.max_replicas(image, broker.id));
+        let limits = brokers(image).map(|broker| self.max_replicas(image, broker.id));
         limits.min().unwrap_or(usize::MAX)
     }
 
@@ -190,14 +190,22 @@ impl MetadataLimits {
     }
 }
 
+fn nodes(image: &MetadataImage) -> impl Iterator<Item = &Broker> {
+    image.brokers.values().map(|node| &**node)
+}
+
+fn brokers(image: &MetadataImage) -> impl Iterator<Item = &Broker> {
+    nodes(image).filter(|node| !node.is_dedicated_controller)
+}
+
 fn plan_of(node: &Broker) -> Option<MemoryPlan> {
     let total_bytes = usize::try_from(node.memory_bytes).ok()?;
     (total_bytes > 0).then_some(MemoryPlan { total_bytes })
 }
 
 /// Returns the plan of the node with the least memory, among those whose memory is known.
-fn smallest_plan(image: &MetadataImage) -> MemoryPlan {
-    let plans = image.brokers.values().filter_map(|node| plan_of(node));
+fn smallest_plan<'a>(nodes: impl Iterator<Item = &'a Broker>) -> MemoryPlan {
+    let plans = nodes.filter_map(plan_of);
     let smallest = plans.min_by_key(|plan| plan.total_bytes);
     smallest.unwrap_or(MemoryPlan::DEFAULT)
 }

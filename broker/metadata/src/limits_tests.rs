@@ -201,8 +201,11 @@ fn small_dedicated_controller_limits_the_metadata_but_not_the_replicas() {
 }
 
 #[test]
-fn broker_with_unknown_memory_counts_as_the_smallest_node() {
-    assert_eq!(capacities(&with_memory(&[0, 2048], 1024), 0), (64, 52_428));
+fn broker_with_unknown_memory_counts_as_the_smallest_broker() {
+    let controller = with_memory(&[0, 1024, 2048], 64);
+    assert_eq!(capacities(&controller, 0), (32, 52_428));
+    // A rolling upgrade has reached only the dedicated controllers.
+    assert_eq!(capacities(&with_memory(&[0], 64), 0), (32, 26_214));
     assert_eq!(capacities(&with_memory(&[0], 0), 0), (32, 26_214));
 }
 
