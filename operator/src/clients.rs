@@ -164,6 +164,10 @@ impl KafkaClients {
     where
         Fut: Future<Output = Result<T, Error>> + 'static,
     {
+        let CachedClient {
+            client, account, ..
+        } = self.client(cluster).await?;
+        // The wait for a client can outlast the lease, because both depend on the API server.
         if !self.fence.is_open() {
             // The error must be retriable, or callers would take it for a rejection by the brokers.
             return Err(Error::Connect {
@@ -171,9 +175,6 @@ impl KafkaClients {
                 reason: FencedError.to_string(),
             });
         }
-        let CachedClient {
-            client, account, ..
-        } = self.client(cluster).await?;
         account.retain();
         // The task has its own timeout, because it continues if the reconcile is canceled.
         let task = self.transport.thread.spawn_pinned(move || {

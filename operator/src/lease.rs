@@ -67,7 +67,7 @@ impl Fence {
         self.open_until_ms.store(until, Ordering::Release);
     }
 
-    fn close(&self) {
+    pub(crate) fn close(&self) {
         self.open_until_ms.store(0, Ordering::Release);
     }
 }

@@ -1,10 +1,12 @@
 use super::*;
 use crate::untrusted::memory;
 use axum::http::Response;
+use futures_util::FutureExt as _;
 use millrace_client::connection::MemoryMeter as _;
 use millrace_client::wire::messages::ApiVersionsResponse;
 use millrace_client::wire::{ApiKey, encode_response};
 use millrace_process::PanicPolicy;
+use std::pin::pin;
 use std::process::Command;
 use tokio::io::AsyncWriteExt as _;
 use tokio::net::TcpListener;
@@ -111,4 +113,16 @@ async fn operation_of_a_canceled_call_keeps_its_guard_until_it_ends() -> anyhow:
     drop(end);
     drop(tokio::time::timeout(CALL_TIMEOUT, lock.lock()).await?);
     Ok(())
+}
+
+#[tokio::test]
+async fn call_is_fenced_if_the_lease_ends_while_it_waits_for_a_client() {
+    let (clients, cluster) = clients_of(Address::new("127.0.0.1", 1));
+    let creating = clients.creating.lock(cluster.key.clone()).await;
+    let mut call = pin!(clients.call(&cluster, async |_| Ok(())));
+    assert!(call.as_mut().now_or_never().is_none());
+    clients.fence.close();
+    drop(creating);
+    let error = call.await.expect_err("a closed fence");
+    assert!(error.to_string().contains("lease"), "{error}");
 }

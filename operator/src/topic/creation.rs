@@ -19,7 +19,7 @@ use tokio::sync::oneshot;
 
 /// How long a batch waits for more topics.
 const LINGER: Duration = Duration::from_millis(20);
-/// A larger topic gets a request of its own, so that it cannot make a whole batch time out.
+/// A larger topic gets a request of its own, which bounds the partitions of a batch.
 const MAX_BATCHED_PARTITIONS: i32 = 100;
 
 #[derive(Default)]
