@@ -619,7 +619,9 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
         if !should_continue() {
             return false;
         }
-        let producers = host.last_producer_batches(shared.group);
+        let Some(producers) = host.last_producer_batches(shared.group) else {
+            continue;
+        };
         let aborted = |from, to| {
             let recent = shared.view.aborted_in(from, to);
             aborted::in_range(&host.log_dir, shared.group, from, to, recent)

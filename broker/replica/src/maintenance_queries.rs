@@ -69,10 +69,14 @@ impl LogDirHost {
         states.into_iter().collect()
     }
 
-    /// Returns the last batch of each active producer, which compaction must keep.
-    pub(super) fn last_producer_batches(&self, group: GroupId) -> HashMap<i64, LastProducerBatch> {
+    /// Returns the last batch of each active producer, which compaction must keep. Returns `None`
+    /// if the replica is offline or its worker is overloaded.
+    pub(super) fn last_producer_batches(
+        &self,
+        group: GroupId,
+    ) -> Option<HashMap<i64, LastProducerBatch>> {
         let batches = self.query(&[group], |_, visit| visit.machine.last_producer_batches());
-        batches.into_iter().flatten().collect()
+        batches.into_iter().next()
     }
 
     /// Must be called after a partition was registered or its configuration was replaced.

@@ -15,9 +15,11 @@ use millrace_replica::{Engine, LeadershipOp, PartitionHandle};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-/// How long a broker that is shutting down waits for its leaderships to be taken over, and how
-/// often it checks.
+/// How long a broker that is shutting down waits for its leaderships to be taken over.
 const LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout grows for every 20,000 local replicas, up to this.
+const MAX_LEADER_TRANSFER_TIMEOUT: Duration = Duration::from_secs(20);
+/// How often that broker checks its progress.
 const LEADER_TRANSFER_POLL_INTERVAL: Duration = Duration::from_millis(20);
 const POLLS_PER_ATTEMPT: usize = 10;
 
@@ -50,7 +52,8 @@ impl Leadership {
         };
         self.health.mark_leaving();
         let started_at = Instant::now();
-        let deadline = started_at + LEADER_TRANSFER_TIMEOUT;
+        let timeout = scaled_interval(LEADER_TRANSFER_TIMEOUT, engine.partitions().len() / 4);
+        let deadline = started_at + timeout.min(MAX_LEADER_TRANSFER_TIMEOUT);
         for poll in 0_usize.. {
             // Give each target some time to catch up before trying the next.
             let attempt = poll.is_multiple_of(POLLS_PER_ATTEMPT);
