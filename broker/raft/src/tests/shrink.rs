@@ -15,7 +15,7 @@ fn buffer_capacity(cluster: &mut Cluster, peer: u64) -> usize {
 #[test]
 fn quiesced_group_releases_its_buffers() {
     let mut cluster = Cluster::new(&PEERS, &[]);
-    cluster.wire.1.borrow_mut().extend(PEERS);
+    cluster.wire.up.borrow_mut().extend(PEERS);
     cluster.elect(1);
     for command in ["a", "b"] {
         let response = cluster.append(1, command, 3);
