@@ -76,7 +76,7 @@ impl LogDirHost {
         group: GroupId,
     ) -> Option<HashMap<i64, LastProducerBatch>> {
         let batches = self.query(&[group], |_, visit| visit.machine.last_producer_batches());
-        batches.into_iter().next()
+        batches.into_iter().next().map(HashMap::from_iter)
     }
 
     /// Must be called after a partition was registered or its configuration was replaced.
