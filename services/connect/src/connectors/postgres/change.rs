@@ -216,13 +216,15 @@ impl RowMapping {
         }
         self.placeholder.resolve(&mut row)?;
         if !row.unchanged.is_empty() {
-            if !is_new && operation == Operation::Upsert {
+            // Kafka's coordinates are a new key for every record, so an update would match no row.
+            let has_old_row = !is_new && self.key_source != KeySource::Kafka;
+            if has_old_row && operation == Operation::Upsert {
                 row.operation = Operation::Update;
             }
             if self.allows_incomplete_updates {
                 row.unchanged.clear();
             } else if row.operation != Operation::Update {
-                return Err(placeholder::incomplete_update(&row.unchanged));
+                return Err(placeholder::incomplete_insert(&row.unchanged));
             }
         }
         for (name, data) in &mut row.fields {

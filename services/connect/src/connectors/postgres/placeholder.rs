@@ -132,6 +132,15 @@ pub fn incomplete_update(fields: &[String]) -> WriteError {
     )
 }
 
+/// Returns the error for placeholders in a new row. Repeated events are not a cause here, so only a
+/// new snapshot restores the values.
+pub fn incomplete_insert(fields: &[String]) -> WriteError {
+    missing_values(
+        &fields.join(" and "),
+        "set allow.incomplete.updates=true until the sink has caught up",
+    )
+}
+
 /// `remedy` tells how to get past the record, which a new snapshot leaves in its topic.
 fn missing_values(fields: &str, remedy: &str) -> WriteError {
     WriteError::Stop(format!(
