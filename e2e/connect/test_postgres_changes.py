@@ -130,7 +130,7 @@ def test_settings_accept_missing_values(sinks):
     assert sinks.column("added", "required") == {1: None, 2: "b"}
 
     # With Kafka's coordinates as the key, an update is a new row too.
-    keyed_by_offset = {"insert.mode": "upsert", "pk.mode": "kafka", **incomplete}
+    keyed_by_offset = {"pk.mode": "kafka", "pk.fields": None, **incomplete}
     sinks.add("by_offset", [first, cases["log"][0]], keyed_by_offset)
     wait_for_commit(sinks.worker, "by_offset", 2)
     assert sinks.column("by_offset", "note") == {1: "a", 2: None}
