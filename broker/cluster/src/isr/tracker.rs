@@ -37,6 +37,8 @@ struct IsrTracker {
     last_index: u64,
     /// When each replica was last known to be caught up.
     caught_up: HashMap<PeerId, Instant>,
+    /// The replicas whose brokers were down at the previous check.
+    down: Vec<PeerId>,
     /// When this broker first saw that it leads in `term`.
     leader_since: Instant,
     planner: MembershipPlanner,
@@ -51,6 +53,7 @@ impl IsrTracker {
             term,
             last_index: 0,
             caught_up: HashMap::new(),
+            down: Vec::new(),
             leader_since: Instant::now(),
             planner: MembershipPlanner::default(),
         }
@@ -60,15 +63,25 @@ impl IsrTracker {
     fn update(&mut self, status: &RaftStatus, is_up: impl Fn(PeerId) -> bool, now: Instant) {
         // A new leader does not know its followers' progress yet.
         let is_first = self.caught_up.is_empty();
+        let peers = status.progress.iter().map(|progress| progress.peer);
+        let was_down =
+            std::mem::replace(&mut self.down, peers.filter(|peer| !is_up(*peer)).collect());
         for progress in &status.progress {
+            // Entries appended since the previous check are not required, except of a replica that
+            // has just returned. That check may be very old, because a group can wake up, append
+            // and quiesce again between two checks.
+            let required_index = if was_down.contains(&progress.peer) {
+                status.last_index
+            } else {
+                self.last_index
+            };
             if progress.peer == status.peer {
                 self.caught_up.insert(progress.peer, now);
-            } else if !progress.is_voter || !is_up(progress.peer) {
+            } else if !progress.is_voter || self.down.contains(&progress.peer) {
                 // A learner cannot become the leader, and a replica that was down must catch up
                 // again first.
                 self.caught_up.remove(&progress.peer);
-            } else if is_first || progress.matched >= self.last_index {
-                // Entries appended since the previous check are not required.
+            } else if is_first || progress.matched >= required_index {
                 self.caught_up.insert(progress.peer, now);
             }
         }
@@ -281,6 +294,15 @@ mod tests {
             tracker.is_in_sync(2, at(13), lag),
             "the follower had the whole log as of the previous check"
         );
+    }
+
+    #[test]
+    fn returning_follower_needs_the_entries_that_no_check_has_seen() {
+        let mut tracker = IsrTracker::new(Arc::new([]), 2);
+        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        tracker.update(&status(5, 5), |peer| peer != 2, now);
+        tracker.update(&status(9, 5), |_| true, now);
+        assert!(!tracker.is_in_sync(2, now, lag));
     }
 
     #[test]
