@@ -132,8 +132,9 @@ pub fn incomplete_update(fields: &[String]) -> WriteError {
     )
 }
 
-/// Returns the error for placeholders in a new row. Repeated events are not a cause here, so only a
-/// new snapshot restores the values.
+/// Returns the error for an event that inserts a row, but has Debezium's placeholder instead of a
+/// value. Unlike [`incomplete_update`], it does not suggest that Debezium is replaying events after
+/// a crash, because no later event will supply the value.
 pub fn incomplete_insert(fields: &[String]) -> WriteError {
     missing_values(
         &fields.join(" and "),
