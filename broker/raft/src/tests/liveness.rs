@@ -140,6 +140,45 @@ fn quiesced_leader_steps_down_when_its_followers_go_offline() {
 }
 
 #[test]
+fn offline_follower_repeats_a_lost_notice_for_a_limited_time() {
+    let mut cluster = quiesced_cluster();
+    cluster.partitioned.insert(2);
+    cluster.worker(2).persisted(0, Err("the disk failed"));
+    cluster.tick(MAX_SILENT_TICKS);
+    assert!(cluster.status(1).progress[1].is_active);
+    cluster.partitioned.clear();
+    cluster.tick(2 * TIMEOUT_TICKS);
+    assert!(!cluster.status(1).progress[1].is_active);
+    cluster.tick(MAX_SILENT_TICKS);
+    let awake = PEERS.map(|peer| cluster.worker(peer).stats().awake_groups);
+    assert_eq!(awake, [0; 3]);
+}
+
+#[test]
+fn later_leader_learns_that_a_follower_is_offline() {
+    let mut cluster = quiesced_cluster();
+    cluster.worker(3).take_offline(GROUP, "damaged");
+    cluster.worker(1).transfer_leader(GROUP, 2);
+    cluster.tick(TIMEOUT_TICKS);
+    assert_eq!(cluster.leaders(), [2]);
+    // Replica 2 would keep leading if it excused the silence of replica 3.
+    cluster.worker(1).take_offline(GROUP, "damaged");
+    cluster.tick(TIMEOUT_TICKS);
+    assert!(cluster.leaders().is_empty());
+}
+
+#[test]
+fn write_makes_a_leader_step_down_if_its_followers_have_vanished() {
+    let mut cluster = quiesced_cluster();
+    cluster.worker(2).remove(GROUP);
+    cluster.worker(3).remove(GROUP);
+    let response = cluster.append(1, "a", 2);
+    cluster.tick(MAX_SILENT_TICKS + TIMEOUT_TICKS);
+    assert!(matches!(response.get(), Some(Err(_))));
+    assert_eq!(cluster.worker(1).stats().step_downs, 1);
+}
+
+#[test]
 fn quiesced_followers_vote_when_their_leader_campaigns_after_a_restart() {
     let mut cluster = quiesced_cluster();
     cluster.crash(1);
