@@ -107,7 +107,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     /// it sends no heartbeats, cannot lose its quorum, and faces no elections.
     pub(super) fn required_tick_mode(&self) -> TickMode {
         let needs_ticks = if self.fault.is_some() {
-            self.liveness.is_resigning()
+            self.liveness.is_repeating_notice()
         } else {
             !self.node.quiescence.is_quiesced()
                 && !self.node.is_sole_replica_leader()

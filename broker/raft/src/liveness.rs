@@ -9,7 +9,8 @@
 //!
 //! - A **probe** asks the leader for a heartbeat. A follower sends one when heartbeats are overdue.
 //! - An **unavailability notice** says that a replica is offline, or is not the leader that a probe
-//!   took it for. A leader that goes offline repeats it until a follower campaigns.
+//!   took it for. A leader that goes offline repeats it until a follower campaigns. A
+//!   follower repeats it [`FOLLOWER_NOTICE_REPEATS`] times.
 //!
 //! If a responsive broker answers nothing for [`MAX_SILENT_TICKS`], raft's timeouts apply again.
 //!
@@ -32,6 +33,11 @@ pub(super) const MAX_SILENT_TICKS: usize = 300;
 /// The interval at which an unanswered probe or notice is repeated.
 const REPEAT_TICKS: usize = 20;
 
+/// How often an offline follower repeats its notice, which nothing acknowledges. The repeats take
+/// a minute, and a connection that is broken for that long makes the broker count as down. A later
+/// leader needs no repeat: it sends heartbeats while the follower lacks the new term's entry.
+const FOLLOWER_NOTICE_REPEATS: u8 = 30;
+
 /// One replica's knowledge of whether its peers work.
 #[derive(Default)]
 pub(super) struct PeerLiveness {
@@ -41,6 +47,8 @@ pub(super) struct PeerLiveness {
     offline_peers: Vec<PeerId>,
     /// Whether this replica went offline as the leader, and has seen no election since.
     is_resigning: bool,
+    /// The number of notices that this replica has yet to repeat as an offline follower.
+    repeats_left: u8,
 }
 
 impl PeerLiveness {
@@ -48,8 +56,9 @@ impl PeerLiveness {
         self.offline_peers.contains(&peer)
     }
 
-    pub(super) fn is_resigning(&self) -> bool {
-        self.is_resigning
+    /// Returns whether this offline replica needs ticks to repeat its notice.
+    pub(super) fn is_repeating_notice(&self) -> bool {
+        self.is_resigning || self.repeats_left > 0
     }
 
     /// Counts `ticks` in which a follower has received no heartbeat, and probes if one is overdue.
@@ -126,15 +135,22 @@ impl PeerLiveness {
         transport: &mut impl Transport,
     ) {
         self.is_resigning = node.is_leader() && !node.is_sole_voter();
+        if !node.is_leader() && node.raft.leader_id != raft::INVALID_ID {
+            self.repeats_left = FOLLOWER_NOTICE_REPEATS;
+        }
+        self.send_notice(node, transport);
+    }
+
+    fn send_notice(&mut self, node: &Node<impl GroupLog>, transport: &mut impl Transport) {
         self.silent_ticks = 0;
         if self.is_resigning {
             send_to(node, UNAVAILABLE, node.other_peers(), transport);
-        } else if !node.is_leader() && node.raft.leader_id != raft::INVALID_ID {
+        } else if self.repeats_left > 0 {
             send_to(node, UNAVAILABLE, [node.raft.leader_id], transport);
         }
     }
 
-    /// Repeats an offline leader's notice. Its quiesced followers would not miss its heartbeats.
+    /// Repeats an offline replica's notice, because quiesced peers would not notice its silence.
     pub(super) fn tick_offline(
         &mut self,
         node: &Node<impl GroupLog>,
@@ -142,8 +158,9 @@ impl PeerLiveness {
         transport: &mut impl Transport,
     ) {
         self.silent_ticks += ticks;
-        if self.is_resigning && self.silent_ticks >= REPEAT_TICKS {
-            self.announce_offline(node, transport);
+        if self.silent_ticks >= REPEAT_TICKS {
+            self.send_notice(node, transport);
+            self.repeats_left = self.repeats_left.saturating_sub(1);
         }
     }
 
