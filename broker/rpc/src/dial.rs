@@ -61,6 +61,7 @@ pub(super) async fn dial_loop(
         lane,
         attempt: 0,
         address_states: Vec::new(),
+        bulk_failing_since: None,
     };
     let mut backoff = BACKOFF.build();
     loop {
@@ -71,6 +72,7 @@ pub(super) async fn dial_loop(
             () = stop.cancelled() => return,
         };
         let has_failed = connected.is_none();
+        dialer.check_bulk_lane(has_failed);
         if let Some(connected) = connected {
             let since = Instant::now();
             let ended = dialer.send(connected, &stop).await;
@@ -110,6 +112,8 @@ struct Dialer<'a> {
     attempt: usize,
     /// Per-address state, reset when any address connects.
     address_states: Vec<AddressState>,
+    /// Since when the bulk lane has failed to connect although the urgent lane is connected.
+    bulk_failing_since: Option<Instant>,
 }
 
 #[derive(Clone, Default)]
@@ -141,6 +145,21 @@ impl Dialer<'_> {
             stop,
         )
         .await
+    }
+
+    /// Closes the urgent connection if the bulk lane keeps failing to connect. The other broker
+    /// would otherwise count this one as up, although no message of a partition reaches it.
+    fn check_bulk_lane(&mut self, has_failed: bool) {
+        let is_urgent_connected = self.peer.queue(Lane::Urgent).instance().is_some();
+        if self.lane != Lane::Bulk || !has_failed || !is_urgent_connected {
+            self.bulk_failing_since = None;
+            return;
+        }
+        let since = *self.bulk_failing_since.get_or_insert_with(Instant::now);
+        if since.elapsed() >= self.context.settings.bulk_connect_timeout {
+            self.bulk_failing_since = None;
+            self.peer.bulk_failed.notify_waiters();
+        }
     }
 
     /// Tries each address in order.

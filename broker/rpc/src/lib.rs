@@ -60,6 +60,8 @@
 //!   full or there is no connection. Raft retransmits.
 //! - A connection that accepts no data for `idle_timeout` is closed, and its queued frames are
 //!   dropped. A broker that answers no ping for that long is down.
+//! - A broker whose bulk lane cannot connect for `bulk_connect_timeout` closes its urgent
+//!   connection too, so the receiver sees it go down.
 //! - Frames are accepted from at most one process per broker ID at a time.
 //! - There is **no confidentiality** without TLS: records can be read from the network.
 //!

@@ -79,6 +79,8 @@ pub(super) struct Peer {
     pub(super) redial: [Notify; 2],
     /// Asks the reader of the inbound urgent connection to close it, unless frames are waiting.
     pub(super) timeout_due: Notify,
+    /// Closes the outbound urgent connection, because the bulk lane cannot connect.
+    pub(super) bulk_failed: Notify,
     /// From the hello of the latest outbound urgent connection.
     pub(super) answers_pings: AtomicBool,
     /// Whether every address refused the last attempt to open the urgent connection.
@@ -110,6 +112,7 @@ impl Peer {
             dial_locks: Default::default(),
             redial: Default::default(),
             timeout_due: Notify::new(),
+            bulk_failed: Notify::new(),
             answers_pings: AtomicBool::new(false),
             refuses_connections: AtomicBool::new(false),
             inbound: Mutex::default(),

@@ -161,6 +161,8 @@ pub fn secrets(bytes: &[u8]) -> Secrets {
 pub fn settings(id: BrokerId) -> PeerSettings {
     PeerSettings {
         idle_timeout: Duration::from_secs(20),
+        // The brokers that tests play by hand accept only one lane.
+        bulk_connect_timeout: Duration::MAX,
         ..PeerSettings::new(id, CLUSTER, secrets(&[1]))
     }
 }

@@ -92,6 +92,19 @@ async fn passive_broker(one: &Broker, broker: BrokerId) -> Arc<Mutex<Vec<Bytes>>
 }
 
 #[tokio::test]
+async fn urgent_connection_is_closed_if_the_bulk_lane_cannot_connect() {
+    let one = Broker::start(PeerSettings {
+        bulk_connect_timeout: Duration::from_millis(100),
+        ..settings(1)
+    })
+    .await;
+    // The listener is closed once it has accepted the urgent connection.
+    let mut reader = accept_urgent(&one, &hello(2)).await;
+    let closed = async { while let Ok(Some(_)) = reader.next(|| {}).await {} };
+    within("broker 1 closes the urgent connection", closed).await;
+}
+
+#[tokio::test]
 async fn only_six_neighbors_are_pinged_regularly_but_all_get_a_new_payload() {
     let one = Broker::start(PeerSettings {
         idle_timeout: Duration::from_secs(5),
