@@ -71,6 +71,8 @@ struct Term {
     settled: Option<(PlanInputs, Instant)>,
     /// Every partition had its preferred leader at some time since the last plan.
     has_preferred_leaders: bool,
+    /// The partitions whose preferred leader is still to be requested, one batch in each round.
+    leaders_to_restore: Vec<GroupId>,
     /// The last plan had moves, so the next one is due as soon as they are done.
     is_converging: bool,
     queue: Vec<Move>,
@@ -101,6 +103,7 @@ impl Term {
             planned_at: None,
             settled: None,
             has_preferred_leaders: false,
+            leaders_to_restore: Vec::new(),
             is_converging: false,
             queue: Vec::new(),
             started: StartedMoves::default(),
@@ -197,6 +200,7 @@ impl Executor {
         if conditions != term.conditions {
             (term.conditions, term.conditions_since) = (conditions, Instant::now());
             (term.planned_at, term.settled) = (None, None);
+            term.leaders_to_restore.clear();
         }
         term.started.update(image, Instant::now(), |partition| {
             self.leadership.request_preferred_leader(partition, || ())
@@ -205,6 +209,8 @@ impl Executor {
         if term.is_plan_due() {
             self.replan(term).await;
         }
+        self.leadership
+            .restore_preferred_leaders(&self.metadata.image(), &mut term.leaders_to_restore);
         self.start_moves(term).await;
         self.counters
             .queued_moves
@@ -228,9 +234,12 @@ impl Executor {
         }
         // The plan evens out preferred leaders, which are not the actual ones after a restart.
         let may_restore = is_balancing && term.config.auto_leader_rebalance_enable;
-        if may_restore && term.queue.is_empty() && !term.has_preferred_leaders {
+        let is_idle = term.queue.is_empty() && term.leaders_to_restore.is_empty();
+        if may_restore && is_idle && !term.has_preferred_leaders {
             let image = self.metadata.image();
-            term.has_preferred_leaders = self.leadership.restore_preferred_leaders(&image);
+            term.has_preferred_leaders = self
+                .leadership
+                .find_leaders_to_restore(&image, &mut term.leaders_to_restore);
         }
         (term.planned_at, term.is_converging) = (Some(Instant::now()), false);
     }

@@ -7,6 +7,7 @@ use crate::connections::dispatcher::{TRANSFER_LEADERSHIP, encode};
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage, Partition};
 use millrace_partition::Role;
+use millrace_replica::PartitionHandle;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,10 +17,11 @@ use tokio::time::Instant;
 const LEADER_WAIT_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
-/// The maximum number of leaderships that this broker transfers per round.
-const MAX_TRANSFERS_PER_ROUND: usize = 100;
-/// The maximum number of transfers, in the whole cluster, that the balancer requests after a plan.
-const MAX_TRANSFERS_PER_PLAN: usize = 1_000;
+/// Leaderships return in batches of this size, with a pause in between. If all were requested at
+/// once, they would wait in the workers' election queues, ahead of the elections after a failure,
+/// and would start even if their target had failed in the meantime.
+const MAX_TRANSFERS_PER_BATCH: usize = 250;
+const BATCH_PAUSE: Duration = Duration::from_millis(250);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum PreferredElectionError {
@@ -93,6 +95,27 @@ impl Leadership {
         partition: &Partition,
         on_start: impl FnOnce(),
     ) -> Result<BrokerId, PreferredElectionError> {
+        let ((to, broker), leader) = self.check_preferred_leader(partition)?;
+        on_start();
+        let transfer = TransferRequest {
+            group: partition.group,
+            to,
+        };
+        if leader == self.context.me {
+            self.transfer(&transfer)
+        } else {
+            self.context
+                .peers()
+                .notify(leader, TRANSFER_LEADERSHIP, encode(&transfer));
+        }
+        Ok(broker)
+    }
+
+    /// Returns the partition's first replica and its leader's broker, if that replica can take over.
+    fn check_preferred_leader(
+        &self,
+        partition: &Partition,
+    ) -> Result<((PeerId, BrokerId), BrokerId), PreferredElectionError> {
         let preferred = partition
             .members()
             .next()
@@ -105,38 +128,51 @@ impl Leadership {
         if !is_eligible || !leader.in_sync.contains(&broker) {
             return Err(PreferredElectionError::NotAvailable);
         }
-        on_start();
-        let transfer = TransferRequest {
-            group: partition.group,
-            to,
-        };
-        if leader.broker == self.context.me {
-            self.transfer(&transfer)
-        } else {
-            self.context
-                .peers()
-                .notify(leader.broker, TRANSFER_LEADERSHIP, encode(&transfer));
-        }
-        Ok(broker)
+        Ok(((to, broker), leader.broker))
     }
 
-    /// Requests preferred leaders for the partitions of unpinned topics. Returns true if all of
-    /// them already have theirs.
-    pub(crate) fn restore_preferred_leaders(&self, image: &MetadataImage) -> bool {
+    /// Adds to `pending` the partitions of unpinned topics whose preferred replica can take over.
+    /// Returns true if all partitions of those topics already have their preferred leader.
+    pub(crate) fn find_leaders_to_restore(
+        &self,
+        image: &MetadataImage,
+        pending: &mut Vec<GroupId>,
+    ) -> bool {
         let unpinned = image.topics.values().filter(|topic| !topic.is_pinned);
         let settled = unpinned
             .flat_map(|topic| &topic.partitions)
-            .filter(|it| !it.is_reassigning());
+            .filter(|partition| !partition.is_reassigning());
         let mut is_done = true;
-        let requested = settled
-            .map(|partition| self.request_preferred_leader(partition, || ()))
-            .inspect(|result| is_done &= *result == Err(PreferredElectionError::NotNeeded))
-            .flatten();
-        let partitions = requested.take(MAX_TRANSFERS_PER_PLAN).count();
-        if partitions > 0 {
+        for partition in settled {
+            let result = self.check_preferred_leader(partition);
+            is_done &= result == Err(PreferredElectionError::NotNeeded);
+            if result.is_ok() {
+                pending.push(partition.group);
+            }
+        }
+        if !pending.is_empty() {
+            let partitions = pending.len();
             tracing::info!(partitions, "balancer is restoring preferred leaders");
         }
         is_done
+    }
+
+    /// Requests preferred leaders for the next batch of `pending`. Each partition is checked again,
+    /// because it may have changed since it was listed.
+    pub(crate) fn restore_preferred_leaders(
+        &self,
+        image: &MetadataImage,
+        pending: &mut Vec<GroupId>,
+    ) {
+        request_batch(pending, |group| {
+            let Some((topic_id, _, partition)) = image.locate_group(*group) else {
+                return false;
+            };
+            let topic = image.topic_by_id(&topic_id);
+            topic.is_some_and(|topic| !topic.is_pinned)
+                && !partition.is_reassigning()
+                && self.request_preferred_leader(partition, || ()).is_ok()
+        });
     }
 
     /// Spawns the task that transfers this broker's leaderships to their preferred replicas every
@@ -145,9 +181,13 @@ impl Leadership {
         let this = self.clone();
         self.context.tasks.spawn(async move {
             loop {
+                let round = async {
+                    tokio::time::sleep(interval).await;
+                    this.rebalance_leaders().await;
+                };
                 tokio::select! {
                     () = this.context.stop.cancelled() => return,
-                    () = tokio::time::sleep(interval) => this.rebalance_leaders(),
+                    () = round => {}
                 }
             }
         });
@@ -159,32 +199,45 @@ impl Leadership {
         }
     }
 
-    fn rebalance_leaders(&self) {
+    /// Visits each local partition once, so a transfer that fails is not repeated in this round.
+    async fn rebalance_leaders(&self) {
         let Some(engine) = self.context.engine() else {
             return;
         };
+        let mut pending = Vec::from_iter(engine.partitions().iter().map(PartitionHandle::group));
         let mut transferred = 0;
-        for handle in engine.partitions() {
-            let members = handle.members();
-            let Some((peer, broker)) = members.first() else {
-                continue;
-            };
-            if *broker == self.context.me || handle.positions().role != Role::Leader {
-                continue;
+        loop {
+            transferred += request_batch(&mut pending, |group| {
+                let handle = engine.partition(*group);
+                handle.is_some_and(|handle| self.transfer_to_preferred(&handle))
+            });
+            if pending.is_empty() {
+                break;
             }
-            let is_eligible =
-                self.is_in_sync(handle.group(), *broker) && !self.health.is_slow(*broker);
-            if is_eligible && transferred < MAX_TRANSFERS_PER_ROUND {
-                engine.transfer_leadership(handle.group(), *peer);
-                transferred += 1;
-            }
+            tokio::time::sleep(BATCH_PAUSE).await;
         }
         if transferred > 0 {
             tracing::info!(
                 partitions = transferred,
-                "transferring leaderships to their preferred replicas"
+                "requested the transfer of leaderships to their preferred replicas"
             );
         }
+    }
+
+    /// Returns true if this broker leads the partition, and has requested its transfer.
+    fn transfer_to_preferred(&self, handle: &PartitionHandle) -> bool {
+        let (group, members) = (handle.group(), handle.members());
+        let Some(&(to, broker)) = members.first() else {
+            return false;
+        };
+        let should_transfer = broker != self.context.me
+            && handle.positions().role == Role::Leader
+            && self.is_in_sync(group, broker)
+            && !self.health.is_slow(broker);
+        if should_transfer {
+            self.transfer(&TransferRequest { group, to });
+        }
+        should_transfer
     }
 
     fn is_in_sync(&self, group: GroupId, broker: BrokerId) -> bool {
@@ -192,4 +245,11 @@ impl Leadership {
         self.context.up.lock().contains_key(&broker)
             && leader.is_some_and(|leader| leader.in_sync.contains(&broker))
     }
+}
+
+/// Removes partitions from `pending` until `request` has started a full batch of transfers, and
+/// returns the number of transfers.
+fn request_batch(pending: &mut Vec<GroupId>, request: impl FnMut(&GroupId) -> bool) -> usize {
+    let requested = std::iter::from_fn(|| pending.pop()).filter(request);
+    requested.take(MAX_TRANSFERS_PER_BATCH).count()
 }
