@@ -253,3 +253,24 @@ fn request_batch(pending: &mut Vec<GroupId>, request: impl FnMut(&GroupId) -> bo
     let requested = std::iter::from_fn(|| pending.pop()).filter(request);
     requested.take(MAX_TRANSFERS_PER_BATCH).count()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn batches_are_bounded_and_visit_every_partition_once() {
+        let all = Vec::from_iter((0..4_020).map(GroupId));
+        let (mut pending, mut visited) = (all.clone(), Vec::new());
+        let batches = [(); 10].map(|()| {
+            request_batch(&mut pending, |group| {
+                visited.push(*group);
+                group.0.is_multiple_of(2)
+            })
+        });
+        assert_eq!(batches[..8], [MAX_TRANSFERS_PER_BATCH; 8]);
+        assert_eq!(batches[8..], [10, 0]);
+        visited.reverse();
+        assert_eq!(visited, all);
+    }
+}
