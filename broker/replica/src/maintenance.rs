@@ -38,8 +38,11 @@ const BACKGROUND_ERROR_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// A sealing slice starts no new round after it has sealed 1/N of the log budget.
 const SEAL_SLICES_PER_BUDGET: u64 = 4;
 
-/// How long a retention round waits for its proposed log starts to be applied.
+/// How long retention waits for the proposed log starts of one slice to be applied.
 const LOG_START_TIMEOUT: Duration = Duration::from_secs(5);
+/// The timeout for the rest of a round after one slice has timed out. Commits usually hang in many
+/// slices at once, and nothing is sealed or dropped during the wait.
+const SHORT_LOG_START_TIMEOUT: Duration = Duration::from_millis(100);
 
 /// Limits for one retention step, which is a single metadata row update: roughly this many bytes
 /// (or the log limit, if larger) from at most `EXPIRE_STEP_GROUPS` partitions.
@@ -438,8 +441,10 @@ pub(super) fn seal(
 pub(super) fn run_retention(host: &LogDirHost, urgent: &AtomicBool) {
     let mut led = host.partitions();
     led.retain(|shared| shared.view.positions().role == Role::Leader);
+    let mut timeout = LOG_START_TIMEOUT;
     for slice in slices(host, &led, urgent) {
-        advance_log_starts(host, slice, now_ms());
+        let applied = propose_log_starts(host, slice, now_ms());
+        timeout = wait_for_log_starts(&applied, timeout);
     }
     let log_start = |shared: &SharedPartition| shared.view.positions().log_start;
     let partitions = host.partitions();
@@ -491,9 +496,14 @@ fn expire_all(host: &LogDirHost, mut ids: Vec<GroupId>, urgent: &AtomicBool) {
     }
 }
 
-/// Proposes new log start offsets according to retention, and waits until they are applied or the
-/// timeout expires.
-fn advance_log_starts(host: &LogDirHost, partitions: &[Arc<SharedPartition>], now_ms: i64) {
+/// Proposes new log start offsets according to retention. The returned channel disconnects when all
+/// have been applied or rejected. The workers are queried first, and answer in order, so the
+/// proposals of several slices never add up in a worker's queue.
+fn propose_log_starts(
+    host: &LogDirHost,
+    partitions: &[Arc<SharedPartition>],
+    now_ms: i64,
+) -> Receiver<()> {
     let (applied_tx, applied_rx) = channel();
     let mut states = host.cleanup_states(partitions);
     for shared in partitions {
@@ -529,13 +539,20 @@ fn advance_log_starts(host: &LogDirHost, partitions: &[Arc<SharedPartition>], no
             });
         }
     }
-    drop(applied_tx);
-    let deadline = Instant::now() + LOG_START_TIMEOUT;
-    // Log starts that are applied later are handled in the next round.
-    while applied_rx
-        .recv_timeout(deadline.saturating_duration_since(Instant::now()))
-        .is_ok()
-    {}
+    applied_rx
+}
+
+/// Waits for the log starts of one slice, and returns the timeout for the next slice. Log starts
+/// that are applied later are handled in the next round.
+fn wait_for_log_starts(applied: &Receiver<()>, timeout: Duration) -> Duration {
+    let deadline = Instant::now() + timeout;
+    loop {
+        match applied.recv_timeout(deadline.saturating_duration_since(Instant::now())) {
+            Ok(()) => {}
+            Err(RecvTimeoutError::Disconnected) => return timeout,
+            Err(RecvTimeoutError::Timeout) => return SHORT_LOG_START_TIMEOUT,
+        }
+    }
 }
 
 fn compaction_params(
