@@ -688,3 +688,19 @@ fn compact(host: &LogDirHost, options: &MaintenanceOptions, urgent: &AtomicBool)
     }
     has_backlog
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn hanging_commit_shortens_the_wait_for_all_later_slices() {
+        let (_uncommitted, hanging) = channel();
+        let (_, finished) = channel();
+        let wait = wait_for_log_starts;
+        assert_eq!(wait(&finished, LOG_START_TIMEOUT), LOG_START_TIMEOUT);
+        let timeout = wait(&hanging, Duration::ZERO);
+        assert_eq!(timeout, SHORT_LOG_START_TIMEOUT);
+        assert_eq!(wait(&finished, timeout), SHORT_LOG_START_TIMEOUT);
+    }
+}
