@@ -2,7 +2,7 @@
 
 use super::api_error::ApiError;
 use super::config_rules::{check_required_config, required_config, warn_about_ignored};
-use super::topics::{MAX_PARTITIONS_PER_REQUEST, duplicates};
+use super::topics::{MAX_PARTITIONS_PER_REQUEST, creation_wait_deadline, duplicates};
 use super::{Reply, RequestContext, code, text};
 use futures_util::future::join_all;
 use millrace_config::{BrokerConfig, TopicSettings, table, topic_name};
@@ -81,6 +81,7 @@ pub async fn handle(
     response.topics = join_all(work).await;
     if !request.validate_only {
         let names: Vec<&str> = requested.iter().map(|topic| topic.name.as_str()).collect();
+        let deadline = creation_wait_deadline(Instant::now(), deadline);
         ctx.broker.await_created(names, deadline).await;
     }
     let deny = |topic: &CreatableTopic| {
