@@ -279,6 +279,15 @@ mod tests {
     use super::*;
 
     #[test]
+    fn wait_for_new_replicas_leaves_time_for_the_response() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        assert_eq!(creation_wait_deadline(at(0), at(10)), at(5));
+        assert_eq!(creation_wait_deadline(at(8), at(10)), at(9));
+        assert_eq!(creation_wait_deadline(at(11), at(10)), at(11));
+    }
+
+    #[test]
     fn each_duplicate_is_reported_once() {
         let duplicated = duplicates(["a", "b", "a", "c", "a", "b"].into_iter());
         assert_eq!(duplicated, BTreeSet::from(["a", "b"]));
