@@ -111,7 +111,7 @@ impl Leadership {
         Ok(broker)
     }
 
-    /// Returns the partition's first replica and its leader's broker, if that replica can take over.
+    /// Returns the first replica and the leader's broker, if that replica can take over.
     fn check_preferred_leader(
         &self,
         partition: &Partition,
