@@ -267,9 +267,25 @@ impl Broker {
     }
 }
 
+/// Returns how long a request whose change is committed may wait for the new replicas. Clients
+/// usually give up at the request's own `deadline`, so a response at that time would be lost, and
+/// with it the IDs of the created topics.
+pub fn creation_wait_deadline(now: Instant, deadline: Instant) -> Instant {
+    now + deadline.saturating_duration_since(now) / 2
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn wait_for_new_replicas_leaves_time_for_the_response() {
+        let start = Instant::now();
+        let at = |seconds| start + Duration::from_secs(seconds);
+        assert_eq!(creation_wait_deadline(at(0), at(10)), at(5));
+        assert_eq!(creation_wait_deadline(at(8), at(10)), at(9));
+        assert_eq!(creation_wait_deadline(at(11), at(10)), at(11));
+    }
 
     #[test]
     fn each_duplicate_is_reported_once() {
