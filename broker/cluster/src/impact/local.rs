@@ -79,6 +79,19 @@ pub(super) fn is_healthy(handle: &PartitionHandle) -> bool {
 mod tests {
     use super::*;
     use crate::test_metadata::image_with_groups;
+    use millrace_partition::TopicConfig;
+    use millrace_replica::test_util::{options, pause_worker, wait_until};
+
+    #[test]
+    fn replica_on_a_hung_worker_is_unhealthy() {
+        let (dir, config) = (tempfile::tempdir().expect("dir"), TopicConfig::default());
+        let engine = Engine::open(&options(&[dir.path()]), &|_| config.clone()).expect("open");
+        let handles = engine.create(&[(GroupId(1), config)]).expect("create");
+        let pause = pause_worker(&handles[0]);
+        wait_until("an unhealthy replica", || !is_healthy(&handles[0]));
+        drop(pause);
+        wait_until("a healthy replica", || is_healthy(&handles[0]));
+    }
 
     #[test]
     fn assigned_replica_that_is_not_running_is_missing() {
