@@ -281,6 +281,12 @@ impl Engine {
         })
     }
 
+    /// Returns the age of the in-progress step of the metadata group's raft worker.
+    pub fn metadata_step_duration(&self) -> Duration {
+        let host = self.metadata_host();
+        host.map_or(Duration::ZERO, |(_, host)| host.timer().elapsed())
+    }
+
     pub(super) fn metadata_host(&self) -> Option<(&str, &MetadataHost)> {
         let mut hosts = self.log_dirs.iter().filter_map(|dir| {
             let host = dir.host.metadata.as_ref()?;

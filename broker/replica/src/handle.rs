@@ -119,6 +119,14 @@ impl PartitionHandle {
         })
     }
 
+    /// Returns the age of the in-progress step of the replica's raft worker.
+    pub fn current_step_duration(&self) -> Duration {
+        let directory = self.shared.host();
+        directory.map_or(Duration::ZERO, |directory| {
+            directory.current_step_duration(self.group())
+        })
+    }
+
     pub fn view(&self) -> &PartitionView {
         &self.shared.view
     }

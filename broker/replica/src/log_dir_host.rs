@@ -136,6 +136,11 @@ impl LogDirHost {
         self.workers.iter().map(WorkerThread::timer).chain(metadata)
     }
 
+    /// Returns the age of the in-progress step of the worker that hosts `group`.
+    pub fn current_step_duration(&self, group: GroupId) -> Duration {
+        self.workers[self.worker_of(group)].timer().elapsed()
+    }
+
     pub fn is_empty(&self) -> bool {
         self.log_dir.groups.ids().is_empty() && self.log_dir.groups.corrupt().is_empty()
     }

@@ -15,7 +15,7 @@ pub(super) struct LocalReplicas {
     pub led: Vec<GroupId>,
     /// The replicas that know of no live leader.
     pub leaderless: Vec<GroupId>,
-    /// The replicas that are missing, offline, or on a stalled or full disk.
+    /// The replicas that are missing, offline, on a hung worker, or on a stalled or full disk.
     pub unhealthy: Vec<GroupId>,
 }
 
@@ -73,6 +73,8 @@ pub(super) fn is_healthy(handle: &PartitionHandle) -> bool {
     !handle.is_offline()
         && handle.has_free_space()
         && handle.current_write_duration() < STALL_THRESHOLD
+        // The leader of a quiesced group cannot tell that a follower's worker hangs.
+        && handle.current_step_duration() < STALL_THRESHOLD
 }
 
 #[cfg(test)]

@@ -93,7 +93,9 @@ impl ImpactReporter {
             has_strays: self.context.has_strays.load(Ordering::Relaxed),
             ..BrokerReport::default()
         };
-        if engine.metadata_write_duration() >= STALL_THRESHOLD {
+        if engine.metadata_write_duration() >= STALL_THRESHOLD
+            || engine.metadata_step_duration() >= STALL_THRESHOLD
+        {
             report.unhealthy.push(GROUP);
         }
         let local = LocalReplicas::find(&engine, &image, &self.leadership, self.context.me).await;

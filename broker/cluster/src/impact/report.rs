@@ -19,7 +19,8 @@ pub struct BrokerReport {
     /// Further led groups, combined by their state. See [`BrokerReport::combine`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) led_alike: Vec<(GroupReport, Vec<GroupId>)>,
-    /// The groups whose local replica is missing, offline, or on a stalled or full disk.
+    /// The groups whose local replica is missing, offline, on a hung worker, or on a stalled or
+    /// full disk.
     pub(super) unhealthy: Vec<GroupId>,
     /// The groups whose local replica was lost, and has not been replaced by a voter yet.
     pub(super) rebuilding: Vec<GroupId>,

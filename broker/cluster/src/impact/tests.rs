@@ -180,7 +180,7 @@ fn down_starting_stopping_or_lagging_replicas_count_as_missing() {
         &[&[4]],
         expect![[r#"
             [4] not safe
-              4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; broker 5 has the replica offline, or on a stalled or full disk
+              4 blocked: orders: 1 of 3 replicas would be left, and 2 are needed; broker 5 has the replica offline, on a hung worker, or on a stalled or full disk
         "#]],
     );
     let mut replaced = TestCluster::new(&[3, 4]);

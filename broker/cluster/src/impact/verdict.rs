@@ -320,7 +320,7 @@ impl ClusterReport {
         if self.rebuilding.contains(&(group, broker)) {
             Some("has lost its replica")
         } else if self.unhealthy.contains(&(group, broker)) {
-            Some("has the replica offline, or on a stalled or full disk")
+            Some("has the replica offline, on a hung worker, or on a stalled or full disk")
         } else if self.is_empty(group, broker) {
             Some("has an empty replica")
         } else {
