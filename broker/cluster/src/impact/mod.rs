@@ -7,6 +7,7 @@
 
 mod collect;
 mod health;
+mod links;
 mod local;
 mod report;
 mod verdict;
@@ -100,12 +101,16 @@ impl ImpactReporter {
         }
         let local = LocalReplicas::find(&engine, &image, &self.leadership, self.context.me).await;
         report.unhealthy.extend(local.unhealthy);
-        let (led, quorum, rebuilding, leaderless) = tokio::join!(
-            self.report_led_partitions(&engine, metadata, local.led),
+        let (mut led, unreachable, quorum, rebuilding, leaderless) = tokio::join!(
+            self.report_led_partitions(&engine, metadata, local.led.clone()),
+            self.unreachable_followers(&image, &local.led),
             self.report_quorum(metadata),
             self.unfinished_rebuilds(&engine),
             replica_statuses(&engine, local.leaderless),
         );
+        for partition in &mut led {
+            partition.mark_unreachable(&unreachable);
+        }
         for (group, status) in leaderless {
             report
                 .leaderless

@@ -5,7 +5,7 @@ use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::BrokerId;
 use millrace_raft::RaftStatus;
 use serde::{Deserialize, Serialize};
-use std::collections::HashMap;
+use std::collections::{BTreeSet, HashMap};
 
 /// One broker's report. Later releases may add fields.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
@@ -89,7 +89,7 @@ pub(super) struct GroupReport {
     /// The voters whose brokers are down.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub down: Vec<BrokerId>,
-    /// The voters that are up but lack committed entries.
+    /// The voters that are up but lack committed entries, or that the leader cannot reach.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub behind: Vec<BrokerId>,
     /// For the metadata quorum, the learners that will be promoted once they have caught up.
@@ -145,6 +145,17 @@ impl GroupReport {
             }
         }
         Some(led)
+    }
+
+    /// Counts the voters on `brokers` as behind. Listing them as down would approve their restart,
+    /// although they may only have been slow to respond.
+    pub fn mark_unreachable(&mut self, brokers: &BTreeSet<BrokerId>) {
+        for voter in &self.voters {
+            if brokers.contains(voter) && !self.down.contains(voter) && !self.behind.contains(voter)
+            {
+                self.behind.push(*voter);
+            }
+        }
     }
 }
 

@@ -132,6 +132,14 @@ fn one_of_three_replicas_may_restart_but_not_two() {
 }
 
 #[test]
+fn follower_that_its_leader_cannot_reach_counts_as_missing() {
+    let mut cluster = TestCluster::new(&[3, 4, 5]);
+    cluster.orders().mark_unreachable(&BTreeSet::from([2, 5]));
+    assert_eq!(cluster.orders().behind, [5]);
+    assert_eq!(cluster.impact(&[3, 4, 5]).restartable_alone, [5]);
+}
+
+#[test]
 fn brokers_that_share_nothing_restart_together() {
     let cluster = TestCluster::new(&[1, 4, 5]);
     assert_eq!(cluster.impact(&[1, 2, 3, 4, 5]).restartable, [1]);
