@@ -10,8 +10,10 @@ use millrace_metadata::{self as metadata, BrokerId};
 use millrace_raft::{MembershipChangeError, Priority, RaftStatus, Reply, Worker};
 use raft::SnapshotStatus;
 use raft::eraftpb::{ConfChangeV2, ConfState, Message};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::sync::oneshot;
 
 /// A leadership operation that a raft worker performs on one of its groups.
 #[derive(Clone, Copy, Debug)]
@@ -162,20 +164,29 @@ impl Engine {
         }
     }
 
-    /// Calls `report` with the raft status of each replicated group that is led locally, and is
-    /// either awake or listed in `quiesced`. A worker with a full queue reports nothing.
+    /// Asks each raft worker for the status of the groups that it leads, and that are either awake
+    /// or listed in `quiesced`. Returns the pending responses with the workers' indexes. The query
+    /// bypasses the queue limit, so `skip` must name the workers that have not answered the last.
     pub fn query_awake_leaders(
         &self,
-        quiesced: Arc<[GroupId]>,
-        report: impl FnMut(GroupId, RaftStatus) + Clone + Send + 'static,
-    ) {
-        for raft in self.log_dirs.iter().flat_map(|dir| dir.host.raft_handles()) {
-            let (quiesced, mut report) = (quiesced.clone(), report.clone());
-            let _ = raft.call(move |worker| {
-                let statuses = worker.awake_leader_statuses(&quiesced);
-                statuses.for_each(|(group, status)| report(group, status));
+        quiesced: &Arc<[GroupId]>,
+        skip: &BTreeSet<usize>,
+    ) -> Vec<(usize, oneshot::Receiver<Vec<(GroupId, RaftStatus)>>)> {
+        let workers = self.log_dirs.iter().flat_map(|dir| dir.host.raft_handles());
+        let mut responses = Vec::new();
+        for (index, raft) in workers.enumerate() {
+            if skip.contains(&index) {
+                continue;
+            }
+            let (sender, response) = oneshot::channel();
+            let quiesced = quiesced.clone();
+            raft.force_call(move |worker| {
+                let statuses = Vec::from_iter(worker.awake_leader_statuses(&quiesced));
+                let _ = sender.send(statuses);
             });
+            responses.push((index, response));
         }
+        responses
     }
 
     /// Calls `report` with the raft status of each listed group that is led locally. A quiesced

@@ -3,6 +3,7 @@
 
 pub mod members;
 pub mod planner;
+mod queries;
 mod rebuild;
 mod reconfigure;
 mod tracker;

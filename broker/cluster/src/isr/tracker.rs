@@ -7,21 +7,21 @@
 use super::IsrManager;
 use super::members;
 use super::planner::{MembershipPlanner, MembershipStep};
+use super::queries::{StatusQueries, WorkerResponse};
 use super::reconfigure::MetadataRefresh;
 use crate::context::Context;
 use crate::leadership::elections::scaled_interval;
 use crate::leadership::leaders::LeaderAndIsr;
-use crate::statuses::WORKER_TIMEOUT;
+use millrace_balancer::ReassignmentWait;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_partition::Role;
 use millrace_raft::RaftStatus;
 use millrace_replica::Engine;
-use std::collections::{HashMap, HashSet};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
-use tokio::sync::mpsc;
 
 /// How often follower progress is checked, with few and with very many groups awake.
 const CHECK_INTERVAL: Duration = Duration::from_millis(500);
@@ -92,6 +92,15 @@ impl IsrTracker {
     }
 }
 
+/// The state from just before the workers were queried. A late response is evaluated with it,
+/// because the planner must not get an image that is newer than the raft status.
+#[derive(Clone)]
+struct CheckRound {
+    image: Arc<MetadataImage>,
+    fresh_as_of: Option<Instant>,
+    listing: (u64, u64),
+}
+
 /// The replicated partitions that this broker leads. They are listed again only after a change.
 #[derive(Default)]
 struct LedPartitions {
@@ -105,9 +114,16 @@ struct LedPartitions {
     connectivity_changes: u64,
     replica_changes: u64,
     metadata_refresh: MetadataRefresh,
+    /// The waiting reassignments in the latest response of each worker.
+    waits: BTreeMap<usize, Vec<(GroupId, ReassignmentWait)>>,
 }
 
 impl LedPartitions {
+    /// Returns a value that changes whenever the partitions are listed again.
+    fn listing(&self) -> (u64, u64) {
+        (self.connectivity_changes, self.replica_changes)
+    }
+
     fn refresh(&mut self, context: &Context, engine: &Engine) {
         let connectivity_changes = context.connectivity_changes.load(Ordering::Relaxed);
         let replica_changes = context.replica_changes.load(Ordering::Acquire);
@@ -150,40 +166,65 @@ impl IsrManager {
         let this = self.clone();
         self.context.tasks.spawn(async move {
             let mut led = LedPartitions::default();
-            let mut interval = CHECK_INTERVAL;
+            let mut queries = StatusQueries::new();
+            // The number of partitions checked since the workers were last queried.
+            let mut checked = 0;
             loop {
+                let pause = scaled_interval(CHECK_INTERVAL, checked).min(MAX_CHECK_INTERVAL);
+                // A response restarts the pause, which happens at most once for each worker.
                 tokio::select! {
                     () = this.context.stop.cancelled() => return,
-                    () = tokio::time::sleep(interval) => {}
+                    Some(response) = queries.next_response() => {
+                        checked += this.check_followers(&mut led, response);
+                    }
+                    () = tokio::time::sleep(pause) => {
+                        this.query_workers(&mut led, &mut queries);
+                        checked = 0;
+                    }
                 }
-                let checked = this.check_followers(&mut led).await;
-                interval = scaled_interval(CHECK_INTERVAL, checked).min(MAX_CHECK_INTERVAL);
             }
         });
     }
 
-    /// Updates the ISR and drives membership changes for the partitions led by this broker.
-    /// Returns the number of partitions checked.
-    async fn check_followers(&self, led: &mut LedPartitions) -> usize {
+    fn query_workers(&self, led: &mut LedPartitions, queries: &mut StatusQueries<CheckRound>) {
         let (Some(engine), Some(metadata)) = (self.context.engine(), self.context.metadata.get())
         else {
-            return 0;
+            return;
         };
         let fresh_as_of = led.metadata_refresh.fresh_as_of();
         let image = metadata.image();
         led.refresh(&self.context, &engine);
-        let (sender, mut statuses) = mpsc::unbounded_channel();
-        engine.query_awake_leaders(led.forced_checks(&image), move |group, status| {
-            let _ = sender.send((group, status));
-        });
+        let quiesced = led.forced_checks(&image);
+        let round = CheckRound {
+            image,
+            fresh_as_of,
+            listing: led.listing(),
+        };
+        queries.start(&engine, &quiesced, &round);
+    }
+
+    /// Updates the ISR and drives membership changes for the partitions in one worker's response.
+    /// Returns the number of partitions checked.
+    fn check_followers(
+        &self,
+        led: &mut LedPartitions,
+        response: WorkerResponse<CheckRound>,
+    ) -> usize {
+        let Some(engine) = self.context.engine() else {
+            return 0;
+        };
+        let CheckRound {
+            image,
+            fresh_as_of,
+            listing,
+        } = response.round;
+        // A response from before a change must not cancel the check that the change has forced.
+        let may_settle = listing == led.listing();
         let now = Instant::now();
         let mut updates = Vec::new();
         let mut waits = Vec::new();
         let mut checked = 0;
-        // A worker that hangs on its disk must not stop ISR updates for the other directories.
-        while let Ok(Some((group, status))) =
-            tokio::time::timeout(WORKER_TIMEOUT, statuses.recv()).await
-        {
+        for (group, status) in response.statuses {
             // This replica became the leader after `members` was collected.
             let Some(members) = led.members.get(&group) else {
                 continue;
@@ -233,7 +274,7 @@ impl IsrManager {
                 let alive = members
                     .iter()
                     .filter(|(_, broker)| self.context.is_up(*broker));
-                if is_converged && alive.count() == in_sync.len() {
+                if may_settle && is_converged && alive.count() == in_sync.len() {
                     led.unsettled.remove(&group);
                 }
                 let leader = LeaderAndIsr {
@@ -244,7 +285,10 @@ impl IsrManager {
                 updates.push((group, leader));
             }
         }
-        *self.context.reassignment_waits.lock() = waits;
+        led.waits.insert(response.worker, waits);
+        let waits = led.waits.values().flatten();
+        let waits = waits.filter(|(group, _)| led.members.contains_key(group));
+        *self.context.reassignment_waits.lock() = waits.cloned().collect();
         self.leadership.update_isr(updates);
         checked
     }
