@@ -15,7 +15,7 @@ pub(super) struct LocalReplicas {
     pub led: Vec<GroupId>,
     /// The replicas that know of no live leader.
     pub leaderless: Vec<GroupId>,
-    /// The replicas that are missing, offline, or on a stalled or full disk.
+    /// The replicas that are missing, offline, on a hung worker, or on a stalled or full disk.
     pub unhealthy: Vec<GroupId>,
 }
 
@@ -73,12 +73,27 @@ pub(super) fn is_healthy(handle: &PartitionHandle) -> bool {
     !handle.is_offline()
         && handle.has_free_space()
         && handle.current_write_duration() < STALL_THRESHOLD
+        // The leader of a quiesced group cannot tell that a follower's worker hangs.
+        && handle.current_step_duration() < STALL_THRESHOLD
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::test_metadata::image_with_groups;
+    use millrace_partition::TopicConfig;
+    use millrace_replica::test_util::{options, pause_worker, wait_until};
+
+    #[test]
+    fn replica_on_a_hung_worker_is_unhealthy() {
+        let (dir, config) = (tempfile::tempdir().expect("dir"), TopicConfig::default());
+        let engine = Engine::open(&options(&[dir.path()]), &|_| config.clone()).expect("open");
+        let handles = engine.create(&[(GroupId(1), config)]).expect("create");
+        let pause = pause_worker(&handles[0]);
+        wait_until("an unhealthy replica", || !is_healthy(&handles[0]));
+        drop(pause);
+        wait_until("a healthy replica", || is_healthy(&handles[0]));
+    }
 
     #[test]
     fn assigned_replica_that_is_not_running_is_missing() {
