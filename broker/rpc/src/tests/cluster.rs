@@ -253,7 +253,7 @@ pub async fn within<T>(what: &str, future: impl Future<Output = T>) -> T {
     }
 }
 
-/// Starts brokers 1 and 2 and waits until each sees the other as up.
+/// Starts brokers 1 and 2 and waits until each sees the other as up, and can send on both lanes.
 pub async fn pair() -> (Broker, Broker) {
     pair_of(settings(1), settings(2)).await
 }
@@ -264,5 +264,10 @@ pub async fn pair_of(one: PeerSettings, two: PeerSettings) -> (Broker, Broker) {
     two.set_peers(&[(one.id, one.addr)]);
     one.until_up(two.id).await;
     two.until_up(one.id).await;
+    for (from, to) in [(&one, two.id), (&two, one.id)] {
+        let peer = from.peers.context.peer(to).expect("the peer is up");
+        let is_connected = || peer.queue(crate::Lane::Bulk).instance().is_some();
+        until("the bulk lane is connected", is_connected).await;
+    }
     (one, two)
 }
