@@ -5,17 +5,26 @@ import static org.junit.jupiter.api.Assertions.assertEquals;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
+import dev.millrace.sql.StateFiles;
+import java.io.File;
 import java.io.IOException;
 import java.util.List;
 import java.util.Map;
 import java.util.OptionalLong;
+import java.util.Properties;
 import java.util.Set;
 import java.util.stream.IntStream;
+import org.apache.flink.api.connector.sink2.Committer.CommitRequest;
+import org.apache.flink.configuration.JobManagerOptions;
 import org.apache.flink.connector.kafka.sink.KafkaCommittable;
+import org.apache.flink.connector.kafka.sink.internal.BackchannelFactory;
+import org.apache.flink.connector.kafka.sink.internal.KafkaCommitter;
+import org.apache.flink.connector.kafka.sink.internal.TransactionFinished;
 import org.apache.flink.core.fs.Path;
 import org.apache.kafka.clients.admin.TransactionDescription;
 import org.apache.kafka.clients.admin.TransactionState;
 import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.io.TempDir;
 
 class CheckedSinkTest {
   private static final List<KafkaCommittable> TRANSACTION =
@@ -50,6 +59,37 @@ class CheckedSinkTest {
 
     current = description(TransactionState.COMPLETE_ABORT, 600_000);
     prepared.check(List.of(), 0);
+  }
+
+  @Test
+  void newTransactionThatTheCoordinatorDoesNotKnowFailsItsCheckpoint() {
+    current = null;
+    assertThrows(IOException.class, () -> prepared.check(TRANSACTION, System.currentTimeMillis()));
+  }
+
+  @Test
+  void failureRestartsAllTasks() {
+    var settings = Plans.plan(TWO_SINKS).configuration();
+    assertEquals("full", settings.get(JobManagerOptions.EXECUTION_FAILOVER_STRATEGY));
+  }
+
+  @Test
+  @SuppressWarnings("unchecked")
+  void receiptReleasesTheTransactionalIdOfARestoredTransaction(@TempDir File directory)
+      throws Exception {
+    String id = buildTransactionalId("restored", 0, 0);
+    var receipts = Path.fromLocalFile(directory);
+    StateFiles.write(new Path(receipts, CheckedCommitter.receiptName(id)), "7 3 " + id);
+    var transaction = new KafkaCommittable(7, (short) 3, id, null);
+    CommitRequest<KafkaCommittable> request =
+        FakeBrokers.fake(CommitRequest.class, (proxy, method, arguments) -> transaction);
+    var kafka = new KafkaCommitter(new Properties(), "restored", 0, 0, true, null);
+    var sink = new CheckedSink<>(null, receipts, "");
+    try (var committer = new CheckedCommitter(sink, kafka, OptionalLong.of(1));
+        var writer = BackchannelFactory.getInstance().getReadableBackchannel(0, 0, "restored")) {
+      committer.commit(List.of(request));
+      assertEquals(TransactionFinished.successful(id), writer.poll());
+    }
   }
 
   @Test

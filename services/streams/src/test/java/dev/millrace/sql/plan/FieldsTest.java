@@ -6,12 +6,12 @@ import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
 import dev.millrace.sql.UserError;
+import dev.millrace.sql.plan.TopicIdSerializer.ObsoleteSplit;
 import java.lang.reflect.InvocationHandler;
 import java.lang.reflect.Proxy;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
-import java.util.Set;
 import org.apache.flink.api.connector.source.ReaderInfo;
 import org.apache.flink.api.connector.source.Source;
 import org.apache.flink.api.connector.source.SplitEnumeratorContext;
@@ -104,6 +104,13 @@ class FieldsTest {
         List.of(), readersEndedAfterRestore(source.kafka()), "the workaround is no longer needed");
   }
 
+  @Test
+  void restoredSourceWaitsForThePartitionsOfARecreatedTopic() throws Exception {
+    var source = (TopicSource<?>) find(SourceTransformation.class, "--bounded").getSource();
+    var obsolete = new ObsoleteSplit(new KafkaPartitionSplit(FakeBrokers.FIRST, 7));
+    assertEquals(List.of(), readersEndedAfterRestore(source, obsolete));
+  }
+
   /** Plans a job that copies a topic, and returns its operator of the given type. */
   private static <T> T find(Class<T> type, String... options) {
     var operators = Plans.operators("INSERT INTO copies SELECT id, amount FROM orders", options);
@@ -113,7 +120,8 @@ class FieldsTest {
   /** Restores a source with one reader, and returns the readers that receive "no more splits". */
   @SuppressWarnings("unchecked")
   private static List<Object> readersEndedAfterRestore(
-      Source<?, KafkaPartitionSplit, KafkaSourceEnumState> source) throws Exception {
+      Source<?, KafkaPartitionSplit, KafkaSourceEnumState> source, KafkaPartitionSplit... assigned)
+      throws Exception {
     List<Object> ended = new ArrayList<>();
     InvocationHandler fake =
         (proxy, method, arguments) ->
@@ -128,7 +136,8 @@ class FieldsTest {
         (SplitEnumeratorContext<KafkaPartitionSplit>)
             Proxy.newProxyInstance(FieldsTest.class.getClassLoader(), interfaces, fake);
     try (var enumerator =
-        source.restoreEnumerator(context, new KafkaSourceEnumState(Set.of(), true))) {
+        source.restoreEnumerator(
+            context, new KafkaSourceEnumState(List.of(assigned), List.of(), true))) {
       enumerator.addReader(0);
     }
     return ended;

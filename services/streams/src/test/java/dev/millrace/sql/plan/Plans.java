@@ -11,7 +11,7 @@ import org.apache.flink.table.operations.ModifyOperation;
 
 /** Plans jobs for tests. All tables are declared, so planning sends no request to a broker. */
 final class Plans {
-  private static final Cluster CLUSTER = new Cluster(new Options("--bootstrap-server=127.0.0.1:1"));
+  static final Cluster CLUSTER = new Cluster(new Options("--bootstrap-server=127.0.0.1:1"));
   private static final String TABLES =
       """
       CREATE TABLE orders (id BIGINT, amount BIGINT, ts TIMESTAMP(3), WATERMARK FOR ts AS ts);
@@ -29,8 +29,12 @@ final class Plans {
   }
 
   static Session.Plan plan(String script, String... options) {
+    return plan(CLUSTER, script, options);
+  }
+
+  static Session.Plan plan(Cluster cluster, String script, String... options) {
     var arguments = Stream.concat(Stream.of("--schema-registry-url="), Stream.of(options));
-    Session session = new Session(CLUSTER, new Options(arguments.toArray(String[]::new)));
+    Session session = new Session(cluster, new Options(arguments.toArray(String[]::new)));
     List<ModifyOperation> inserts = new ArrayList<>();
     for (Statement statement : Statement.split("test", TABLES + script)) {
       var operation = session.parse(statement);

@@ -345,6 +345,24 @@ class TableFormatsTest {
   }
 
   @Test
+  void spacesAroundATimeAreIgnored() throws Exception {
+    var table = new TableCopy("(t TIME, ts TIMESTAMP_LTZ(3)) WITH ('format' = 'csv')");
+    assertEquals(
+        table.read("12:00:00,2026-01-01 12:00:00Z"), table.read(" 12:00:00, 2026-01-01 12:00:00Z"));
+  }
+
+  @Test
+  void csvMayEndWithAQuotedEmptyField() throws Exception {
+    var table = new TableCopy("(n INT) WITH ('format' = 'csv')");
+    assertEquals("1", table.copy("\"1\",\"\""));
+  }
+
+  @Test
+  void jsonMayStartWithAByteOrderMark() throws Exception {
+    assertEquals("{\"n\":1}", new TableCopy("(n INT)").copy("\uFEFF{\"n\": 1}"));
+  }
+
+  @Test
   void emptyJsonValueHasNoRowUnlessItReplacesOne() throws Exception {
     assertEquals(List.of(), new TableCopy("(id INT)").read(""));
     var latest = new TableCopy("(id INT PRIMARY KEY NOT ENFORCED)");
