@@ -144,6 +144,18 @@ def test_topic_subscription_keeps_messages_while_the_worker_is_stopped(
         )
 
 
+@pytest.mark.expect_warnings(task_failed("max.message.bytes"))
+def test_message_that_fails_the_source_stays_in_its_queue(start_cluster, connect_worker, artemis):
+    cluster, large = start_cluster(), "x" * 5000
+    create_topic(cluster, "narrow", config={"max.message.bytes": "1000"})
+    create_topic(cluster, "wide")
+    artemis.send("queue:narrow", [f"text {large}"])
+    worker = connect_worker(cluster, [connector(artemis, "Source", "narrow")])
+    worker.wait_for_failure("narrow")
+    worker.call("PATCH", "/connectors/narrow/config", {"kafka.topic": "wide"})
+    assert [message.value().decode() for message in read_messages(cluster, "wide", 1)] == [large]
+
+
 @pytest.mark.expect_warnings(task_failed("amqp.password"))
 def test_wrong_password_fails_the_task(start_cluster, connect_worker, artemis):
     source = connector(artemis, "Source", "denied", {"amqp.password": "wrong"})

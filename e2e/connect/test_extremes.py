@@ -280,6 +280,15 @@ def test_search_id_is_the_exact_key(fill, index):
     assert documents.keys() == set(map(to_base64, keys))
 
 
+def test_search_id_of_a_struct_has_decimals_as_numbers(fill, index):
+    price = extremes.DECIMALS[0]
+    schema = struct(price=TYPES["decimal"].schema)
+    key = dumps({"schema": schema, "payload": {"price": TYPES["decimal"].payload(price)}})
+    fill("priced", [{}], [key])
+    documents, _ = index("priced", 1, {"key.converter": JSON_CONVERTER})
+    assert list(documents) == [f'{{"price":{price}}}']
+
+
 def test_binary_key_is_a_bad_string_only_for_a_sink_that_uses_it(
     fill, drain, upload, index, tmp_path
 ):
@@ -299,6 +308,13 @@ def amqp_sink(artemis, topic, settings):
     # The worker's JsonConverter applies instead.
     del sink["value.converter"]
     return sink | settings
+
+
+def test_binary_key_is_a_bad_string_only_if_it_is_forwarded_to_jms(fill, drain, artemis):
+    fill("forwarded", [{"id": 1}], [b"\xff\0"])
+    sink = amqp_sink(artemis, "forwarded", {"key.converter": STRING_CONVERTER})
+    assert_reasons(drain(sink, 1), {0: "ByteArrayConverter"})
+    assert drain(sink | {"jms.forward.kafka.key": "false"}, 1) == {}
 
 
 def test_jms_consumer_gets_every_value(topics, drain, artemis):

@@ -3,7 +3,15 @@
 import re
 
 import pytest
-from harness.clients import create_topic
+from confluent_kafka import TopicPartition
+from confluent_kafka.admin import (
+    AdminClient,
+    AlterConfigOpType,
+    ConfigEntry,
+    ConfigResource,
+    OffsetSpec,
+)
+from harness.clients import TIMEOUT_S, create_topic
 from harness.connect import STRING_CONVERTER
 
 from .outages import OUTAGE_WARNINGS
@@ -125,6 +133,39 @@ def test_source_keeps_the_order_in_a_topic_with_a_low_size_limit(
     }
     connect_worker(cluster, [source])
     assert [message.value() for message in read_messages(cluster, "lines", len(lines))] == lines
+
+
+def test_source_adapts_to_a_lowered_size_limit(start_cluster, connect_worker, tmp_path):
+    cluster, path = start_cluster(), tmp_path / "lines"
+    path.touch()
+    source = {"name": "source", "connector.class": "FileStreamSource", "topic": "lines"}
+    worker = connect_worker(cluster, [source | {"file": path, "value.converter": STRING_CONVERTER}])
+
+    def append(letter, count):
+        """Returns the new lines, once the source has stored its position."""
+        lines = [letter + b"%0999d" % number for number in range(count)]
+        with path.open("ab") as file:
+            file.write(b"\n".join(lines) + b"\n")
+
+        def has_finished():
+            offsets = worker.call("GET", "/connectors/source/offsets")["offsets"]
+            return [entry["offset"]["position"] for entry in offsets] == [path.stat().st_size]
+
+        worker.wait_until("the source has written the lines", has_finished)
+        return lines
+
+    admin = AdminClient(cluster.client_config())
+    append(b"a", 1)
+    limit = ConfigEntry("max.message.bytes", "20000", incremental_operation=AlterConfigOpType.SET)
+    topic = ConfigResource("topic", "lines", incremental_configs=[limit])
+    admin.incremental_alter_configs([topic])[topic].result(TIMEOUT_S)
+    # The broker rejects the first large batch, so these lines may be repeated.
+    append(b"b", 140)
+    (end,) = admin.list_offsets({TopicPartition("lines", 0): OffsetSpec.latest()}).values()
+    start = end.result(TIMEOUT_S).offset
+    lines = append(b"c", 140)
+    messages = read_messages(cluster, "lines", start + len(lines))
+    assert [message.value() for message in messages[start:]] == lines
 
 
 def test_sink_follows_rotation_and_deletion(start_cluster, connect_worker, tmp_path):

@@ -88,6 +88,14 @@ def test_placeholder_without_a_stored_value_stops_the_task(sinks):
         assert_stopped(sinks, name, len(records) + 1, "REPLICA IDENTITY FULL")
         assert sinks.column(name, "note") == ({1: "a"} if name == "new_key" else {1: "a", 2: "a"})
 
+    def suggest(remedy):
+        return {name for name in cases if remedy in sinks.worker.wait_for_failure(name)}
+
+    # A replay can explain only an update that finds no value, and no setting restores a key.
+    updates = {"missing_row", "flattened", "missing_column", "new_column"}
+    remedies = ["Debezium is repeating events", "allow.incomplete.updates", "move the offset"]
+    assert list(map(suggest, remedies)) == [updates, updates | {"new_key", "inserts"}, {"in_key"}]
+
 
 @pytest.mark.expect_warnings(STOPPED)
 def test_setting_lets_the_sink_finish_a_replay(sinks):
@@ -245,6 +253,21 @@ def test_new_column_with_unknown_values_stops_the_task(sinks):
     assert sinks.column("required", "added") == {1: "filled", 2: "a"}
 
 
+def test_new_table_keeps_its_defaults_without_confirmation(sinks):
+    records = [STATUSES.create(1, status="paid"), IDS.create(2)]
+    sinks.add("orders", records, {"backfill.mode": "confirmed"})
+    wait_for_commit(sinks.worker, "orders", 2)
+    assert sinks.column("orders", "status") == {1: "paid", 2: "open"}
+
+
+def test_type_of_another_database_hides_no_default(sinks):
+    key, event = Table(field("note", **source_type("LONGTEXT"))).create(2, note="a")
+    event["payload"]["source"]["connector"] = "mysql"
+    sinks.add("orders", [IDS.create(1), (key, event)])
+    wait_for_commit(sinks.worker, "orders", 2)
+    assert sinks.column("orders", "note") == {1: None, 2: "a"}
+
+
 @pytest.mark.expect_warnings(RECORD_SKIPPED)
 def test_upsert_writes_the_fields_of_its_schema_and_keeps_other_columns(sinks):
     table = Table(field("note"), field("status", default="open"))
@@ -284,7 +307,7 @@ def test_long_reader_delays_the_sink_but_not_other_readers(sinks, record, statem
     postgres = sinks.postgres
     sinks.add("orders", [IDS.create(1)], TRUNCATES)
     wait_for_commit(sinks.worker, "orders", 1)
-    with long_reader(postgres):
+    with open_transaction(postgres, "PERFORM FROM orders"):
         sinks.send("orders", [record])
         reason = sinks.worker.wait_for_retry("orders")
         assert 'lock on table "orders"' in reason and statement in reason
@@ -294,6 +317,18 @@ def test_long_reader_delays_the_sink_but_not_other_readers(sinks, record, statem
     assert postgres.count("orders") == rows
 
 
+@pytest.mark.expect_warnings(task_reconnects("42804"))
+def test_write_is_retried_if_a_column_changes_its_type_meanwhile(sinks):
+    postgres = sinks.postgres
+    sinks.add("orders", [NOTES.create(1, note="1")])
+    wait_for_commit(sinks.worker, "orders", 1)
+    with open_transaction(postgres, "ALTER TABLE orders ALTER note TYPE int USING note::int"):
+        sinks.send("orders", [NOTES.create(2, note="2")])
+        wait_until("the sink waits for the lock", lambda: has_lock(postgres, "NOT granted"))
+    wait_for_commit(sinks.worker, "orders", 2)
+    assert sinks.column("orders", "note") == {1: 1, 2: 2}
+
+
 def has_lock(postgres, condition):
     return postgres.execute(
         f"SELECT 1 FROM pg_locks WHERE relation = 'orders'::regclass AND {condition}"
@@ -301,21 +336,23 @@ def has_lock(postgres, condition):
 
 
 @contextmanager
-def long_reader(postgres):
-    """Keeps a transaction open that has read the table `orders`."""
-    postgres.execute("CREATE TABLE finished ()")
-    read = """DO $$ BEGIN
-        PERFORM FROM orders;
+def open_transaction(postgres, statement):
+    """Keeps a transaction open whose statement has locked the table `orders`."""
+    postgres.execute("CREATE TABLE started (); CREATE TABLE finished ()")
+    block = f"""DO $$ BEGIN
+        {statement};
+        LOCK started;
         WHILE NOT EXISTS (TABLE finished) LOOP PERFORM pg_sleep(0.05); END LOOP;
     END $$"""
+    find_lock = "SELECT 1 FROM pg_locks WHERE relation = 'started'::regclass"
     with ThreadPoolExecutor(1) as pool:
-        reader = pool.submit(postgres.execute, read)
+        transaction = pool.submit(postgres.execute, block)
         try:
-            wait_until("the reader has its lock", lambda: has_lock(postgres, "granted"))
+            wait_until("the statement has finished", lambda: postgres.execute(find_lock))
             yield
         finally:
             postgres.execute("INSERT INTO finished DEFAULT VALUES")
-        reader.result()
+        transaction.result()
 
 
 @pytest.mark.expect_warnings(RECORD_SKIPPED)

@@ -17,6 +17,7 @@ from .records import (
 )
 from .rsyslog import Rsyslog
 from .task_warnings import RECORD_SKIPPED, task_failed
+from .test_gaps import delete_records
 
 
 @pytest.fixture(scope="module")
@@ -125,6 +126,22 @@ def test_only_the_documents_own_record_decides_its_age(start_cluster, connect_wo
     send(cluster, "skewed", [{"v": 2}], ["key"], partition=0, timestamp=now_ms)
     wait_for_commit(worker, "sink", 3)
     assert opensearch.documents("skewed") == {"other": {"v": 0}, "key": {"v": 2}}
+
+
+def test_next_record_does_not_decide_the_age_of_a_deleted_one(
+    start_cluster, connect_worker, opensearch
+):
+    cluster = start_cluster()
+    create_topic(cluster, "a", 2)
+    now_ms = int(time.time() * 1000)
+    send(cluster, "a", [{"v": 0}], ["key"], partition=0, timestamp=now_ms - 1)
+    send(cluster, "a", [{"v": 1}], ["other"], partition=0, timestamp=now_ms + 60_000)
+    worker = connect_worker(cluster, [sink(opensearch, "a")])
+    wait_for_commit(worker, "sink", 2)
+    delete_records(cluster, 1)
+    send(cluster, "a", [{"v": 2}], ["key"], partition=1, timestamp=now_ms)
+    wait_for_commit(worker, "sink", 3)
+    assert opensearch.documents("a") == {"other": {"v": 1}, "key": {"v": 2}}
 
 
 def test_upsert_writes_nulls_and_keeps_absent_fields(start_cluster, connect_worker, server):

@@ -231,3 +231,31 @@ fn read_error(path: &str, error: &io::Error) -> Error {
         _ => Error::fatal(format!("cannot read {path}: {error}")),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use futures_util::FutureExt as _;
+
+    #[tokio::test]
+    async fn source_does_not_sleep_while_it_skips_a_hole() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        file.as_file().set_len(100).expect("a hole");
+        let path = file.path().to_str().expect("UTF-8");
+        let (files, stored) = (FileAccess::Unrestricted, json!({"truncated": true}));
+        let followed = FollowedFile::open(path, &files, &stored).expect("a file");
+        let mut source = FileSource {
+            path: Some(path.to_owned()),
+            files,
+            topic: "lines".into(),
+            batch_size: 1,
+            line_type: Type::String,
+            input: Some(Input::File(Box::new(followed))),
+            pending: Vec::new(),
+            position: 0,
+            stored,
+        };
+        assert!(source.poll().now_or_never().is_some());
+        assert_eq!(source.position, 100);
+    }
+}

@@ -396,3 +396,21 @@ pub async fn assigned_partitions(
             });
     with_ids.collect()
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn intent_of_an_earlier_version_has_the_id_zero() {
+        let parse = |metadata: &str| {
+            let committed = CommittedOffset {
+                metadata: metadata.to_owned(),
+                ..CommittedOffset::at(4)
+            };
+            parse_intent(&committed).map(|range| (range.start, range.end, range.id))
+        };
+        assert_eq!(parse("writing until 6 9"), Some((4, 6, 9)));
+        assert_eq!(parse("writing until 6"), Some((4, 6, 0)));
+    }
+}

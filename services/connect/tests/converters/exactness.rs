@@ -271,3 +271,11 @@ async fn keys_of_a_protobuf_map_cannot_collide() {
     let wrap = |field: &str| format!("syntax = 'proto3'; message M {{ {field} }}");
     check_table(PROTOBUF, "PROTOBUF", table, wrap).await;
 }
+
+#[tokio::test]
+async fn hexadecimal_text_is_no_decimal() {
+    // `millrace_schema` accepts this notation only for more than 512 bytes.
+    let zeros = "00".repeat(512);
+    let table = format!("\n{{AVRO_DECIMAL,'scale':0}} | null | '0x{zeros}' | !a Connect decimal");
+    check_table(AVRO, "AVRO", &table, str::to_owned).await;
+}

@@ -1,7 +1,7 @@
 //! Tests of how the converters handle registry failures, bad records, caching and credentials.
 
 use crate::fake_registry::{FakeRegistry, raw};
-use crate::{AVRO, PROTOBUF, decode};
+use crate::{AVRO, JSON_SCHEMA, PROTOBUF, decode};
 use bytes::Bytes;
 use millrace_connect::converter::{ConvertError, Converter};
 use millrace_connect::data::{Data, Type, Value};
@@ -79,18 +79,53 @@ async fn bad_records_are_explained() {
     }
 }
 
+async fn assert_expands_too_much(class: &str, format: &str, schema: &str, payload: &[u8]) {
+    let registry = FakeRegistry::start().await;
+    let bytes = framing::join(registry.add("t", format, schema, &[]), payload);
+    let error = decode(&mut registry.converter(class, ""), bytes)
+        .await
+        .err();
+    let error = error.expect("too large");
+    assert!(error.contains("expand"), "{error}");
+}
+
 #[tokio::test]
 async fn protobuf_record_cannot_expand_without_bound() {
-    let registry = FakeRegistry::start().await;
     let fields =
         String::from_iter((2..1000).map(|number| format!("int32 field_{number} = {number};")));
     let proto = format!("syntax = 'proto3'; message M {{ repeated M all = 1; {fields} }}");
-    let id = registry.add("t", "PROTOBUF", &proto, &[]);
-    let bytes = framing::join(id, &[vec![0], [0x0a, 0].repeat(10_000)].concat());
-    let error = decode(&mut registry.converter(PROTOBUF, ""), bytes)
-        .await
-        .err();
-    assert!(error.expect("too large").contains("expands"));
+    let payload: Vec<u8> = [vec![0], [0x0a, 0].repeat(10_000)].concat();
+    assert_expands_too_much(PROTOBUF, "PROTOBUF", &proto, &payload).await;
+}
+
+#[tokio::test]
+async fn decimals_in_a_recursive_protobuf_message_cannot_expand_without_bound() {
+    let proto = "syntax = 'proto3'; import 'confluent/type/decimal.proto';\
+        message L { L next = 1; repeated confluent.type.Decimal all = 2; }";
+    // `next` has 100,000 bytes, which are zeros with the scale 1000.
+    let decimals = [0x12, 3, 0x18, 0xe8, 0x07].repeat(20_000);
+    let payload: Vec<u8> = [vec![0, 0x0a, 0xa0, 0x8d, 0x06], decimals].concat();
+    assert_expands_too_much(PROTOBUF, "PROTOBUF", proto, &payload).await;
+}
+
+#[tokio::test]
+async fn decimals_in_a_recursive_avro_record_cannot_expand_without_bound() {
+    let schema = "{'type':'record','name':'L','fields':[{'name':'next','type':['null','L']},\
+        {'name':'all','type':{'type':'array','items':{'type':'record',\
+        'name':'io.debezium.data.VariableScaleDecimal',\
+        'fields':[{'name':'scale','type':'int'},{'name':'value','type':'bytes'}]}}}]}";
+    // `next` has 2,000 decimals with the scale 1000.
+    let decimals = [0xd0, 0x0f, 2, 1].repeat(2000);
+    let payload: Vec<u8> = [vec![2, 0, 0xa0, 0x1f], decimals, vec![0, 0]].concat();
+    assert_expands_too_much(AVRO, "AVRO", schema, &payload).await;
+}
+
+#[tokio::test]
+async fn absent_json_properties_without_defaults_count_toward_the_bound() {
+    let properties = Vec::from_iter((0..1000).map(|name| format!("'{name}':{{}}"))).join(",");
+    let schema = format!("{{'type':'array','items':{{'properties':{{{properties}}}}}}}");
+    let payload = format!("[{}]", vec!["{}"; 10_000].join(","));
+    assert_expands_too_much(JSON_SCHEMA, "JSON", &schema, payload.as_bytes()).await;
 }
 
 #[tokio::test]

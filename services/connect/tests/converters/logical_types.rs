@@ -220,7 +220,8 @@ fn decimal_is_written_without_needless_zeros() {
 #[test]
 fn encoded_decimal_needs_a_valid_scale() {
     let missing = text(DECIMAL, Value::Bytes(vec![1].into()));
-    for result in [missing, decimal(vec![1], "two")] {
+    let padded = decimal(vec![1], "000000000002");
+    for result in [missing, decimal(vec![1], "two"), padded] {
         assert!(result.expect_err("no scale").contains("scale"));
     }
 }

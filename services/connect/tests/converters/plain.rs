@@ -188,6 +188,15 @@ fn absent_fields_in_an_array_get_only_defaults_and_cannot_exhaust_memory() {
 }
 
 #[test]
+fn absent_field_becomes_null_only_outside_a_map() {
+    let row = "'type':'struct','fields':[{'field':'a','type':'int8','optional':true}]";
+    let map = format!("'type':'map','keys':{{'type':'string'}},'values':{{{row}}}");
+    let schema = format!("'type':'struct','fields':[{{'field':'m',{map}}},{{'field':'r',{row}}}]");
+    let expected = "{'m':{'k':{}},'r':{'a':null}}";
+    assert_eq!(read(&schema, "{'m':{'k':{}},'r':{}}"), expected);
+}
+
+#[test]
 fn fields_after_absent_ones_keep_their_logical_types() {
     let date = "'type':'int32','name':'io.debezium.time.Date','optional':true";
     let fields =

@@ -116,6 +116,58 @@ fn rotated_files_are_read_in_order_once_the_first_is_quiet() -> io::Result<()> {
     Ok(())
 }
 
+/// Renames a file to one with this extension, and starts a new file with one line.
+fn rotate(path: &Path, extension: &str, line: &str) {
+    fs::rename(path, path.with_extension(extension)).expect("renamed");
+    append(path, line);
+}
+
+#[test]
+fn each_write_to_a_rotated_file_restarts_its_quiet_period() -> io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().join("app.log");
+    append(&path, "a\n");
+    let mut file = open(&path, &Value::Null);
+    let hour = Duration::from_secs(3600);
+    file.quiet_period = hour;
+    rotate(&path, "1", "b\n");
+    assert_eq!(drain(&mut file), "a\n");
+    file.successors[0].1 -= hour;
+    assert_eq!(drain(&mut file), "");
+    File::open(path.with_extension("1"))?.set_modified(std::time::UNIX_EPOCH)?;
+    assert_eq!(drain(&mut file), "b\n");
+    Ok(())
+}
+
+#[test]
+fn quiet_period_ends_when_too_many_files_are_waiting() -> io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let path = directory.path().join("app.log");
+    append(&path, "");
+    let mut file = open(&path, &Value::Null);
+    file.quiet_period = Duration::MAX;
+    for number in 1..=MAX_SUCCESSORS {
+        assert_eq!(drain(&mut file), "");
+        rotate(&path, &number.to_string(), &format!("{number}\n"));
+    }
+    assert_eq!(drain(&mut file), "1\n");
+    Ok(())
+}
+
+#[test]
+fn restricted_source_finds_any_name_unless_its_position_is_zero() -> io::Result<()> {
+    let directory = tempfile::tempdir()?;
+    let (path, other) = (directory.path().join("app.log"), directory.path().join("x"));
+    append(&other, "a\n");
+    let files = FileAccess::Within(vec![directory.path().to_owned()]);
+    let is_found = |position: u64| {
+        let offset = open(&other, &json!({ "position": position })).offset();
+        find_renamed(path.to_str().expect("UTF-8"), &files, &offset).is_some()
+    };
+    assert_eq!([is_found(0), is_found(2)], [false, true]);
+    Ok(())
+}
+
 #[test]
 fn renamed_target_of_a_link_is_finished() -> io::Result<()> {
     let (links, targets) = (tempfile::tempdir()?, tempfile::tempdir()?);

@@ -214,4 +214,16 @@ mod tests {
             assert_eq!(column_type(&data).as_deref(), Some(expected));
         }
     }
+
+    #[test]
+    fn long_parameter_is_ignored() {
+        let length = |width: usize| {
+            let parameters = json!({"length": format!("{:0width$}", 8)});
+            let schema = json!({"type": "bytes", "parameters": parameters});
+            let schema: Schema = serde_json::from_value(schema).expect("a schema");
+            bit_length(&schema)
+        };
+        assert_eq!(length(256), Some(8));
+        assert_eq!(length(257), None);
+    }
 }

@@ -290,32 +290,45 @@ mod tests {
     use object_store::memory::InMemory;
     use std::sync::Arc;
 
-    /// Uploads one object for a range from a new task, as after a restart.
-    async fn upload(
-        store: &Arc<InMemory>,
-        is_conditional: bool,
-        (start, end, id): (i64, i64, u64),
-        content: &'static str,
-    ) -> Result<()> {
-        let partition = TopicPartition::new("orders", 0);
+    fn partition() -> TopicPartition {
+        TopicPartition::new("orders", 0)
+    }
+
+    fn range(start: i64, end: i64, id: u64) -> Range {
+        Range {
+            partition: partition(),
+            start,
+            end,
+            records: Vec::new(),
+            id,
+        }
+    }
+
+    /// Returns the bucket of a new task, as after a restart.
+    async fn open(store: &Arc<InMemory>, topic_id: u128) -> Result<Bucket<Arc<dyn ObjectStore>>> {
         let mut bucket = Bucket {
             store: store.clone() as Arc<dyn ObjectStore>,
             prefix: "topics".to_owned(),
             allows_overlap: false,
             partitions: Partitions::new(),
             markers: RefCell::default(),
-            has_conditional_puts: OnceCell::new_with((!is_conditional).then_some(false)),
+            has_conditional_puts: OnceCell::new(),
         };
         bucket
-            .assign(&[(partition.clone(), Uuid::from_u128(1))].into())
+            .assign(&[(partition(), Uuid::from_u128(topic_id))].into())
             .await?;
-        let range = Range {
-            partition,
-            start,
-            end,
-            records: Vec::new(),
-            id,
-        };
+        Ok(bucket)
+    }
+
+    /// Uploads one object for a range from a new task.
+    async fn upload(
+        store: &Arc<InMemory>,
+        is_conditional: bool,
+        (start, end, id): (i64, i64, u64),
+        content: &'static str,
+    ) -> Result<()> {
+        let (mut bucket, range) = (open(store, 1).await?, range(start, end, id));
+        bucket.has_conditional_puts = OnceCell::new_with((!is_conditional).then_some(false));
         bucket.claim(&range).await?;
         bucket
             .store(
@@ -353,5 +366,42 @@ mod tests {
                 assert_eq!(object.bytes().await.expect("content"), content);
             }
         }
+    }
+
+    #[tokio::test]
+    async fn allowed_replay_does_not_move_the_marker_back() -> Result<()> {
+        let store = Arc::new(InMemory::new());
+        upload(&store, true, (4, 6, 1), "ef").await?;
+        let mut replaying = open(&store, 1).await?;
+        replaying.allows_overlap = true;
+        replaying.claim(&range(0, 2, 2)).await?;
+        let last = open(&store, 1).await?.last_range(&partition());
+        assert_eq!(
+            last.map(|last| (last.start, last.end, last.id)),
+            Some((4, 6, 1))
+        );
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn allowed_replay_does_not_resume_the_last_range() -> Result<()> {
+        let store = Arc::new(InMemory::new());
+        upload(&store, true, (4, 6, 1), "ef").await?;
+        let mut replaying = open(&store, 1).await?;
+        replaying.allows_overlap = true;
+        assert_eq!(replaying.last_range(&partition()), None);
+        Ok(())
+    }
+
+    #[tokio::test]
+    async fn object_of_a_deleted_topic_is_no_earlier_attempt() -> Result<()> {
+        let store = Arc::new(InMemory::new());
+        upload(&store, true, (0, 4, 0), "old").await?;
+        let recreated = open(&store, 2).await?;
+        let key = |suffix: &str| Path::from(format!("0{suffix}"));
+        recreated.store(&range(0, 4, 0), key, "new".into()).await?;
+        let suffix = format!("+{}", recreated.topic_id(&partition()));
+        assert!(store.get(&key(&suffix)).await.is_ok());
+        Ok(())
     }
 }

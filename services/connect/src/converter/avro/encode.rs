@@ -227,3 +227,26 @@ fn float(number: f64) -> Json {
 fn code_points(bytes: &[u8]) -> Json {
     Json::String(bytes.iter().copied().map(char::from).collect())
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn ranking_a_union_takes_one_step_for_each_branch() {
+        let avro = AvroSchema::parse(r#"["int","long","string","boolean"]"#, &[]).expect("valid");
+        let (names, value) = (BranchFields::new(&avro), Value::Integer(1));
+        let fits = |steps_left: usize| {
+            let mut encoder = Encoder {
+                types: avro.types(),
+                names: &names,
+                steps: MAX_STEPS - steps_left,
+            };
+            encoder
+                .value(avro.root(), DataRef::schemaless(&value))
+                .is_ok()
+        };
+        // The union and the chosen branch take one step each.
+        assert_eq!([fits(5), fits(6)], [false, true]);
+    }
+}

@@ -261,3 +261,22 @@ fn float(kind: Type, text: &str) -> Result<Value, String> {
 fn does_not_fit(kind: Type, number: &str) -> String {
     format!("{number:.50} does not fit the type {kind}")
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn skipped_fields_count_toward_the_budget() {
+        let field = json!({"field": "a", "type": "int8", "optional": true});
+        let schema = json!({"type": "array", "items": {"type": "struct", "fields": [field]}});
+        let schema: Schema = serde_json::from_value(schema).expect("a schema");
+        let is_valid = |count: usize| {
+            let payload = RawValue::from_string(json!(vec![json!({}); count]).to_string());
+            read(&schema, &payload.expect("JSON"), false, 1).is_ok()
+        };
+        assert!(is_valid(MAX_FILLED_RATIO));
+        assert!(!is_valid(MAX_FILLED_RATIO + 1));
+    }
+}

@@ -202,3 +202,27 @@ fn scalar(keyword: &str, node: &Json, purpose: Purpose) -> Schema {
         None => Schema::new(kind),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn default_is_counted_before_a_reference_into_it_is_followed() {
+        let item_type = |default_bytes: usize| {
+            let inner = json!({"type": "array", "default": ["x".repeat(default_bytes)]});
+            let outer = json!({"type": "array", "items": {"$ref": "#/default"}, "default": inner});
+            let registered = RegisteredSchema {
+                id: 1,
+                format: millrace_schema::Format::Json,
+                text: outer.to_string(),
+                dependencies: Vec::new(),
+            };
+            let root = schema(&registered, Purpose::Reading).expect("valid");
+            root.items.as_ref().map(|items| items.kind)
+        };
+        assert_eq!(item_type(1), Some(Type::Array));
+        assert_eq!(item_type(3 << 20), Some(mapping::untyped().kind));
+    }
+}
