@@ -4,12 +4,14 @@ Most tests run several sinks in one worker. The sinks tolerate bad records, whic
 them skip a record that stops them.
 """
 
+import json
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
 from harness import wait_until
 from harness.clients import create_topic
+from harness.connect import JSON_CONVERTER
 
 from .change_events import PLACEHOLDER, SCHEMALESS, Sinks, Table, field, source_type
 from .records import wait_for_commit
@@ -17,6 +19,7 @@ from .task_warnings import RECORD_SKIPPED, task_failed, task_reconnects
 
 STOPPED = task_failed("stopped before the record")
 DELETES, TRUNCATES = {"delete.enabled": True}, {"truncate.enabled": True}
+JSON_KEYS = {"key.converter": JSON_CONVERTER, "key.converter.schemas.enable": False}
 IDS = Table()
 NOTES = Table(field("note"), field("amount", "int32"))
 STATUSES = Table(field("status", default="open"))
@@ -95,6 +98,57 @@ def test_placeholder_without_a_stored_value_stops_the_task(sinks):
     updates = {"missing_row", "flattened", "missing_column", "new_column"}
     remedies = ["Debezium is repeating events", "allow.incomplete.updates", "move the offset"]
     assert list(map(suggest, remedies)) == [updates, updates | {"new_key", "inserts"}, {"in_key"}]
+
+
+@pytest.mark.expect_warnings(STOPPED)
+def test_placeholder_never_keeps_the_value_of_another_row(sinks):
+    """Each table still has a deleted or outdated row under the key of the last record."""
+    by_amount = [(1, "old", 1), (1, "new", 2), (1, PLACEHOLDER, 1)]
+    by_amount = [NOTES.update(id, note=note, amount=amount) for id, note, amount in by_amount]
+    by_amount = [(json.dumps({"id": 1}), value) for _, value in by_amount]
+    deleted = [NOTES.create(1, note="old"), NOTES.delete(1)]
+    marked = Table(field("note"), field("__deleted"))
+    rewritten = [("old", "false"), ("old", "true"), (PLACEHOLDER, "false")]
+    rewritten = [marked.flat(1, note=note, __deleted=flag) for note, flag in rewritten]
+    in_value = {"pk.mode": "record_value", "pk.fields": "amount", **JSON_KEYS}
+    keeps_rows = {"delete.enabled": False}
+    cases = {
+        "by_amount": (by_amount, in_value, "pk.fields"),
+        "flattened": ([*deleted, NOTES.flat(1, note=PLACEHOLDER)], keeps_rows, "add.fields=op"),
+        "rewritten": (rewritten, {}, "add.fields=op"),
+        "created": ([*deleted, NOTES.create(1, note=PLACEHOLDER)], keeps_rows, "new snapshot"),
+    }
+    for name, (records, settings, _) in cases.items():
+        sinks.add(name, records, settings)
+        sinks.add(f"{name}_accepted", records, settings | {"allow.incomplete.updates": True})
+    for name, (_, _, remedy) in cases.items():
+        assert_stopped(sinks, name, 2, remedy)
+        wait_for_commit(sinks.worker, f"{name}_accepted", 3)
+        rows = sinks.postgres.rows(f"SELECT note FROM {name}_accepted ORDER BY note DESC")
+        assert [row["note"] for row in rows] == ([None, "new"] if name == "by_amount" else [None])
+
+
+def test_placeholder_keeps_the_value_of_a_row_that_is_certainly_the_same(sinks):
+    events = [NOTES.create(1, note="large", amount=0), NOTES.update(1, note=PLACEHOLDER, amount=1)]
+    events = [(json.dumps({"id": 1}), value) for _, value in events]
+    sinks.add("in_value", events, {"pk.mode": "record_value", **JSON_KEYS})
+    marked = Table(field("note"), field("__op"))
+    events = [marked.flat(1, note="large", __op="c"), marked.flat(1, note=PLACEHOLDER, __op="u")]
+    sinks.add("flattened", events, {"delete.enabled": False})
+    # Outside the replica identity, an old row has the default of a NOT NULL column.
+    events = [NOTES.create(1, note="large"), NOTES.update(1, {"note": "none"}, note=PLACEHOLDER)]
+    sinks.add("schemaless", [(key, value["payload"]) for key, value in events], SCHEMALESS)
+    for name in ("in_value", "flattened", "schemaless"):
+        wait_for_commit(sinks.worker, name, 2)
+        assert sinks.column(name, "note") == {1: "large"}
+
+
+def test_accepted_placeholder_in_the_first_record_creates_its_column(sinks):
+    table = Table(field("note", optional=False))
+    records = [table.update(1, note=PLACEHOLDER), table.create(2, note="large")]
+    sinks.add("log", records, {"insert.mode": "insert", "allow.incomplete.updates": True})
+    wait_for_commit(sinks.worker, "log", 2)
+    assert sinks.column("log", "note") == {1: None, 2: "large"}
 
 
 @pytest.mark.expect_warnings(STOPPED)
