@@ -53,7 +53,7 @@ pub struct Row<'a> {
     /// The values by column name. The first `key_columns` of them form the primary key.
     pub fields: Vec<(String, Data)>,
     pub key_columns: usize,
-    /// The fields for which Debezium sent a placeholder. They are not in `fields`.
+    /// The fields with placeholders, whose values the table must have. They are not in `fields`.
     pub unchanged: Vec<String>,
     /// The old row of Debezium's update event, or null.
     pub before: Value,
@@ -84,6 +84,16 @@ enum KeySource {
     RecordKey,
     RecordValue,
     Kafka,
+}
+
+/// The place where the table has the earlier version of a record's row.
+#[derive(Clone, Copy)]
+enum OldRow {
+    /// The record adds a row.
+    None,
+    SameKey,
+    /// The row under the record's key may be another one, for this reason.
+    Uncertain(&'static str),
 }
 
 /// The settings that decide which table, operation and columns a record maps to.
@@ -200,11 +210,7 @@ impl RowMapping {
             _ if event.is_some() => all_fields(take("after"))?,
             _ => all_fields(record.value)?,
         };
-        // `ExtractNewRecordState` can add the operation to the event that it flattens.
-        let is_new = matches!(event, Some("c" | "r"))
-            || values.iter().any(|(name, data)| {
-                name == "__op" && matches!(&data.value, Value::Text(op) if op == "c" || op == "r")
-            });
+        let old_row = self.find_old_row(event, &record.key, &values);
         row.fields = self.key_fields(record.key, &mut values, origin)?;
         row.key_columns = row.fields.len();
         for (name, data) in values {
@@ -214,24 +220,79 @@ impl RowMapping {
                 row.fields.push((name, data));
             }
         }
-        self.placeholder.resolve(&mut row)?;
-        if !row.unchanged.is_empty() {
-            // Kafka's coordinates are a new key for every record, so an update would match no row.
-            let has_old_row = !is_new && self.key_source != KeySource::Kafka;
-            if has_old_row && operation == Operation::Upsert {
-                row.operation = Operation::Update;
-            }
-            if self.allows_incomplete_updates {
-                row.unchanged.clear();
-            } else if row.operation != Operation::Update {
-                return Err(placeholder::incomplete_insert(&row.unchanged));
-            }
-        }
         for (name, data) in &mut row.fields {
             check_column(name)?;
             fill_required(name, data)?;
         }
+        let placeholders = self.placeholder.resolve(&mut row)?;
+        if !placeholders.is_empty() {
+            self.handle_placeholders(&mut row, placeholders, old_row)?;
+        }
         Ok(Some(row))
+    }
+
+    /// Decides whether the table's row under this record's key holds the values that the source row
+    /// had before the change.
+    fn find_old_row(&self, event: Option<&str>, key: &Data, values: &[(String, Data)]) -> OldRow {
+        // `ExtractNewRecordState` can add `__op` and `__deleted` to the event that it flattens.
+        let field = |wanted: &str| values.iter().find(|(name, _)| name == wanted);
+        let event = event.or_else(|| match &field("__op")?.1.value {
+            Value::Text(operation) => Some(operation),
+            _ => None,
+        });
+        let has_source_key = match &key.value {
+            Value::Object(fields) if !self.key_fields.is_empty() => {
+                fields.len() == self.key_fields.len()
+                    && fields
+                        .iter()
+                        .all(|(name, _)| self.key_fields.contains(name))
+            }
+            _ => self.key_source == KeySource::RecordKey,
+        };
+        if self.write == Operation::Insert
+            || self.key_source == KeySource::Kafka
+            || matches!(event, Some("c" | "r"))
+        {
+            OldRow::None
+        } else if !has_source_key {
+            OldRow::Uncertain(
+                "the table's primary key is not the record's key. Set pk.fields to the fields of \
+                 that key, and read it with the key.converter that wrote it",
+            )
+        } else if event.is_none() && (self.deletes == Some(false) || field("__deleted").is_some()) {
+            OldRow::Uncertain(
+                "the table keeps deleted rows, and the record does not tell an update from a \
+                 change of the primary key. Set add.fields=op in ExtractNewRecordState",
+            )
+        } else {
+            OldRow::SameKey
+        }
+    }
+
+    /// Makes a row keep the stored values of the fields with placeholders, if that is possible.
+    fn handle_placeholders(
+        &self,
+        row: &mut Row<'_>,
+        placeholders: Vec<(String, Data)>,
+        old_row: OldRow,
+    ) -> Result<(), WriteError> {
+        let names = Vec::from_iter(placeholders.iter().map(|(name, _)| name.clone()));
+        match (old_row, self.allows_incomplete_updates) {
+            (OldRow::SameKey, true) => row.operation = Operation::Update,
+            (OldRow::SameKey, false) => (row.operation, row.unchanged) = (Operation::Update, names),
+            (OldRow::None, false) => return Err(placeholder::incomplete_insert(&names)),
+            (OldRow::Uncertain(reason), false) => {
+                return Err(placeholder::uncertain_row(&names, reason));
+            }
+            // An explicit null also replaces the value of another row that had this key.
+            (OldRow::None | OldRow::Uncertain(_), true) => {
+                for (name, mut data) in placeholders {
+                    data.value = Value::Null;
+                    row.fields.push((name, data));
+                }
+            }
+        }
+        Ok(())
     }
 
     /// Returns the operation for a record, or `None` if the record is ignored. `event` is the

@@ -18,7 +18,7 @@ use super::defaults::is_informative;
 use super::{WriteError, sql};
 use crate::connectors::hex_digits;
 use crate::data::logical::{self, Logical};
-use crate::data::{Schema, Value};
+use crate::data::{Data, Schema, Value};
 use crate::error::Result;
 use crate::settings::{Config, SettingError};
 use base64::Engine as _;
@@ -68,25 +68,27 @@ impl Placeholder {
     }
 
     /// Replaces each placeholder in a row with the value in the old row, if the event has one, and
-    /// moves the remaining fields to [`Row::unchanged`].
-    pub fn resolve(&self, row: &mut Row<'_>) -> Result<(), WriteError> {
+    /// removes and returns the fields whose placeholders remain.
+    pub fn resolve(&self, row: &mut Row<'_>) -> Result<Vec<(String, Data)>, WriteError> {
+        let mut unresolved = Vec::new();
         for (index, (name, data)) in row.fields.iter_mut().enumerate() {
             let schema = data.schema.as_deref();
             if !self.matches(schema, &data.value) {
                 continue;
             }
-            match row.before.get(name) {
+            // Without a schema, a default that Debezium put in the old row looks like a value.
+            match row.before.get(name).filter(|_| schema.is_some()) {
                 Some(old) if is_informative(old, data) && !self.matches(schema, old) => {
                     data.value = old.clone();
                 }
                 _ if index < row.key_columns => {
                     return Err(missing_values(name, "move the offset past this record"));
                 }
-                _ => row.unchanged.push(name.clone()),
+                _ => unresolved.push(name.clone()),
             }
         }
-        row.fields.retain(|(name, _)| !row.unchanged.contains(name));
-        Ok(())
+        let is_unresolved = |(name, _): &mut (String, Data)| unresolved.contains(name);
+        Ok(row.fields.extract_if(.., is_unresolved).collect())
     }
 
     fn matches(&self, schema: Option<&Schema>, value: &Value) -> bool {
@@ -140,6 +142,16 @@ pub fn incomplete_insert(fields: &[String]) -> WriteError {
         &fields.join(" and "),
         "set allow.incomplete.updates=true until the sink has caught up",
     )
+}
+
+/// Returns the error for placeholders whose stored values may belong to another row of the source.
+pub fn uncertain_row(fields: &[String], reason: &str) -> WriteError {
+    WriteError::Stop(format!(
+        "Debezium sent a placeholder instead of the value of {}, and the stored value may belong \
+         to another row, because {reason}, or set REPLICA IDENTITY FULL on the source table. \
+         allow.incomplete.updates=true writes NULL for the records that are already in the topic",
+        fields.join(" and ")
+    ))
 }
 
 /// `remedy` tells how to get past the record, which a new snapshot leaves in its topic.
