@@ -4,12 +4,14 @@ Most tests run several sinks in one worker. The sinks tolerate bad records, whic
 them skip a record that stops them.
 """
 
+import json
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import contextmanager
 
 import pytest
 from harness import wait_until
 from harness.clients import create_topic
+from harness.connect import JSON_CONVERTER
 
 from .change_events import PLACEHOLDER, SCHEMALESS, Sinks, Table, field, source_type
 from .records import wait_for_commit
@@ -17,6 +19,7 @@ from .task_warnings import RECORD_SKIPPED, task_failed, task_reconnects
 
 STOPPED = task_failed("stopped before the record")
 DELETES, TRUNCATES = {"delete.enabled": True}, {"truncate.enabled": True}
+JSON_KEYS = {"key.converter": JSON_CONVERTER, "key.converter.schemas.enable": False}
 IDS = Table()
 NOTES = Table(field("note"), field("amount", "int32"))
 STATUSES = Table(field("status", default="open"))
@@ -87,6 +90,65 @@ def test_placeholder_without_a_stored_value_stops_the_task(sinks):
     for name, (records, _) in cases.items():
         assert_stopped(sinks, name, len(records) + 1, "REPLICA IDENTITY FULL")
         assert sinks.column(name, "note") == ({1: "a"} if name == "new_key" else {1: "a", 2: "a"})
+
+    def suggest(remedy):
+        return {name for name in cases if remedy in sinks.worker.wait_for_failure(name)}
+
+    # A replay can explain only an update that finds no value, and no setting restores a key.
+    updates = {"missing_row", "flattened", "missing_column", "new_column"}
+    remedies = ["Debezium is repeating events", "allow.incomplete.updates", "move the offset"]
+    assert list(map(suggest, remedies)) == [updates, updates | {"new_key", "inserts"}, {"in_key"}]
+
+
+@pytest.mark.expect_warnings(STOPPED)
+def test_placeholder_never_keeps_the_value_of_another_row(sinks):
+    """Each table still has a deleted or outdated row under the key of the last record."""
+    by_amount = [(1, "old", 1), (1, "new", 2), (1, PLACEHOLDER, 1)]
+    by_amount = [NOTES.update(id, note=note, amount=amount) for id, note, amount in by_amount]
+    by_amount = [(json.dumps({"id": 1}), value) for _, value in by_amount]
+    deleted = [NOTES.create(1, note="old"), NOTES.delete(1)]
+    marked = Table(field("note"), field("__deleted"))
+    rewritten = [("old", "false"), ("old", "true"), (PLACEHOLDER, "false")]
+    rewritten = [marked.flat(1, note=note, __deleted=flag) for note, flag in rewritten]
+    in_value = {"pk.mode": "record_value", "pk.fields": "amount", **JSON_KEYS}
+    keeps_rows = {"delete.enabled": False}
+    cases = {
+        "by_amount": (by_amount, in_value, "pk.fields"),
+        "flattened": ([*deleted, NOTES.flat(1, note=PLACEHOLDER)], keeps_rows, "add.fields=op"),
+        "rewritten": (rewritten, {}, "add.fields=op"),
+        "created": ([*deleted, NOTES.create(1, note=PLACEHOLDER)], keeps_rows, "new snapshot"),
+    }
+    for name, (records, settings, _) in cases.items():
+        sinks.add(name, records, settings)
+        sinks.add(f"{name}_accepted", records, settings | {"allow.incomplete.updates": True})
+    for name, (_, _, remedy) in cases.items():
+        assert_stopped(sinks, name, 2, remedy)
+        wait_for_commit(sinks.worker, f"{name}_accepted", 3)
+        rows = sinks.postgres.rows(f"SELECT note FROM {name}_accepted ORDER BY note DESC")
+        assert [row["note"] for row in rows] == ([None, "new"] if name == "by_amount" else [None])
+
+
+def test_placeholder_keeps_the_value_of_a_row_that_is_certainly_the_same(sinks):
+    events = [NOTES.create(1, note="large", amount=0), NOTES.update(1, note=PLACEHOLDER, amount=1)]
+    events = [(json.dumps({"id": 1}), value) for _, value in events]
+    sinks.add("in_value", events, {"pk.mode": "record_value", **JSON_KEYS})
+    marked = Table(field("note"), field("__op"))
+    events = [marked.flat(1, note="large", __op="c"), marked.flat(1, note=PLACEHOLDER, __op="u")]
+    sinks.add("flattened", events, {"delete.enabled": False})
+    # Outside the replica identity, an old row has the default of a NOT NULL column.
+    events = [NOTES.create(1, note="large"), NOTES.update(1, {"note": "none"}, note=PLACEHOLDER)]
+    sinks.add("schemaless", [(key, value["payload"]) for key, value in events], SCHEMALESS)
+    for name in ("in_value", "flattened", "schemaless"):
+        wait_for_commit(sinks.worker, name, 2)
+        assert sinks.column(name, "note") == {1: "large"}
+
+
+def test_accepted_placeholder_in_the_first_record_creates_its_column(sinks):
+    table = Table(field("note", optional=False))
+    records = [table.update(1, note=PLACEHOLDER), table.create(2, note="large")]
+    sinks.add("log", records, {"insert.mode": "insert", "allow.incomplete.updates": True})
+    wait_for_commit(sinks.worker, "log", 2)
+    assert sinks.column("log", "note") == {1: None, 2: "large"}
 
 
 @pytest.mark.expect_warnings(STOPPED)
@@ -245,6 +307,21 @@ def test_new_column_with_unknown_values_stops_the_task(sinks):
     assert sinks.column("required", "added") == {1: "filled", 2: "a"}
 
 
+def test_new_table_keeps_its_defaults_without_confirmation(sinks):
+    records = [STATUSES.create(1, status="paid"), IDS.create(2)]
+    sinks.add("orders", records, {"backfill.mode": "confirmed"})
+    wait_for_commit(sinks.worker, "orders", 2)
+    assert sinks.column("orders", "status") == {1: "paid", 2: "open"}
+
+
+def test_type_of_another_database_hides_no_default(sinks):
+    key, event = Table(field("note", **source_type("LONGTEXT"))).create(2, note="a")
+    event["payload"]["source"]["connector"] = "mysql"
+    sinks.add("orders", [IDS.create(1), (key, event)])
+    wait_for_commit(sinks.worker, "orders", 2)
+    assert sinks.column("orders", "note") == {1: None, 2: "a"}
+
+
 @pytest.mark.expect_warnings(RECORD_SKIPPED)
 def test_upsert_writes_the_fields_of_its_schema_and_keeps_other_columns(sinks):
     table = Table(field("note"), field("status", default="open"))
@@ -284,7 +361,7 @@ def test_long_reader_delays_the_sink_but_not_other_readers(sinks, record, statem
     postgres = sinks.postgres
     sinks.add("orders", [IDS.create(1)], TRUNCATES)
     wait_for_commit(sinks.worker, "orders", 1)
-    with long_reader(postgres):
+    with open_transaction(postgres, "PERFORM FROM orders"):
         sinks.send("orders", [record])
         reason = sinks.worker.wait_for_retry("orders")
         assert 'lock on table "orders"' in reason and statement in reason
@@ -294,6 +371,18 @@ def test_long_reader_delays_the_sink_but_not_other_readers(sinks, record, statem
     assert postgres.count("orders") == rows
 
 
+@pytest.mark.expect_warnings(task_reconnects("42804"))
+def test_write_is_retried_if_a_column_changes_its_type_meanwhile(sinks):
+    postgres = sinks.postgres
+    sinks.add("orders", [NOTES.create(1, note="1")])
+    wait_for_commit(sinks.worker, "orders", 1)
+    with open_transaction(postgres, "ALTER TABLE orders ALTER note TYPE int USING note::int"):
+        sinks.send("orders", [NOTES.create(2, note="2")])
+        wait_until("the sink waits for the lock", lambda: has_lock(postgres, "NOT granted"))
+    wait_for_commit(sinks.worker, "orders", 2)
+    assert sinks.column("orders", "note") == {1: 1, 2: 2}
+
+
 def has_lock(postgres, condition):
     return postgres.execute(
         f"SELECT 1 FROM pg_locks WHERE relation = 'orders'::regclass AND {condition}"
@@ -301,21 +390,23 @@ def has_lock(postgres, condition):
 
 
 @contextmanager
-def long_reader(postgres):
-    """Keeps a transaction open that has read the table `orders`."""
-    postgres.execute("CREATE TABLE finished ()")
-    read = """DO $$ BEGIN
-        PERFORM FROM orders;
+def open_transaction(postgres, statement):
+    """Keeps a transaction open whose statement has locked the table `orders`."""
+    postgres.execute("CREATE TABLE started (); CREATE TABLE finished ()")
+    block = f"""DO $$ BEGIN
+        {statement};
+        LOCK started;
         WHILE NOT EXISTS (TABLE finished) LOOP PERFORM pg_sleep(0.05); END LOOP;
     END $$"""
+    find_lock = "SELECT 1 FROM pg_locks WHERE relation = 'started'::regclass"
     with ThreadPoolExecutor(1) as pool:
-        reader = pool.submit(postgres.execute, read)
+        transaction = pool.submit(postgres.execute, block)
         try:
-            wait_until("the reader has its lock", lambda: has_lock(postgres, "granted"))
+            wait_until("the statement has finished", lambda: postgres.execute(find_lock))
             yield
         finally:
             postgres.execute("INSERT INTO finished DEFAULT VALUES")
-        reader.result()
+        transaction.result()
 
 
 @pytest.mark.expect_warnings(RECORD_SKIPPED)
