@@ -4,6 +4,7 @@ import static dev.millrace.sql.plan.FakeBrokers.FIRST;
 import static dev.millrace.sql.plan.FakeBrokers.SECOND;
 import static dev.millrace.sql.plan.FakeBrokers.fake;
 import static org.junit.jupiter.api.Assertions.assertEquals;
+import static org.junit.jupiter.api.Assertions.assertFalse;
 import static org.junit.jupiter.api.Assertions.assertThrows;
 import static org.junit.jupiter.api.Assertions.assertTrue;
 
@@ -59,7 +60,9 @@ class TopicReaderTest {
 
     @Override
     public List<KafkaPartitionSplit> snapshotState(long checkpoint) {
-      return splits.isEmpty() ? super.snapshotState(checkpoint) : splits;
+      // The connector would store an immutable map, and fail once it has splits.
+      assertFalse(splits.isEmpty(), "a snapshot without splits");
+      return splits;
     }
 
     @Override
