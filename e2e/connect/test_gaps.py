@@ -17,9 +17,9 @@ def file_sink(path):
     return {"name": "sink", "connector.class": "FileStreamSink", "topics": "a", "file": path}
 
 
-def delete_records(cluster, before):
+def delete_records(cluster, before, partition=0):
     admin = AdminClient(cluster.client_config())
-    (deletion,) = admin.delete_records([TopicPartition("a", 0, before)]).values()
+    (deletion,) = admin.delete_records([TopicPartition("a", partition, before)]).values()
     deletion.result(TIMEOUT_S)
 
 

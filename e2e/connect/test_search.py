@@ -134,12 +134,13 @@ def test_next_record_does_not_decide_the_age_of_a_deleted_one(
     cluster = start_cluster()
     create_topic(cluster, "a", 2)
     now_ms = int(time.time() * 1000)
-    send(cluster, "a", [{"v": 0}], ["key"], partition=0, timestamp=now_ms - 1)
-    send(cluster, "a", [{"v": 1}], ["other"], partition=0, timestamp=now_ms + 60_000)
+    # Only a record of a lower partition causes a version conflict.
+    send(cluster, "a", [{"v": 0}], ["key"], partition=1, timestamp=now_ms - 1)
+    send(cluster, "a", [{"v": 1}], ["other"], partition=1, timestamp=now_ms + 60_000)
     worker = connect_worker(cluster, [sink(opensearch, "a")])
     wait_for_commit(worker, "sink", 2)
-    delete_records(cluster, 1)
-    send(cluster, "a", [{"v": 2}], ["key"], partition=1, timestamp=now_ms)
+    delete_records(cluster, 1, partition=1)
+    send(cluster, "a", [{"v": 2}], ["key"], partition=0, timestamp=now_ms)
     wait_for_commit(worker, "sink", 3)
     assert opensearch.documents("a") == {"other": {"v": 1}, "key": {"v": 2}}
 
