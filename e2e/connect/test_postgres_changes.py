@@ -39,6 +39,11 @@ def assert_stopped(sinks, name, offset, remedy):
     assert sinks.postgres.execute(f"{stored} AND partition = 0") == str(offset)
 
 
+def transform(kind, **settings):
+    settings = {f"transforms.only.{name}": value for name, value in settings.items()}
+    return {"transforms": "only", "transforms.only.type": kind} | settings
+
+
 def test_placeholder_keeps_the_stored_value(sinks):
     records = [NOTES.create(number, note="large", amount=0) for number in (1, 2, 3)]
     records += [
@@ -98,6 +103,8 @@ def test_placeholder_without_a_stored_value_stops_the_task(sinks):
     updates = {"missing_row", "flattened", "missing_column", "new_column"}
     remedies = ["Debezium is repeating events", "allow.incomplete.updates", "move the offset"]
     assert list(map(suggest, remedies)) == [updates, updates | {"new_key", "inserts"}, {"in_key"}]
+    # A snapshot would add every row to a log again.
+    assert suggest("snapshot") == set(cases) - {"inserts"}
 
 
 @pytest.mark.expect_warnings(STOPPED)
@@ -111,36 +118,62 @@ def test_placeholder_never_keeps_the_value_of_another_row(sinks):
     rewritten = [("old", "false"), ("old", "true"), (PLACEHOLDER, "false")]
     rewritten = [marked.flat(1, note=note, __deleted=flag) for note, flag in rewritten]
     in_value = {"pk.mode": "record_value", "pk.fields": "amount", **JSON_KEYS}
+    rekeyed = [("old", 1), ("new", 2), (PLACEHOLDER, 1)]
+    rekeyed = [NOTES.flat(7, note=note, amount=amount) for note, amount in rekeyed]
+    to_key = {"pk.fields": "amount", **transform("ValueToKey", fields="amount")}
     keeps_rows = {"delete.enabled": False}
     cases = {
         "by_amount": (by_amount, in_value, "pk.fields"),
+        "rekeyed": (rekeyed, to_key, "pk.fields"),
         "flattened": ([*deleted, NOTES.flat(1, note=PLACEHOLDER)], keeps_rows, "add.fields=op"),
         "rewritten": (rewritten, {}, "add.fields=op"),
         "created": ([*deleted, NOTES.create(1, note=PLACEHOLDER)], keeps_rows, "new snapshot"),
     }
     for name, (records, settings, _) in cases.items():
         sinks.add(name, records, settings)
-        sinks.add(f"{name}_accepted", records, settings | {"allow.incomplete.updates": True})
     for name, (_, _, remedy) in cases.items():
         assert_stopped(sinks, name, 2, remedy)
-        wait_for_commit(sinks.worker, f"{name}_accepted", 3)
-        rows = sinks.postgres.rows(f"SELECT note FROM {name}_accepted ORDER BY note DESC")
-        assert [row["note"] for row in rows] == ([None, "new"] if name == "by_amount" else [None])
+        sinks.worker.call("PATCH", f"/connectors/{name}/config", {"allow.incomplete.updates": True})
+    for name, (_, _, remedy) in cases.items():
+        wait_for_commit(sinks.worker, name, 3)
+        rows = sinks.postgres.rows(f"SELECT note FROM {name} ORDER BY note DESC")
+        assert [row["note"] for row in rows] == ([None, "new"] if remedy == "pk.fields" else [None])
 
 
 def test_placeholder_keeps_the_value_of_a_row_that_is_certainly_the_same(sinks):
     events = [NOTES.create(1, note="large", amount=0), NOTES.update(1, note=PLACEHOLDER, amount=1)]
     events = [(json.dumps({"id": 1}), value) for _, value in events]
     sinks.add("in_value", events, {"pk.mode": "record_value", **JSON_KEYS})
+    sinks.add("extracted", events, JSON_KEYS | transform("ExtractField$Key", field="id"))
     marked = Table(field("note"), field("__op"))
     events = [marked.flat(1, note="large", __op="c"), marked.flat(1, note=PLACEHOLDER, __op="u")]
     sinks.add("flattened", events, {"delete.enabled": False})
     # Outside the replica identity, an old row has the default of a NOT NULL column.
     events = [NOTES.create(1, note="large"), NOTES.update(1, {"note": "none"}, note=PLACEHOLDER)]
     sinks.add("schemaless", [(key, value["payload"]) for key, value in events], SCHEMALESS)
-    for name in ("in_value", "flattened", "schemaless"):
+    for name in ("in_value", "extracted", "flattened", "schemaless"):
         wait_for_commit(sinks.worker, name, 2)
         assert sinks.column(name, "note") == {1: "large"}
+
+
+def test_update_may_have_more_placeholders_than_a_function_has_arguments(sinks):
+    names = [f"note{number}" for number in range(101)]
+    wide = Table(field("amount", "int32"), *map(field, names))
+    created, updated = dict.fromkeys(names, "large"), dict.fromkeys(names, PLACEHOLDER)
+    sinks.add("wide", [wide.create(1, amount=0, **created), wide.update(1, amount=1, **updated)])
+    wait_for_commit(sinks.worker, "wide", 2)
+    assert sinks.column("wide", "amount") == {1: 1}
+
+
+@pytest.mark.expect_warnings(STOPPED)
+def test_placeholder_of_another_database_may_stand_for_null(sinks):
+    records = [NOTES.create(1, note=None, amount=0)]
+    records += [NOTES.update(id, note=PLACEHOLDER, amount=1) for id in (1, 2)]
+    for _, event in records:
+        event["payload"]["source"]["connector"] = "oracle"
+    sinks.add("notes", records)
+    assert_stopped(sinks, "notes", 2, "allow.incomplete.updates")
+    assert sinks.column("notes", "amount") == {1: 1}
 
 
 def test_accepted_placeholder_in_the_first_record_creates_its_column(sinks):

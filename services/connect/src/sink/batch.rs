@@ -7,7 +7,7 @@
 
 use super::{Partitions, Range};
 use crate::converter::Converter;
-use crate::data::{Data, Record};
+use crate::data::{Data, Record, Value};
 use crate::error::{Error, Result};
 use crate::task::{self, TaskContext};
 use bytes::Bytes;
@@ -144,6 +144,12 @@ impl<'a> Batch<'a> {
                 }
                 Err(reason) => self.reject(origin, &reason).err().map(Err),
             })
+    }
+
+    /// Returns the key that a converted record had before the transforms.
+    pub fn original_key(&self, origin: &ConsumerRecord) -> Value {
+        let record = self.pipeline.decode(origin);
+        record.map_or(Value::Null, |record| record.key.value)
     }
 
     /// Returns the name that the transforms would give to each of the connector's topics if

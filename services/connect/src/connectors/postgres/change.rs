@@ -43,6 +43,8 @@ pub struct StatementShape {
     pub key_columns: usize,
     /// The columns in which an [`Operation::Update`] must find stored values.
     pub unchanged: Vec<String>,
+    /// Whether null counts as such a value. Oracle sends a placeholder for it, unlike PostgreSQL.
+    pub may_keep_null: bool,
 }
 
 /// The operation and the values that a record maps to, before they are checked against the table.
@@ -89,8 +91,10 @@ enum KeySource {
 /// The place where the table has the earlier version of a record's row.
 #[derive(Clone, Copy)]
 enum OldRow {
-    /// The record adds a row.
+    /// The source row is new, or has a new primary key.
     None,
+    /// The table is a log, in which every record adds a row.
+    InLog,
     SameKey,
     /// The row under the record's key may be another one, for this reason.
     Uncertain(&'static str),
@@ -180,11 +184,13 @@ impl RowMapping {
         ))
     }
 
-    /// Maps a record to a row, or to `None` if it changes nothing.
+    /// Maps a record to a row, or to `None` if it changes nothing. `original_key` returns the
+    /// record's key before the transforms.
     pub fn to_row<'a>(
         &self,
         mut record: Record,
         origin: &'a ConsumerRecord,
+        original_key: impl FnOnce() -> Value,
     ) -> Result<Option<Row<'a>>, WriteError> {
         let event = debezium_operation(&record.value.value);
         let Some(operation) = self.operation(event, &record.value)? else {
@@ -210,7 +216,7 @@ impl RowMapping {
             _ if event.is_some() => all_fields(take("after"))?,
             _ => all_fields(record.value)?,
         };
-        let old_row = self.find_old_row(event, &record.key, &values);
+        let mut old_row = self.find_old_row(event, &values);
         row.fields = self.key_fields(record.key, &mut values, origin)?;
         row.key_columns = row.fields.len();
         for (name, data) in values {
@@ -226,47 +232,53 @@ impl RowMapping {
         }
         let placeholders = self.placeholder.resolve(&mut row)?;
         if !placeholders.is_empty() {
+            if matches!(old_row, OldRow::SameKey) && !self.has_original_key(&row, original_key()) {
+                old_row = OldRow::Uncertain(
+                    "the table's primary key is not the key of the record in Kafka. Use \
+                     pk.mode=record_key with all fields of that key in pk.fields",
+                );
+            }
             self.handle_placeholders(&mut row, placeholders, old_row)?;
         }
         Ok(Some(row))
     }
 
-    /// Decides whether the table's row under this record's key holds the values that the source row
-    /// had before the change.
-    fn find_old_row(&self, event: Option<&str>, key: &Data, values: &[(String, Data)]) -> OldRow {
+    /// Decides, from the kind of event and of table, where the earlier version of a row is.
+    fn find_old_row(&self, event: Option<&str>, values: &[(String, Data)]) -> OldRow {
         // `ExtractNewRecordState` can add `__op` and `__deleted` to the event that it flattens.
         let field = |wanted: &str| values.iter().find(|(name, _)| name == wanted);
         let event = event.or_else(|| match &field("__op")?.1.value {
             Value::Text(operation) => Some(operation),
             _ => None,
         });
-        let has_source_key = match &key.value {
-            Value::Object(fields) if !self.key_fields.is_empty() => {
-                fields.len() == self.key_fields.len()
-                    && fields
-                        .iter()
-                        .all(|(name, _)| self.key_fields.contains(name))
-            }
-            _ => self.key_source == KeySource::RecordKey,
-        };
-        if self.write == Operation::Insert
-            || self.key_source == KeySource::Kafka
-            || matches!(event, Some("c" | "r"))
-        {
+        if self.write == Operation::Insert || self.key_source == KeySource::Kafka {
+            OldRow::InLog
+        } else if matches!(event, Some("c" | "r")) {
             OldRow::None
-        } else if !has_source_key {
-            OldRow::Uncertain(
-                "the table's primary key is not the record's key. Set pk.fields to the fields of \
-                 that key, and read it with the key.converter that wrote it",
-            )
         } else if event.is_none() && (self.deletes == Some(false) || field("__deleted").is_some()) {
             OldRow::Uncertain(
-                "the table keeps deleted rows, and the record does not tell an update from a \
+                "the table may keep deleted rows, and the record does not tell an update from a \
                  change of the primary key. Set add.fields=op in ExtractNewRecordState",
             )
         } else {
             OldRow::SameKey
         }
+    }
+
+    /// Returns whether the row's primary key is the key that the record had in Kafka, which
+    /// identifies the row of the source. A transform may have renamed or unwrapped its fields.
+    fn has_original_key(&self, row: &Row<'_>, original: Value) -> bool {
+        let key = &row.fields[..row.key_columns];
+        let original = match original {
+            Value::Object(fields) => fields,
+            value => vec![(String::new(), value)],
+        };
+        let is_in_key = |name: &String| key.iter().any(|(column, _)| column == name);
+        let has_same_names = original.iter().all(|(name, _)| is_in_key(name));
+        let mut pairs = original.iter().zip(key);
+        let has_same_values = self.key_source == KeySource::RecordKey
+            && pairs.all(|((_, value), (_, data))| value.to_text() == data.value.to_text());
+        original.len() == key.len() && (has_same_names || has_same_values)
     }
 
     /// Makes a row keep the stored values of the fields with placeholders, if that is possible.
@@ -281,11 +293,12 @@ impl RowMapping {
             (OldRow::SameKey, true) => row.operation = Operation::Update,
             (OldRow::SameKey, false) => (row.operation, row.unchanged) = (Operation::Update, names),
             (OldRow::None, false) => return Err(placeholder::incomplete_insert(&names)),
+            (OldRow::InLog, false) => return Err(placeholder::incomplete_log_row(&names)),
             (OldRow::Uncertain(reason), false) => {
                 return Err(placeholder::uncertain_row(&names, reason));
             }
             // An explicit null also replaces the value of another row that had this key.
-            (OldRow::None | OldRow::Uncertain(_), true) => {
+            (OldRow::None | OldRow::InLog | OldRow::Uncertain(_), true) => {
                 for (name, mut data) in placeholders {
                     data.value = Value::Null;
                     row.fields.push((name, data));

@@ -27,6 +27,8 @@ use tokio_postgres::Client;
 
 const SETTING: &str = "unavailable.value.placeholder";
 pub const DEFAULT: &str = "__debezium_unavailable_value";
+const WRITES_NULL: &str =
+    "allow.incomplete.updates=true writes NULL for the records that are already in the topic";
 const DEFAULT_UUID: &str = "b68a35a7-17ad-35b3-af2a-ae46edb4545a";
 
 /// The forms of the configured placeholder.
@@ -144,12 +146,21 @@ pub fn incomplete_insert(fields: &[String]) -> WriteError {
     )
 }
 
+/// Returns the error for placeholders in a table that has a row for every record.
+pub fn incomplete_log_row(fields: &[String]) -> WriteError {
+    WriteError::Stop(format!(
+        "Debezium sent a placeholder instead of the value of {}, and the sink adds a row for every \
+         record. Set REPLICA IDENTITY FULL on the source table. {WRITES_NULL}",
+        fields.join(" and ")
+    ))
+}
+
 /// Returns the error for placeholders whose stored values may belong to another row of the source.
 pub fn uncertain_row(fields: &[String], reason: &str) -> WriteError {
     WriteError::Stop(format!(
         "Debezium sent a placeholder instead of the value of {}, and the stored value may belong \
          to another row, because {reason}, or set REPLICA IDENTITY FULL on the source table. \
-         allow.incomplete.updates=true writes NULL for the records that are already in the topic",
+         {WRITES_NULL}",
         fields.join(" and ")
     ))
 }

@@ -87,8 +87,8 @@ pub const SETTINGS: &[Setting] = &[
         "allow.incomplete.updates",
         Kind::Boolean,
         "false",
-        "Whether to continue if an update has a placeholder for a value that the table lacks. A \
-         missing row or value then stays missing.",
+        "Whether to continue at a placeholder whose value is unknown. A missing row or value then \
+         stays missing, and a stored value that may belong to another row becomes NULL.",
     ),
     Setting::optional(
         "unavailable.value.placeholder",

@@ -95,7 +95,7 @@ pub fn statement(shape: &StatementShape) -> String {
 }
 
 /// Returns the statement that updates the rows of the query `rows`. Its result has a row for each
-/// change whose unchanged values the table lacks. A placeholder never stands for null.
+/// change whose unchanged values the table lacks.
 fn update(shape: &StatementShape, rows: &str) -> String {
     let list = |columns: &[String], item: fn(String) -> String| {
         Vec::from_iter(columns.iter().map(|column| item(quote(column)))).join(", ")
@@ -121,10 +121,13 @@ fn update(shape: &StatementShape, rows: &str) -> String {
     if shape.unchanged.is_empty() {
         return format!("{statement} SELECT WHERE false");
     }
+    // `IS NOT NULL` would also look inside a value of a composite type.
+    let required = shape.unchanged.iter().filter(|_| !shape.may_keep_null);
+    let has_values = required.map(|column| format!(" AND num_nulls(stored.{}) = 0", quote(column)));
     format!(
         "{statement} SELECT FROM {given} given WHERE NOT EXISTS (SELECT FROM {table} stored \
-         WHERE {has_same_key} AND num_nulls({}) = 0)",
-        list(&shape.unchanged, stored)
+         WHERE {has_same_key}{})",
+        String::from_iter(has_values)
     )
 }
 

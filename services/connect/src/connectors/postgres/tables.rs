@@ -224,6 +224,7 @@ impl<'a> TableCache<'a> {
             mut fields,
             key_columns,
             unchanged,
+            is_from_other_database: may_keep_null,
             ..
         } = row;
         let columns = self.known[&table].as_ref().expect("the row fits");
@@ -240,7 +241,7 @@ impl<'a> TableCache<'a> {
         let is_same = |shape: &Rc<StatementShape>| {
             (&shape.table, shape.operation, shape.key_columns) == (&table, operation, key_columns)
                 && shape.columns.iter().eq(names())
-                && shape.unchanged == unchanged
+                && (&shape.unchanged, shape.may_keep_null) == (&unchanged, may_keep_null)
         };
         let shape = match self.last_shape.take().filter(is_same) {
             Some(shape) => shape,
@@ -252,6 +253,7 @@ impl<'a> TableCache<'a> {
                 operation,
                 key_columns,
                 unchanged,
+                may_keep_null,
             }),
         };
         self.last_shape = Some(shape.clone());

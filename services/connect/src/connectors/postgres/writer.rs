@@ -63,7 +63,9 @@ impl<'a> BatchWriter<'a> {
     }
 
     async fn add(&mut self, item: SinkRecord<'a>) -> Result<(), WriteError> {
-        let Some(row) = self.sink.mapping.to_row(item.record, item.origin)? else {
+        let SinkRecord { record, origin } = item;
+        let original_key = || self.batch.original_key(origin);
+        let Some(row) = self.sink.mapping.to_row(record, origin, original_key)? else {
             return Ok(());
         };
         if row.operation == Operation::Truncate {
