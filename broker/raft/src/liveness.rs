@@ -135,6 +135,11 @@ impl PeerLiveness {
         transport: &mut impl Transport,
     ) {
         self.is_resigning = node.is_leader() && !node.is_sole_voter();
+        if self.is_resigning {
+            // Followers of an earlier release drop the notice. A heartbeat without the quiesce
+            // marker wakes them, so that their election timeouts run.
+            send_to(node, MessageType::MsgHeartbeat, node.other_peers(), transport);
+        }
         if !node.is_leader() && node.raft.leader_id != raft::INVALID_ID {
             self.repeats_left = FOLLOWER_NOTICE_REPEATS;
         }

@@ -190,9 +190,10 @@ impl DiskHealth {
 }
 
 impl Leadership {
-    /// Returns true if `broker` is known to be working, although it may be busy.
+    /// Returns true if `broker` is known to be working, although it may be busy. A broker of an
+    /// earlier release never is, because it reports neither hung threads nor offline replicas.
     pub(crate) fn is_responsive(&self, broker: BrokerId) -> bool {
-        self.context.is_up(broker)
+        self.context.reads_compact_messages(broker)
             && !self.health.has_hung_threads(broker)
             && self.context.peers().silence(broker) < MAX_RESPONSIVE_SILENCE
     }

@@ -9,7 +9,7 @@
 use super::client_listeners::{connection_limits, endpoints, reserve_all, serve_clients};
 use super::engine::{follow_maintenance_settings, open_engine};
 use super::peers::start_cluster;
-use super::registration::{load_recovery, record_recovery, register};
+use super::registration::{load_recovery, record_recovery, register, register_memory};
 use super::{Server, ServerError};
 use crate::admin::{Admin, AdminPorts};
 use crate::identity;
@@ -111,6 +111,9 @@ impl Server {
             record_recovery(recovery, &metadata, &config).await?;
         }
         cluster.spawn_tasks(&metadata);
+        let registration =
+            register_memory(metadata.clone(), config.node_id, plan.total_bytes as u64);
+        tasks.spawn(stop.clone().run_until_cancelled_owned(registration));
         if config.auto_leader_rebalance_enable {
             let seconds = config.leader_imbalance_check_interval_seconds;
             cluster
