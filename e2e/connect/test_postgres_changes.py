@@ -119,12 +119,12 @@ def test_placeholder_never_keeps_the_value_of_another_row(sinks):
     rewritten = [marked.flat(1, note=note, __deleted=flag) for note, flag in rewritten]
     in_value = {"pk.mode": "record_value", "pk.fields": "amount", **JSON_KEYS}
     rekeyed = [("old", 1), ("new", 2), (PLACEHOLDER, 1)]
-    rekeyed = [NOTES.flat(7, note=note, amount=amount) for note, amount in rekeyed]
+    rekeyed = [NOTES.flat(1, note=note, amount=amount) for note, amount in rekeyed]
     to_key = {"pk.fields": "amount", **transform("ValueToKey", fields="amount")}
     keeps_rows = {"delete.enabled": False}
     cases = {
-        "by_amount": (by_amount, in_value, "pk.fields"),
-        "rekeyed": (rekeyed, to_key, "pk.fields"),
+        "by_amount": (by_amount, in_value, "pk.is.source.key"),
+        "rekeyed": (rekeyed, to_key, "pk.is.source.key"),
         "flattened": ([*deleted, NOTES.flat(1, note=PLACEHOLDER)], keeps_rows, "add.fields=op"),
         "rewritten": (rewritten, {}, "add.fields=op"),
         "created": ([*deleted, NOTES.create(1, note=PLACEHOLDER)], keeps_rows, "new snapshot"),
@@ -137,13 +137,17 @@ def test_placeholder_never_keeps_the_value_of_another_row(sinks):
     for name, (_, _, remedy) in cases.items():
         wait_for_commit(sinks.worker, name, 3)
         rows = sinks.postgres.rows(f"SELECT note FROM {name} ORDER BY note DESC")
-        assert [row["note"] for row in rows] == ([None, "new"] if remedy == "pk.fields" else [None])
+        has_other_key = remedy == "pk.is.source.key"
+        assert [row["note"] for row in rows] == ([None, "new"] if has_other_key else [None])
 
 
 def test_placeholder_keeps_the_value_of_a_row_that_is_certainly_the_same(sinks):
     events = [NOTES.create(1, note="large", amount=0), NOTES.update(1, note=PLACEHOLDER, amount=1)]
     events = [(json.dumps({"id": 1}), value) for _, value in events]
     sinks.add("in_value", events, {"pk.mode": "record_value", **JSON_KEYS})
+    sinks.add("text_key", events, {"pk.mode": "record_value"})
+    routed = [(json.dumps({"id": 1, "table": "a"}), value) for _, value in events]
+    sinks.add("declared", routed, {"pk.is.source.key": True, **JSON_KEYS})
     sinks.add("extracted", events, JSON_KEYS | transform("ExtractField$Key", field="id"))
     marked = Table(field("note"), field("__op"))
     events = [marked.flat(1, note="large", __op="c"), marked.flat(1, note=PLACEHOLDER, __op="u")]
@@ -151,7 +155,7 @@ def test_placeholder_keeps_the_value_of_a_row_that_is_certainly_the_same(sinks):
     # Outside the replica identity, an old row has the default of a NOT NULL column.
     events = [NOTES.create(1, note="large"), NOTES.update(1, {"note": "none"}, note=PLACEHOLDER)]
     sinks.add("schemaless", [(key, value["payload"]) for key, value in events], SCHEMALESS)
-    for name in ("in_value", "extracted", "flattened", "schemaless"):
+    for name in ("in_value", "text_key", "declared", "extracted", "flattened", "schemaless"):
         wait_for_commit(sinks.worker, name, 2)
         assert sinks.column(name, "note") == {1: "large"}
 

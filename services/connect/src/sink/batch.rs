@@ -26,6 +26,13 @@ pub struct SinkRecord<'a> {
     pub origin: &'a ConsumerRecord,
 }
 
+/// The key of a record as it is in Kafka.
+pub struct OriginalKey {
+    pub value: Value,
+    /// Whether the transforms discard this key and make another from the value.
+    pub is_replaced: bool,
+}
+
 /// The converters and the dead-letter producer of a sink task, which its batches share.
 pub(super) struct Pipeline<'a> {
     context: &'a TaskContext,
@@ -147,9 +154,12 @@ impl<'a> Batch<'a> {
     }
 
     /// Returns the key that a converted record had before the transforms.
-    pub fn original_key(&self, origin: &ConsumerRecord) -> Value {
+    pub fn original_key(&self, origin: &ConsumerRecord) -> OriginalKey {
         let record = self.pipeline.decode(origin);
-        record.map_or(Value::Null, |record| record.key.value)
+        OriginalKey {
+            value: record.map_or(Value::Null, |record| record.key.value),
+            is_replaced: self.pipeline.context.definition.transforms.replaces_key(),
+        }
     }
 
     /// Returns the name that the transforms would give to each of the connector's topics if

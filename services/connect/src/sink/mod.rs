@@ -12,7 +12,7 @@ mod buffer;
 mod positions;
 mod session;
 
-pub use batch::{Batch, SinkRecord};
+pub use batch::{Batch, OriginalKey, SinkRecord};
 pub use buffer::Range;
 pub use session::{assigned_partitions, consumer_config, run};
 

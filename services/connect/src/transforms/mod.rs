@@ -69,6 +69,7 @@ const COMMON_SETTINGS: &[Setting] = &[
 struct ConfiguredTransform {
     alias: String,
     transform: Transform,
+    replaces_key: bool,
     /// The predicate, and the result for which the transform applies.
     condition: Option<(Predicate, bool)>,
 }
@@ -116,6 +117,11 @@ impl TransformChain {
             .map(TransformChain)
     }
 
+    /// Returns whether a transform makes a new key from the value.
+    pub fn replaces_key(&self) -> bool {
+        self.0.iter().any(|step| step.replaces_key)
+    }
+
     /// Applies the transforms in order. Returns `None` if one of them drops the record.
     pub fn apply(&self, mut record: Record) -> Result<Option<Record>, String> {
         for step in &self.0 {
@@ -155,7 +161,8 @@ impl ConfiguredTransform {
             );
             prefixed(SettingError::new("type", message))
         })?;
-        let edits_fields = class.has_parts || class.name == fields::VALUE_TO_KEY.name;
+        let replaces_key = class.name == fields::VALUE_TO_KEY.name;
+        let edits_fields = class.has_parts || replaces_key;
         let fixed = if edits_fields {
             fixed::FIELD_TRANSFORM
         } else {
@@ -176,6 +183,7 @@ impl ConfiguredTransform {
         Ok(ConfiguredTransform {
             alias: alias.to_owned(),
             transform: (class.build)(&config, part).map_err(prefixed)?,
+            replaces_key,
             condition: predicate.map(|predicate| (predicate, !config.boolean("negate"))),
         })
     }

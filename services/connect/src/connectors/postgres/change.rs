@@ -9,6 +9,7 @@ use super::placeholder::{self, Placeholder};
 use super::types::ColumnType;
 use crate::data::{Data, Record, Value};
 use crate::settings::{Config, SettingError};
+use crate::sink::OriginalKey;
 use millrace_client::consumer::ConsumerRecord;
 use std::rc::Rc;
 
@@ -112,6 +113,8 @@ pub struct RowMapping {
     /// `truncate.enabled`, or `None` if the task must stop at a truncate that would remove rows.
     pub truncates: Option<bool>,
     allows_incomplete_updates: bool,
+    /// `pk.is.source.key`
+    has_source_key: bool,
     pub placeholder: Placeholder,
 }
 
@@ -140,6 +143,7 @@ impl RowMapping {
             deletes: removes("delete.enabled"),
             truncates: removes("truncate.enabled"),
             allows_incomplete_updates: config.boolean("allow.incomplete.updates"),
+            has_source_key: config.boolean("pk.is.source.key"),
             placeholder: Placeholder::new(config)?,
         };
         config.forbid_unless(
@@ -190,7 +194,7 @@ impl RowMapping {
         &self,
         mut record: Record,
         origin: &'a ConsumerRecord,
-        original_key: impl FnOnce() -> Value,
+        original_key: impl FnOnce() -> OriginalKey,
     ) -> Result<Option<Row<'a>>, WriteError> {
         let event = debezium_operation(&record.value.value);
         let Some(operation) = self.operation(event, &record.value)? else {
@@ -232,10 +236,13 @@ impl RowMapping {
         }
         let placeholders = self.placeholder.resolve(&mut row)?;
         if !placeholders.is_empty() {
-            if matches!(old_row, OldRow::SameKey) && !self.has_original_key(&row, original_key()) {
+            if matches!(old_row, OldRow::SameKey)
+                && !self.has_source_key
+                && !self.has_original_key(&row, original_key())
+            {
                 old_row = OldRow::Uncertain(
-                    "the table's primary key is not the key of the record in Kafka. Use \
-                     pk.mode=record_key with all fields of that key in pk.fields",
+                    "the table's primary key is not known to be the key of the record in Kafka. If \
+                     it is the source's primary key, set pk.is.source.key=true",
                 );
             }
             self.handle_placeholders(&mut row, placeholders, old_row)?;
@@ -267,18 +274,24 @@ impl RowMapping {
 
     /// Returns whether the row's primary key is the key that the record had in Kafka, which
     /// identifies the row of the source. A transform may have renamed or unwrapped its fields.
-    fn has_original_key(&self, row: &Row<'_>, original: Value) -> bool {
-        let key = &row.fields[..row.key_columns];
-        let original = match original {
-            Value::Object(fields) => fields,
-            value => vec![(String::new(), value)],
+    fn has_original_key(&self, row: &Row<'_>, original: OriginalKey) -> bool {
+        let columns = &row.fields[..row.key_columns];
+        let is_column = |name: &String| columns.iter().any(|(column, _)| column == name);
+        let has_same_names = |key: &Value| {
+            matches!(key, Value::Object(fields)
+                if fields.len() == columns.len() && fields.iter().all(|(name, _)| is_column(name)))
         };
-        let is_in_key = |name: &String| key.iter().any(|(column, _)| column == name);
-        let has_same_names = original.iter().all(|(name, _)| is_in_key(name));
-        let mut pairs = original.iter().zip(key);
-        let has_same_values = self.key_source == KeySource::RecordKey
-            && pairs.all(|((_, value), (_, data))| value.to_text() == data.value.to_text());
-        original.len() == key.len() && (has_same_names || has_same_values)
+        let is_from_key = self.key_source == KeySource::RecordKey && !original.is_replaced;
+        match &original.value {
+            Value::Null => false,
+            key @ Value::Object(fields) => {
+                has_same_names(key) || (is_from_key && fields.len() == columns.len())
+            }
+            _ if is_from_key => columns.len() == 1,
+            // `StringConverter` has left a JSON key as text, with or without its schema.
+            key => Value::from_json(&key.to_bytes())
+                .is_ok_and(|key| has_same_names(key.get("payload").unwrap_or(&key))),
+        }
     }
 
     /// Makes a row keep the stored values of the fields with placeholders, if that is possible.

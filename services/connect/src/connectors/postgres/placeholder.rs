@@ -159,7 +159,8 @@ pub fn incomplete_log_row(fields: &[String]) -> WriteError {
 pub fn uncertain_row(fields: &[String], reason: &str) -> WriteError {
     WriteError::Stop(format!(
         "Debezium sent a placeholder instead of the value of {}, and the stored value may belong \
-         to another row, because {reason}, or set REPLICA IDENTITY FULL on the source table. \
+         to another row, because {reason}. REPLICA IDENTITY FULL on the source table avoids \
+         placeholders. \
          {WRITES_NULL}",
         fields.join(" and ")
     ))

@@ -56,6 +56,13 @@ pub const SETTINGS: &[Setting] = &[
     )
     .alias("primary.key.fields"),
     Setting::optional(
+        "pk.is.source.key",
+        Kind::Boolean,
+        "false",
+        "Declares that the primary key identifies the rows of the source, even if it differs from \
+         the record's key. A placeholder may then keep the stored value.",
+    ),
+    Setting::optional(
         "delete.enabled",
         Kind::Boolean,
         "",
