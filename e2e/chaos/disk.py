@@ -1,6 +1,8 @@
-"""A small file system on a loop device, which can fill up or hang without affecting the host."""
+"""A small file system on a loop device, which can fill up, hang or fail."""
 
+import fcntl
 import os
+import struct
 import subprocess
 from contextlib import suppress
 
@@ -8,6 +10,7 @@ from harness.tools import run
 
 # Enough for one run, including preallocated files. The image is sparse, so unused space is free.
 SIZE = "2G"
+EXT4_IOC_SHUTDOWN, SHUTDOWN_WITHOUT_FLUSH = 0x8004587D, 2
 # A helper process owns the mount, so that the clean-up also happens if pytest is killed: its input
 # then closes. It also runs fsfreeze, so that no freeze can follow the clean-up. The helper prints
 # the exit code of each step.
@@ -55,6 +58,14 @@ class Disk:
     def thaw(self):
         self._helper.stdin.write(b"unfreeze\n")
         self._await_step("thaw")
+
+    def fail(self):
+        """Shuts the file system down, so that every further write fails with EIO."""
+        descriptor = os.open(self._directory, os.O_RDONLY)
+        try:
+            fcntl.ioctl(descriptor, EXT4_IOC_SHUTDOWN, struct.pack("I", SHUTDOWN_WITHOUT_FLUSH))
+        finally:
+            os.close(descriptor)
 
     def fill(self):
         with self._ballast.open("wb", buffering=0) as file:

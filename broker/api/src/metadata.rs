@@ -393,7 +393,7 @@ impl TopicMetadataBuilder<'_> {
         let me = self.cluster.me();
         let hosted = self.hosting.topic_by_id(&topic.id);
         let handle = hosted.and_then(|hosted| hosted.partition(index));
-        let healthy = handle.filter(|handle| handle.fault().is_none());
+        let healthy = handle.filter(|handle| !handle.is_offline());
         let positions = healthy.map(|handle| handle.positions());
         let announced = self
             .cluster

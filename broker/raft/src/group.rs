@@ -68,7 +68,7 @@ impl<L: GroupLog, S: StateMachine> RaftGroup<L, S> {
     }
 
     pub(super) fn status(&self) -> RaftStatus {
-        RaftStatus::new(&self.node, &self.membership, self.fault())
+        RaftStatus::new(&self.node, &self.membership, &self.liveness, self.fault())
     }
 
     /// Returns whether [`RaftGroup::advance`] has work to do.

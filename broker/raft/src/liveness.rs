@@ -138,7 +138,12 @@ impl PeerLiveness {
         if self.is_resigning {
             // Followers of an earlier release drop the notice. A heartbeat without the quiesce
             // marker wakes them, so that their election timeouts run.
-            send_to(node, MessageType::MsgHeartbeat, node.other_peers(), transport);
+            send_to(
+                node,
+                MessageType::MsgHeartbeat,
+                node.other_peers(),
+                transport,
+            );
         }
         if !node.is_leader() && node.raft.leader_id != raft::INVALID_ID {
             self.repeats_left = FOLLOWER_NOTICE_REPEATS;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use raft::eraftpb::ConfState;
 use raft::{ProgressState, StateRole};
 
+use super::liveness::PeerLiveness;
 use super::membership::Membership;
 use super::node::Node;
 use millrace_common::ports::{GroupLog, PeerId};
@@ -27,6 +28,8 @@ pub struct PeerProgress {
     pub matched: u64,
     /// Whether the replica has responded since the last quorum check. Always true for the leader.
     pub is_active: bool,
+    /// Whether the replica has reported that it is offline, although its broker may be up.
+    pub is_offline: bool,
     /// Whether a snapshot is being sent to the replica, which pauses appends.
     pub awaits_snapshot: bool,
 }
@@ -55,6 +58,7 @@ impl RaftStatus {
     pub(super) fn new(
         node: &Node<impl GroupLog>,
         membership: &Membership,
+        liveness: &PeerLiveness,
         fault: Option<&Arc<str>>,
     ) -> RaftStatus {
         let raft = &node.raft;
@@ -73,6 +77,7 @@ impl RaftStatus {
                 is_voter: voters.contains(*peer),
                 matched: progress.matched,
                 is_active: progress.recent_active || *peer == raft.id,
+                is_offline: liveness.is_offline(*peer),
                 awaits_snapshot: progress.state == ProgressState::Snapshot,
             }));
             progress.sort_unstable_by_key(|progress| progress.peer);

@@ -4,7 +4,7 @@
 //! [`Worker::persisted`]). After a series of events, [`Worker::run_ready`] processes raft's readies
 //! and submits the writes of all groups to the log as one batch.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use raft::SnapshotStatus;
@@ -15,6 +15,7 @@ use super::election::LeaderChange;
 use super::election_queue::{ElectionQueue, Priority};
 use super::group::RaftGroup;
 use super::guard::OpenError;
+use super::liveness::UNAVAILABLE;
 use super::membership::MembershipChangeError;
 use super::node::{Node, ReplicaFault};
 use super::reply::{RaftError, Reply};
@@ -103,6 +104,9 @@ pub struct Worker<L: LogStore, S: StateMachine, T: Transport> {
     /// The slot that was checked last after a change in liveness, and the number still to check.
     recheck_cursor: usize,
     rechecks_left: usize,
+    /// The groups to include in the next [`Worker::awake_leader_statuses`], even if they have
+    /// quiesced again by then.
+    notified: BTreeSet<GroupId>,
     summary: Summary,
     /// Slots of the groups that may have work to do, without duplicates.
     dirty: Vec<usize>,
@@ -127,6 +131,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
             ticks: TickSchedule::default(),
             recheck_cursor: 0,
             rechecks_left: 0,
+            notified: BTreeSet::new(),
             summary: Summary::default(),
             dirty: Vec::new(),
             deferred: Vec::new(),
@@ -179,6 +184,7 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         let (slot, group) = self.groups.remove(group)?;
         self.ticks.set_mode(slot, TickMode::Disabled);
         self.elections.remove(slot);
+        self.notified.remove(&group.replica.node.group());
         Some(
             group
                 .replica
@@ -293,6 +299,9 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         if !message.entries.is_empty() && self.is_full() {
             return Delivery::Dropped;
         }
+        if message.get_msg_type() == UNAVAILABLE {
+            self.notified.insert(group);
+        }
         let mut delivery = Delivery::Dropped;
         self.with_slot(slot, |group, transport| {
             if group.message(message, transport)? {
@@ -336,19 +345,19 @@ impl<L: LogStore, S: StateMachine, T: Transport> Worker<L, S, T> {
         self.rechecks_left = self.groups.slot_count();
     }
 
-    /// Returns the status of the groups that this worker leads and that are awake, followed by that
-    /// of the groups in `quiesced` that it leads and that are not.
-    pub fn awake_leader_statuses<'a>(
-        &'a self,
-        quiesced: &'a [GroupId],
-    ) -> impl Iterator<Item = (GroupId, RaftStatus)> + 'a {
-        let others = quiesced.iter().filter_map(|group| self.groups.slot(*group));
+    /// Returns the status of the groups that this worker leads, if they are awake, are listed in
+    /// `quiesced`, or have received an unavailability notice since the previous call.
+    pub fn awake_leader_statuses(&mut self, quiesced: &[GroupId]) -> Vec<(GroupId, RaftStatus)> {
+        let mut others = std::mem::take(&mut self.notified);
+        others.extend(quiesced);
+        let others = others.iter().filter_map(|group| self.groups.slot(*group));
         let others = others.filter(|slot| !self.ticks.is_awake(*slot));
-        self.ticks.awake().chain(others).filter_map(|slot| {
+        let statuses = self.ticks.awake().chain(others).filter_map(|slot| {
             let replica = &self.groups.at(slot)?.replica;
             let node = &replica.node;
             node.is_leader().then(|| (node.group(), replica.status()))
-        })
+        });
+        statuses.collect()
     }
 
     /// Returns the status of a group that this worker leads. A quiesced group returns `None` unless

@@ -181,8 +181,7 @@ impl Engine {
             let (sender, response) = oneshot::channel();
             let quiesced = quiesced.clone();
             raft.force_call(move |worker| {
-                let statuses = Vec::from_iter(worker.awake_leader_statuses(&quiesced));
-                let _ = sender.send(statuses);
+                let _ = sender.send(worker.awake_leader_statuses(&quiesced));
             });
             responses.push((index, response));
         }

@@ -173,6 +173,7 @@ mod tests {
             is_voter: true,
             matched: *matched,
             is_active: true,
+            is_offline: false,
             awaits_snapshot: false,
         };
         let status = RaftStatus {

@@ -33,6 +33,7 @@ fn group(replicas: u8, target: &[BrokerId], voters: &[PeerId], learners: &[PeerI
         is_voter: voters.contains(peer),
         matched: 50,
         is_active: true,
+        is_offline: false,
         awaits_snapshot: false,
     });
     let mut planner = MembershipPlanner::default();

@@ -315,6 +315,7 @@ mod tests {
             is_voter: true,
             matched: matched.unwrap_or(9),
             is_active: matched.is_some(),
+            is_offline: false,
             awaits_snapshot: false,
         };
         RaftStatus {

@@ -1,4 +1,4 @@
-//! In-sync replica (ISR) tracking. A replica is in sync if its broker is up and it had the leader's
+//! In-sync replica (ISR) tracking. A replica is in sync if it is online and had the leader's
 //! whole log within the last `replica.lag.time.max.ms`.
 //!
 //! The ISR is reported to clients and tools, and is checked against `min.insync.replicas` before an
@@ -36,7 +36,7 @@ struct IsrTracker {
     last_index: u64,
     /// When each replica was last known to be caught up.
     caught_up: HashMap<PeerId, Instant>,
-    /// The replicas whose brokers were down at the previous check.
+    /// The replicas that were offline, or whose brokers were down, at the previous check.
     down: Vec<PeerId>,
     /// When this broker first saw that it leads in `term`.
     leader_since: Instant,
@@ -61,9 +61,13 @@ impl IsrTracker {
     fn update(&mut self, status: &RaftStatus, is_up: impl Fn(PeerId) -> bool, now: Instant) {
         // A new leader does not know its followers' progress yet.
         let is_first = self.caught_up.is_empty();
-        let peers = status.progress.iter().map(|progress| progress.peer);
-        let was_down =
-            std::mem::replace(&mut self.down, peers.filter(|peer| !is_up(*peer)).collect());
+        // A broker can return without its replica, so a replica stays down until it responds.
+        let down = status.progress.iter().filter(|progress| {
+            let is_absent = self.down.contains(&progress.peer) && !progress.is_active;
+            !is_up(progress.peer) || progress.is_offline || is_absent
+        });
+        let down = down.map(|progress| progress.peer).collect();
+        let was_down = std::mem::replace(&mut self.down, down);
         for progress in &status.progress {
             // Entries appended since the previous check are not required, except of a replica that
             // has just returned. That check may be very old, because a group can wake up, append
@@ -306,6 +310,7 @@ mod tests {
             is_voter: true,
             matched,
             is_active: true,
+            is_offline: false,
             awaits_snapshot: false,
         };
         RaftStatus {
@@ -348,6 +353,30 @@ mod tests {
             tracker.is_in_sync(2, at(13), lag),
             "the follower had the whole log as of the previous check"
         );
+    }
+
+    #[test]
+    fn offline_follower_on_a_live_broker_is_not_in_sync() {
+        let mut tracker = IsrTracker::new(Arc::new([]), 2);
+        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        let mut status = status(5, 5);
+        tracker.update(&status, |_| true, now);
+        status.progress[1].is_offline = true;
+        tracker.update(&status, |_| true, now);
+        assert!(!tracker.is_in_sync(2, now, lag));
+    }
+
+    #[test]
+    fn returning_follower_rejoins_the_isr_only_after_responding() {
+        let mut tracker = IsrTracker::new(Arc::new([]), 2);
+        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        let mut status = status(5, 5);
+        tracker.update(&status, |peer| peer != 2, now);
+        for is_active in [false, false, true] {
+            status.progress[1].is_active = is_active;
+            tracker.update(&status, |_| true, now);
+            assert_eq!(tracker.is_in_sync(2, now, lag), is_active);
+        }
     }
 
     #[test]

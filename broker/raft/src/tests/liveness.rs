@@ -140,6 +140,18 @@ fn quiesced_leader_steps_down_when_its_followers_go_offline() {
 }
 
 #[test]
+fn offline_follower_is_reported_although_its_group_has_quiesced_again() {
+    let mut cluster = quiesced_cluster();
+    cluster.worker(2).take_offline(GROUP, "damaged");
+    cluster.tick(TIMEOUT_TICKS);
+    assert_eq!(cluster.worker(1).quiesced(), 1);
+    let statuses = cluster.worker(1).awake_leader_statuses(&[]);
+    let offline = statuses[0].1.progress.iter().map(|peer| peer.is_offline);
+    assert_eq!(Vec::from_iter(offline), [false, true, false]);
+    assert!(cluster.worker(1).awake_leader_statuses(&[]).is_empty());
+}
+
+#[test]
 fn offline_follower_repeats_a_lost_notice_for_a_limited_time() {
     let mut cluster = quiesced_cluster();
     cluster.partitioned.insert(2);

@@ -39,8 +39,8 @@ fn idle_group_quiesces_and_keeps_its_leader() {
     assert_eq!((cluster.leaders(), cluster.status(1).term), (vec![1], term));
     assert!(cluster.worker(1).leader_status(GROUP, false).is_none());
     assert!(cluster.worker(1).leader_status(GROUP, true).is_some());
-    assert_eq!(cluster.worker(1).awake_leader_statuses(&[]).count(), 0);
-    assert_eq!(cluster.worker(1).awake_leader_statuses(&[GROUP]).count(), 1);
+    assert_eq!(cluster.worker(1).awake_leader_statuses(&[]).len(), 0);
+    assert_eq!(cluster.worker(1).awake_leader_statuses(&[GROUP]).len(), 1);
 }
 
 #[test]

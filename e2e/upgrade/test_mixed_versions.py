@@ -1,0 +1,90 @@
+"""Failures and limits in a cluster whose brokers run different versions."""
+
+from contextlib import closing
+
+import pytest
+from chaos.disk import Disk
+from confluent_kafka import Producer
+from harness import wait_until
+from harness.clients import create_topic
+from harness.cluster import write_peer_secret
+from harness.faults import BROKER_DOWN
+from harness.metrics import metric
+from harness.wire_admin import WireAdmin
+
+from .test_upgrade import start_with
+
+pytestmark = pytest.mark.millrace_only("the older version is built from this repository")
+
+DIRECTORY_FAILED = ("log directory failed", "taking raft worker offline")
+# Without its notices, a failed replica on a live broker is noticed only after 25 s or more.
+FAILOVER_TIMEOUT_S = 20
+
+
+@pytest.fixture
+def disk(tmp_path):
+    with closing(Disk(tmp_path / "disk")) as disk:
+        yield disk
+
+
+def upgrade(node, system):
+    node.stop()
+    start_with(system, node)
+
+
+@pytest.mark.parametrize(
+    ("upgraded", "replicas"),
+    [([1], [1, 2, 3]), ([2, 3], [1, 2, 3]), ([1, 2, 3], [2, 1, 3])],
+    ids=["new leader", "old leader", "new follower"],
+)
+@pytest.mark.expect_warnings(*BROKER_DOWN, *DIRECTORY_FAILED)
+def test_idle_replica_on_a_failed_log_directory_leaves_the_isr(
+    system, old_version, disk, start_cluster, tmp_path, upgraded, replicas
+):
+    def log_dirs(node):
+        return {"log.dirs": f"{node.directory}/data,{tmp_path}/disk/data"} if node.id == 1 else {}
+
+    settings = old_version.peer_secret_settings(write_peer_secret(tmp_path))
+    cluster = start_cluster(system=old_version, nodes=3, settings=settings, node_settings=log_dirs)
+    for node_id in upgraded:
+        upgrade(cluster.nodes[node_id], system)
+    # Broker 1 places some replicas of each topic in each of its log directories.
+    for topic in ("idle", "busy"):
+        create_topic(cluster, topic, 4, replica_assignment=[replicas] * 4)
+    admin = WireAdmin(cluster)
+    admin.wait_until_in_sync(["idle", "busy"])
+    for node_id in upgraded:
+        node = cluster.nodes[node_id]
+        wait_until(
+            "all groups quiesce", lambda n=node: metric(n, "millrace_raft_awake_groups") <= 1
+        )
+
+    disk.fail()
+    producer = Producer(cluster.client_config())
+    for partition in range(4):
+        producer.produce("busy", b"reveals the failure", partition=partition)
+
+    def has_failed_over():
+        states = admin.partitions(["idle"]).values()
+        return all(state.leader for state in states) and any(s.in_sync == [2, 3] for s in states)
+
+    wait_until("the failed replicas are out of the ISR", has_failed_over, FAILOVER_TIMEOUT_S)
+    assert producer.flush(FAILOVER_TIMEOUT_S) == 0
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+def test_limits_follow_each_brokers_memory_if_the_controller_is_upgraded_last(
+    system, old_version, start_cluster, tmp_path
+):
+    settings = old_version.peer_secret_settings(write_peer_secret(tmp_path))
+    cluster = start_cluster(system=old_version, nodes=3, settings=settings)
+    controller = WireAdmin(cluster).active_controller()
+    nodes = sorted(cluster.nodes.values(), key=lambda node: node.id == controller)
+    for node, mib in zip(nodes, (128, 256, 1024), strict=True):
+        node.settings["millrace.memory.bytes"] = mib << 20
+        upgrade(node, system)
+
+    def limits():
+        return [metric(node, 'millrace_pool_capacity{pool="replicas"}') for node in nodes]
+
+    wait_until("each broker has its own limit", lambda: limits() == [6_553, 13_107, 52_428])
