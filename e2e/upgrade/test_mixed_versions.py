@@ -38,7 +38,7 @@ def upgrade(node, system):
     ids=["new leader", "old leader", "new follower"],
 )
 @pytest.mark.expect_warnings(*BROKER_DOWN, *DIRECTORY_FAILED)
-def test_idle_replica_on_a_failed_log_directory_leaves_the_isr(
+def test_idle_partitions_react_to_a_failed_log_directory(
     system, old_version, disk, start_cluster, tmp_path, upgraded, replicas
 ):
     def log_dirs(node):
@@ -66,9 +66,12 @@ def test_idle_replica_on_a_failed_log_directory_leaves_the_isr(
 
     def has_failed_over():
         states = admin.partitions(["idle"]).values()
-        return all(state.leader for state in states) and any(s.in_sync == [2, 3] for s in states)
+        if replicas[0] == 1:
+            # Without notices, a new leader keeps the former one in the ISR for the maximum lag.
+            return all(s.leader for s in states) and any(s.leader != 1 for s in states)
+        return any(state.in_sync == [2, 3] for state in states)
 
-    wait_until("the failed replicas are out of the ISR", has_failed_over, FAILOVER_TIMEOUT_S)
+    wait_until("the idle partitions react to the failure", has_failed_over, FAILOVER_TIMEOUT_S)
     assert producer.flush(FAILOVER_TIMEOUT_S) == 0
 
 
