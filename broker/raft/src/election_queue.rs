@@ -10,6 +10,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Groups whose other replicas do not respond would otherwise block the queue.
 const MAX_RUNNING_TICKS: u64 = 5;
 
+/// One election in this many goes to the group that has waited longest, whatever its priority.
+/// Urgent elections that keep failing would otherwise hold up the others forever.
+const FAIR_TURN_INTERVAL: u64 = 8;
+
 /// The order in which groups get a leader, from first to last.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Priority {
@@ -30,6 +34,7 @@ pub(super) struct ElectionQueue {
     /// The priority and arrival number in `waiting`, by slot.
     positions: BTreeMap<usize, (Priority, u64)>,
     arrivals: u64,
+    starts: u64,
     /// The tick at which each running election started, by slot.
     running: BTreeMap<usize, u64>,
 }
@@ -41,6 +46,7 @@ impl ElectionQueue {
             waiting: BTreeSet::new(),
             positions: BTreeMap::new(),
             arrivals: 0,
+            starts: 0,
             running: BTreeMap::new(),
         }
     }
@@ -82,9 +88,9 @@ impl ElectionQueue {
         }
     }
 
-    /// Marks the first waiting group as running and returns it, unless the limit is reached.
+    /// Marks the next waiting group as running and returns it, unless the limit is reached.
     pub(super) fn start_next(&mut self, now: u64) -> Option<usize> {
-        let (priority, _, slot) = *self.waiting.first()?;
+        let (priority, _, mut slot) = *self.waiting.first()?;
         let limit = match priority {
             Priority::NoMajority => self.limit.div_ceil(2),
             _ => self.limit,
@@ -92,9 +98,22 @@ impl ElectionQueue {
         if self.running.len() >= limit {
             return None;
         }
+        self.starts += 1;
+        if self.starts.is_multiple_of(FAIR_TURN_INTERVAL) {
+            slot = self.longest_waiting()?;
+        }
         self.remove(slot);
         self.running.insert(slot, now);
         Some(slot)
+    }
+
+    fn longest_waiting(&self) -> Option<usize> {
+        let next_priority = |(priority, ..): &&(Priority, u64, usize)| {
+            self.waiting.range((*priority, u64::MAX, 0)..).next()
+        };
+        let first_of_each = std::iter::successors(self.waiting.first(), next_priority);
+        let (.., slot) = first_of_each.min_by_key(|(_, arrival, _)| *arrival)?;
+        Some(*slot)
     }
 
     /// Removes and returns the groups that have been running for too long.
@@ -126,6 +145,21 @@ mod tests {
         assert_eq!(start_all(&mut queue, 1), [1]);
         assert_eq!(queue.expire(MAX_RUNNING_TICKS), [3]);
         assert_eq!(start_all(&mut queue, MAX_RUNNING_TICKS), [2]);
+    }
+
+    #[test]
+    fn election_that_keeps_failing_does_not_starve_lower_priorities() {
+        let mut queue = ElectionQueue::new(1);
+        queue.push(1, Priority::NoMajority);
+        queue.push(2, Priority::Normal);
+        let mut started = BTreeSet::new();
+        for _ in 0..2 * FAIR_TURN_INTERVAL {
+            queue.push(0, Priority::Coordinator);
+            let slot = queue.start_next(0).expect("a group is waiting");
+            queue.remove(slot);
+            started.insert(slot);
+        }
+        assert_eq!(started, [0, 1, 2].into());
     }
 
     #[test]

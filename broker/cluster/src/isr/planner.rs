@@ -88,6 +88,16 @@ impl MembershipPlanner {
         broker_problem: impl Fn(BrokerId) -> Option<WaitReason>,
     ) -> MembershipStep {
         let group = self.observe(status, partition, broker_problem);
+        match self.choose_step(&group) {
+            // The change would stay in the log, and be committed whenever the majority returns. The
+            // replicas that it relies on may be down by then.
+            MembershipStep::Change(_) if group.is_majority_down() => MembershipStep::Idle,
+            step => step,
+        }
+    }
+
+    fn choose_step(&mut self, group: &GroupView<'_>) -> MembershipStep {
+        let (status, partition) = (group.status, group.partition);
         if !status.is_membership_durable || !status.membership.voters_outgoing.is_empty() {
             let wait = group.stalled_voter().filter(|_| partition.is_reassigning());
             return wait.map_or(MembershipStep::Idle, MembershipStep::Wait);
@@ -118,7 +128,7 @@ impl MembershipPlanner {
             return self.probe(status, AddNode, &[status.peer]);
         }
         if can_switch {
-            return self.switch_to_target(&group, &incoming, &surplus);
+            return self.switch_to_target(group, &incoming, &surplus);
         }
         if !promoted.is_empty() {
             return propose(&[(AddNode, &promoted)]);
@@ -226,6 +236,12 @@ impl MembershipPlanner {
 impl GroupView<'_> {
     fn is_ready(&self, peer: PeerId) -> bool {
         self.partition.peers.contains(&peer) && !self.unready.contains_key(&peer)
+    }
+
+    fn is_majority_down(&self) -> bool {
+        let reason = |peer: PeerId| self.unready.get(&peer).map(|wait| wait.reason);
+        let voters = &self.status.membership.voters;
+        !has_live_majority(voters, |peer| reason(peer) != Some(WaitReason::Down))
     }
 
     /// Returns whether the reassignment in progress has created this replica.

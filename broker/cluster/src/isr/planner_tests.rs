@@ -116,6 +116,13 @@ fn new_replica_catches_up_as_a_learner_before_replacing_the_old() {
 }
 
 #[test]
+fn no_change_is_proposed_while_the_majority_is_down() {
+    let moving = || group(3, &[4], &[1, 2, 3], &[4]).with(2, Down);
+    assert_eq!(moving().step(), swap(&[4], &[1, 2, 3]));
+    assert_eq!(moving().with(3, Down).step(), Idle);
+}
+
+#[test]
 fn learners_are_promoted_individually_only_when_no_member_is_removed() {
     let moving = |target| group(1, target, &[1], &[2, 3]);
     assert_eq!(moving(&[1, 2, 3]).with(3, Down).step(), swap(&[2], &[]));

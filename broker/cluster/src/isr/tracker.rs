@@ -38,6 +38,8 @@ struct IsrTracker {
     caught_up: HashMap<PeerId, Instant>,
     /// The replicas that were offline, or whose brokers were down, at the previous check.
     down: Vec<PeerId>,
+    /// The replicas on live brokers that had not responded recently at the previous check.
+    silent: Vec<PeerId>,
     /// When this broker first saw that it leads in `term`.
     leader_since: Instant,
     planner: MembershipPlanner,
@@ -52,6 +54,7 @@ impl IsrTracker {
             last_index: 0,
             caught_up: HashMap::new(),
             down: Vec::new(),
+            silent: Vec::new(),
             leader_since: Instant::now(),
             planner: MembershipPlanner::default(),
         }
@@ -68,6 +71,7 @@ impl IsrTracker {
         });
         let down = down.map(|progress| progress.peer).collect();
         let was_down = std::mem::replace(&mut self.down, down);
+        let was_silent = std::mem::take(&mut self.silent);
         for progress in &status.progress {
             // Entries appended since the previous check are not required, except of a replica that
             // has just returned. That check may be very old, because a group can wake up, append
@@ -83,8 +87,17 @@ impl IsrTracker {
                 // A learner cannot become the leader, and a replica that was down must catch up
                 // again first.
                 self.caught_up.remove(&progress.peer);
-            } else if is_first || progress.matched >= required_index {
-                self.caught_up.insert(progress.peer, now);
+            } else {
+                // A replica that has vanished from an idle partition misses no entries, so only its
+                // silence reveals it. One silent check is normal, because raft clears the activity
+                // flags at every quorum check.
+                let stays_silent = !progress.is_active && was_silent.contains(&progress.peer);
+                if is_first || (progress.matched >= required_index && !stays_silent) {
+                    self.caught_up.insert(progress.peer, now);
+                }
+                if !progress.is_active {
+                    self.silent.push(progress.peer);
+                }
             }
         }
         self.last_index = status.last_index;
@@ -278,7 +291,8 @@ impl IsrManager {
                 let alive = members
                     .iter()
                     .filter(|(_, broker)| self.context.is_up(*broker));
-                if may_settle && is_converged && alive.count() == in_sync.len() {
+                let is_complete = alive.count() == in_sync.len() && tracker.silent.is_empty();
+                if may_settle && is_converged && is_complete {
                     led.unsettled.remove(&group);
                 }
                 let leader = LeaderAndIsr {
@@ -364,6 +378,20 @@ mod tests {
         status.progress[1].is_offline = true;
         tracker.update(&status, |_| true, now);
         assert!(!tracker.is_in_sync(2, now, lag));
+    }
+
+    #[test]
+    fn silent_follower_of_an_idle_partition_leaves_the_isr_after_the_maximum_lag() {
+        let mut tracker = IsrTracker::new(Arc::new([]), 2);
+        let (lag, start) = (Duration::from_secs(10), Instant::now());
+        let mut status = status(5, 5);
+        tracker.update(&status, |_| true, start);
+        status.progress[1].is_active = false;
+        for (seconds, is_in_sync) in [(100, true), (110, true), (111, false)] {
+            let now = start + Duration::from_secs(seconds);
+            tracker.update(&status, |_| true, now);
+            assert_eq!(tracker.is_in_sync(2, now, lag), is_in_sync, "{seconds} s");
+        }
     }
 
     #[test]

@@ -140,6 +140,12 @@ impl World {
     }
 
     pub fn open(&mut self, broker: usize) -> CheckResult {
+        if !self.plan.is_full_cluster {
+            // A real broker sees a peer go down before it accepts the peer's next process.
+            for other in self.running_brokers() {
+                self.refresh_liveness(other)?;
+            }
+        }
         let seed = self.seed ^ self.rng.random::<u64>();
         let opened = self.brokers[broker].open(&self.plan, &self.configs, seed);
         let fault = match opened {

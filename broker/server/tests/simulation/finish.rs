@@ -96,7 +96,7 @@ impl World {
         self.round_of_running_brokers()
     }
 
-    fn running_brokers(&self) -> Vec<usize> {
+    pub fn running_brokers(&self) -> Vec<usize> {
         Vec::from_iter((0..self.brokers.len()).filter(|broker| self.brokers[*broker].is_up()))
     }
 
