@@ -128,6 +128,7 @@ def test_only_the_documents_own_record_decides_its_age(start_cluster, connect_wo
     assert opensearch.documents("skewed") == {"other": {"v": 0}, "key": {"v": 2}}
 
 
+@pytest.mark.expect_warnings("offset 0 does not exist in a-1")
 def test_next_record_does_not_decide_the_age_of_a_deleted_one(
     start_cluster, connect_worker, opensearch
 ):
