@@ -129,7 +129,7 @@ def test_only_the_documents_own_record_decides_its_age(start_cluster, connect_wo
 
 
 @pytest.mark.expect_warnings("offset 0 does not exist in a-1")
-def test_next_record_does_not_decide_the_age_of_a_deleted_one(
+def test_newer_record_replaces_a_document_whose_record_was_deleted(
     start_cluster, connect_worker, opensearch
 ):
     cluster = start_cluster()

@@ -38,8 +38,8 @@ struct IsrTracker {
     caught_up: HashMap<PeerId, Instant>,
     /// The replicas that were offline, or whose brokers were down, at the previous check.
     down: Vec<PeerId>,
-    /// The replicas on live brokers that had not responded recently at the previous check.
-    silent: Vec<PeerId>,
+    /// The time of the previous check.
+    checked_at: Instant,
     /// When this broker first saw that it leads in `term`.
     leader_since: Instant,
     planner: MembershipPlanner,
@@ -54,7 +54,7 @@ impl IsrTracker {
             last_index: 0,
             caught_up: HashMap::new(),
             down: Vec::new(),
-            silent: Vec::new(),
+            checked_at: Instant::now(),
             leader_since: Instant::now(),
             planner: MembershipPlanner::default(),
         }
@@ -71,7 +71,6 @@ impl IsrTracker {
         });
         let down = down.map(|progress| progress.peer).collect();
         let was_down = std::mem::replace(&mut self.down, down);
-        let was_silent = std::mem::take(&mut self.silent);
         for progress in &status.progress {
             // Entries appended since the previous check are not required, except of a replica that
             // has just returned. That check may be very old, because a group can wake up, append
@@ -87,20 +86,21 @@ impl IsrTracker {
                 // A learner cannot become the leader, and a replica that was down must catch up
                 // again first.
                 self.caught_up.remove(&progress.peer);
-            } else {
-                // A replica that has vanished from an idle partition misses no entries, so only its
-                // silence reveals it. One silent check is normal, because raft clears the activity
-                // flags at every quorum check.
-                let stays_silent = !progress.is_active && was_silent.contains(&progress.peer);
-                if is_first || (progress.matched >= required_index && !stays_silent) {
-                    self.caught_up.insert(progress.peer, now);
-                }
-                if !progress.is_active {
-                    self.silent.push(progress.peer);
-                }
+            } else if is_first || progress.matched >= required_index {
+                self.caught_up.insert(progress.peer, now);
             }
         }
-        self.last_index = status.last_index;
+        (self.last_index, self.checked_at) = (status.last_index, now);
+    }
+
+    /// Marks the replicas whose brokers have gone down since the previous check, which misses a
+    /// quick restart. `down_since` has the time at which each broker last went down.
+    fn notice_restarts(&mut self, down_since: &BTreeMap<BrokerId, Instant>) {
+        for (peer, broker) in self.members.iter() {
+            if down_since.get(broker) >= Some(&self.checked_at) {
+                self.down.push(*peer);
+            }
+        }
     }
 
     fn is_in_sync(&self, peer: PeerId, now: Instant, lag: Duration) -> bool {
@@ -238,6 +238,7 @@ impl IsrManager {
         // A response from before a change must not cancel the check that the change has forced.
         let may_settle = listing == led.listing();
         let now = Instant::now();
+        let down_since = self.context.down_since.lock().clone();
         let mut updates = Vec::new();
         let mut waits = Vec::new();
         let mut checked = 0;
@@ -263,6 +264,7 @@ impl IsrManager {
                 let broker = partition.broker_of(peer);
                 broker.is_some_and(|broker| self.leadership.may_be_in_sync(broker))
             };
+            tracker.notice_restarts(&down_since);
             tracker.update(&status, is_up, now);
             if fresh_as_of >= Some(tracker.leader_since) {
                 tracker.planner.metadata_refreshed();
@@ -291,8 +293,7 @@ impl IsrManager {
                 let alive = members
                     .iter()
                     .filter(|(_, broker)| self.context.is_up(*broker));
-                let is_complete = alive.count() == in_sync.len() && tracker.silent.is_empty();
-                if may_settle && is_converged && is_complete {
+                if may_settle && is_converged && alive.count() == in_sync.len() {
                     led.unsettled.remove(&group);
                 }
                 let leader = LeaderAndIsr {
@@ -381,16 +382,17 @@ mod tests {
     }
 
     #[test]
-    fn silent_follower_of_an_idle_partition_leaves_the_isr_after_the_maximum_lag() {
-        let mut tracker = IsrTracker::new(Arc::new([]), 2);
+    fn silent_follower_leaves_the_isr_only_if_its_broker_has_restarted() {
+        let mut tracker = IsrTracker::new(Arc::new([(1, 11), (2, 12)]), 2);
         let (lag, start) = (Duration::from_secs(10), Instant::now());
+        let at = |seconds: u64| start + Duration::from_secs(seconds);
         let mut status = status(5, 5);
-        tracker.update(&status, |_| true, start);
+        tracker.update(&status, |_| true, at(1));
         status.progress[1].is_active = false;
-        for (seconds, is_in_sync) in [(100, true), (110, true), (111, false)] {
-            let now = start + Duration::from_secs(seconds);
-            tracker.update(&status, |_| true, now);
-            assert_eq!(tracker.is_in_sync(2, now, lag), is_in_sync, "{seconds} s");
+        for (down_at, now, is_in_sync) in [(0, 100, true), (0, 200, true), (201, 202, false)] {
+            tracker.notice_restarts(&[(12, at(down_at))].into());
+            tracker.update(&status, |_| true, at(now));
+            assert_eq!(tracker.is_in_sync(2, at(now), lag), is_in_sync, "{now} s");
         }
     }
 

@@ -85,9 +85,10 @@ impl Leadership {
             });
             let campaigns = campaigns.map(|handle| (handle.group(), LeadershipOp::Campaign));
             engine.apply_leadership_ops(&Vec::from_iter(campaigns));
+            let slot_duration = scaled_interval(ELECTION_SLOT_DURATION, handles.len());
             tokio::select! {
                 () = self.context.stop.cancelled() => return,
-                () = tokio::time::sleep(scaled_interval(ELECTION_SLOT_DURATION, handles.len())) => {}
+                () = tokio::time::sleep(slot_duration) => {}
             }
         }
     }

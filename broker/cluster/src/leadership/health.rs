@@ -32,8 +32,9 @@ const HANG_THRESHOLD: Duration = Duration::from_secs(5);
 /// A raft worker is hung when one step has taken this long. A busy worker keeps finishing steps.
 const HUNG_STEP_THRESHOLD: Duration = Duration::from_secs(3);
 
-/// A broker that has been silent for this long no longer holds back raft's timeouts. It is less than
-/// an election timeout, so that an active partition fails over before the connection times out.
+/// A broker that has been silent for this long no longer holds back raft's timeouts. It is less
+/// than an election timeout, so that an active partition fails over before the connection times
+/// out.
 const MAX_RESPONSIVE_SILENCE: Duration = Duration::from_millis(700);
 
 /// A disk that stalled may stall again, so other brokers are preferred as leaders for this long.

@@ -11,7 +11,7 @@ use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 use tokio::time::Instant;
 
-/// The number of distinct ISRs that are remembered for sharing. Then the set starts anew.
+/// The number of distinct ISRs that are remembered for sharing. Then the set is cleared.
 const MAX_SHARED_ISRS: usize = 16_384;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
