@@ -268,7 +268,7 @@ impl Broker {
 }
 
 /// Returns how long a request whose change is committed may wait for the new replicas. Clients
-/// usually give up at the request's own `deadline`, so a response at that time would be lost, and
+/// usually time out at the request's own `deadline`, so a response at that time would be lost, and
 /// with it the IDs of the created topics.
 pub fn creation_wait_deadline(now: Instant, deadline: Instant) -> Instant {
     now + deadline.saturating_duration_since(now) / 2

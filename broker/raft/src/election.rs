@@ -133,10 +133,10 @@ impl ElectionTimer {
     }
 }
 
-/// Returns whether a pre-vote request makes this replica give up its leader or its own campaign.
+/// Returns whether a pre-vote request makes this replica forget its leader or end its campaign.
 ///
 /// A request from the leader shows that it has stepped down. Of two replicas that campaign at once,
-/// the one with the higher peer ID gives up if the other can win. Both would otherwise vote for
+/// the one with the higher peer ID withdraws if the other can win. Both would otherwise vote for
 /// themselves, and two survivors of three would have no leader until the next timeout.
 pub(super) fn yields_to(node: &Node<impl GroupLog>, message: &Message) -> bool {
     let raft = &node.raft;

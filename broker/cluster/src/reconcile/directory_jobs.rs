@@ -127,7 +127,7 @@ impl DirectoryJobs {
     }
 }
 
-/// Splits each directory's items into the batches for one job each.
+/// Splits the items of each log directory into batches. One job handles one batch.
 pub fn batches<T>(
     by_directory: BTreeMap<String, Vec<T>>,
 ) -> impl Iterator<Item = (String, Vec<T>)> {

@@ -124,7 +124,7 @@ impl Recipient for Mutex<ReceivingBroker> {
     }
 }
 
-/// A broker that leads all of `GROUPS`, and its running delivery to a second broker.
+/// A broker that leads all of `GROUPS`, and the task that announces them to a second broker.
 struct Harness {
     leaders: Arc<LeaderCache>,
     recipient: Arc<Mutex<ReceivingBroker>>,
