@@ -42,10 +42,10 @@ def poll(consumer):
     return [message for message in consumer.consume(100_000, 0.2) if not message.error()]
 
 
-def read_messages(cluster, topic, count):
-    """Waits for at least `count` messages in a topic with one partition, and returns them."""
+def read_messages(cluster, topic, count, partitions=1):
+    """Waits for at least `count` messages in a topic, and returns them."""
     messages = []
-    with open_reader(cluster, topic) as consumer:
+    with open_reader(cluster, topic, partitions) as consumer:
         wait_until(
             f"{topic} has {count} records",
             lambda: messages.extend(poll(consumer)) or len(messages) >= count,

@@ -145,15 +145,17 @@ def test_topic_subscription_keeps_messages_while_the_worker_is_stopped(
 
 
 @pytest.mark.expect_warnings(task_failed("max.message.bytes"))
-def test_message_that_fails_the_source_stays_in_its_queue(start_cluster, connect_worker, artemis):
+def test_only_the_messages_before_a_failure_leave_the_queue(start_cluster, connect_worker, artemis):
     cluster, large = start_cluster(), "x" * 5000
     create_topic(cluster, "narrow", config={"max.message.bytes": "1000"})
     create_topic(cluster, "wide")
-    artemis.send("queue:narrow", [f"text {large}"])
+    artemis.send("queue:narrow", ["text before", f"text {large}", "text after"])
     worker = connect_worker(cluster, [connector(artemis, "Source", "narrow")])
     worker.wait_for_failure("narrow")
     worker.call("PATCH", "/connectors/narrow/config", {"kafka.topic": "wide"})
-    assert [message.value().decode() for message in read_messages(cluster, "wide", 1)] == [large]
+    remaining = [message.value().decode() for message in read_messages(cluster, "wide", 2)]
+    assert remaining == [large, "after"]
+    assert read_messages(cluster, "narrow", 1)[0].value() == b"before"
 
 
 @pytest.mark.expect_warnings(task_failed("amqp.password"))

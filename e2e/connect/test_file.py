@@ -11,6 +11,7 @@ from confluent_kafka.admin import (
     ConfigResource,
     OffsetSpec,
 )
+from harness.broker_proxy import DESCRIBE_CONFIGS, BrokerProxy
 from harness.clients import TIMEOUT_S, create_topic
 from harness.connect import STRING_CONVERTER
 
@@ -133,6 +134,37 @@ def test_source_keeps_the_order_in_a_topic_with_a_low_size_limit(
     }
     connect_worker(cluster, [source])
     assert [message.value() for message in read_messages(cluster, "lines", len(lines))] == lines
+
+
+class LaggingBrokerProxy(BrokerProxy):
+    """Answers the first DescribeConfigs request as a broker that does not know the topic yet."""
+
+    # The position of the first result's error code in version 4, and UNKNOWN_TOPIC_OR_PARTITION.
+    ERROR_AT, ERROR = 14, b"\0\3"
+    has_lagged = False
+
+    def filter(self, request, response):
+        if int.from_bytes(request[4:6]) != DESCRIBE_CONFIGS or self.has_lagged:
+            return response
+        assert int.from_bytes(request[6:8]) == 4
+        self.has_lagged = True
+        return response[: self.ERROR_AT] + self.ERROR + response[self.ERROR_AT + 2 :]
+
+
+def test_source_waits_for_its_new_topic_without_a_restart(start_cluster, connect_worker, tmp_path):
+    """A restart of the task would lose the lines that it has read from standard input."""
+    path = tmp_path / "lines"
+    path.write_text("first\n")
+    source = {"name": "source", "connector.class": "FileStreamSource", "topic": "lines"}
+    with LaggingBrokerProxy() as proxy:
+        cluster = start_cluster(node_settings=proxy.intercept)
+        worker = connect_worker(cluster, [source | {"file": path}])
+        worker.wait_until(
+            "the line is written", lambda: worker.metric("records_written_total", "source")
+        )
+        assert proxy.has_lagged
+        assert worker.metric("retries_total", "source") == 0
+        assert worker.stop() == 0
 
 
 def test_source_adapts_to_a_lowered_size_limit(start_cluster, connect_worker, tmp_path):

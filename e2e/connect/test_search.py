@@ -11,6 +11,7 @@ from .records import (
     TOLERANT,
     change_offsets,
     read_dead_letters,
+    read_messages,
     send,
     send_numbers,
     wait_for_commit,
@@ -144,6 +145,29 @@ def test_newer_record_replaces_a_document_whose_record_was_deleted(
     send(cluster, "a", [{"v": 2}], ["key"], partition=0, timestamp=now_ms)
     wait_for_commit(worker, "sink", 3)
     assert opensearch.documents("a") == {"other": {"v": 1}, "key": {"v": 2}}
+
+
+def test_newer_record_replaces_a_document_whose_record_was_compacted(
+    start_cluster, connect_worker, opensearch
+):
+    """A read at the compacted offset returns the next record, whose timestamp must not count."""
+    cluster = start_cluster(settings={"log.cleaner.backoff.ms": 20})
+    create_topic(cluster, "gap", 2, {"cleanup.policy": "compact", "max.compaction.lag.ms": "1"})
+    now_ms = int(time.time() * 1000)
+    send(cluster, "gap", [{"v": 0}] * 2, ["first", "key"], partition=1, timestamp=now_ms - 60_000)
+    send(cluster, "gap", [{"v": 1}], ["other"], partition=1, timestamp=now_ms)
+    settings = {"behavior.on.null.values": "ignore"}
+    worker = connect_worker(cluster, [sink(opensearch, "gap", settings)])
+    wait_for_commit(worker, "sink", 3)
+    send(cluster, "gap", [None], ["key"], partition=1)
+    wait_for_commit(worker, "sink", 4)
+    worker.wait_until(
+        "the document's record is compacted",
+        lambda: read_messages(cluster, "gap", 2, partitions=2)[1].key() == b"other",
+    )
+    send(cluster, "gap", [{"v": 2}], ["key"], partition=0, timestamp=now_ms - 30_000)
+    wait_for_commit(worker, "sink", 5)
+    assert opensearch.documents("gap")["key"] == {"v": 2}
 
 
 def test_upsert_writes_nulls_and_keeps_absent_fields(start_cluster, connect_worker, server):

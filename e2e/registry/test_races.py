@@ -10,7 +10,7 @@ import pytest
 from harness import wait_until
 from harness.gateway import gateway_replicas
 
-from .broker_proxy import END_TXN, FETCH, LIST_OFFSETS, PRODUCE, BrokerProxy
+from harness.broker_proxy import END_TXN, FETCH, LIST_OFFSETS, PRODUCE, BrokerProxy
 from .subjects import numbered, register
 
 pytestmark = pytest.mark.quick

@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
 
-from .broker_proxy import FETCH, LIST_OFFSETS, BrokerProxy
+from harness.broker_proxy import FETCH, LIST_OFFSETS, BrokerProxy
 from .subjects import numbered, register
 
 pytestmark = pytest.mark.quick

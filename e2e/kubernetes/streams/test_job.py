@@ -45,6 +45,7 @@ def test_example_runs_and_writes_checkpoints(job, orders, s3):
     # A job is Running only after its first checkpoint.
     assert any(key.endswith("_metadata") for key in s3.keys("totals/"))
     assert any(key.endswith("cluster-id") for key in s3.keys("totals/"))
+    assert any(key.endswith("topic-ids/orders") for key in s3.keys("totals/"))
     orders.assert_exactly_once()
 
 

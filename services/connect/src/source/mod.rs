@@ -53,6 +53,10 @@ pub trait Source {
     /// this call after an empty poll, which may have changed them.
     async fn acknowledge(&mut self, count: usize) -> Result<Vec<SourceOffset>>;
 
+    /// Sends the acknowledgements that are still buffered, and disconnects. The task's runtime may
+    /// stop right afterwards. An error only means that some records will be repeated.
+    async fn close(&mut self) {}
+
     /// Checks an offset that the user wants to store, and removes what only the source may set.
     fn accept_offset(&self, _offset: &mut SourceOffset) -> Result<(), String> {
         Ok(())
@@ -60,6 +64,12 @@ pub trait Source {
 }
 
 pub async fn run(context: &TaskContext, mut source: Box<dyn Source>) -> Result<()> {
+    let result = copy_records(context, source.as_mut()).await;
+    source.close().await;
+    result
+}
+
+async fn copy_records(context: &TaskContext, source: &mut dyn Source) -> Result<()> {
     let definition = &context.definition;
     let admin = context.client("admin", &definition.admin)?;
     let mut writer = Writer::new(context, &admin)?;

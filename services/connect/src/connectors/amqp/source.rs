@@ -51,6 +51,7 @@ const SETTINGS: &[Setting] = &[
 ];
 
 const IDLE_INTERVAL: Duration = Duration::from_millis(500);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a batch waits for its next message.
 const LINGER: Duration = Duration::from_millis(2);
 
@@ -163,17 +164,13 @@ impl Source for AmqpSource {
             .map_err(link_error)?;
         Ok(Vec::new())
     }
-}
 
-impl Drop for AmqpSource {
     /// Dropping the receiver would close its link, which deletes a durable subscription. Ending the
     /// session first only suspends it.
-    fn drop(&mut self) {
+    async fn close(&mut self) {
         if let Some((receiver, mut endpoint)) = self.link.take() {
-            tokio::spawn(async move {
-                let _ = tokio::time::timeout(IDLE_INTERVAL, endpoint.session.end()).await;
-                drop((endpoint, receiver));
-            });
+            let _ = tokio::time::timeout(CLOSE_TIMEOUT, endpoint.session.end()).await;
+            drop((endpoint, receiver));
         }
     }
 }

@@ -50,8 +50,7 @@ public final class InsertJob {
       state.bindTo(cluster);
       Optional<JobState.Snapshot> snapshot = state.latest();
       StreamGraph graph = prepare(plan, cluster, state, snapshot, options);
-      prepareTopics(plan, cluster);
-      state.bindToTopics(plan, cluster);
+      prepareTopics(plan, cluster, state);
       if (snapshot.isPresent()) {
         String kind = snapshot.get().isSavepoint() ? "savepoint" : "checkpoint";
         long id = snapshot.get().metadata().getCheckpointId();
@@ -141,12 +140,14 @@ public final class InsertJob {
     return existing;
   }
 
-  /** Checks that the topics to read exist, and creates those to write. */
-  public static void prepareTopics(Session.Plan plan, Cluster cluster) {
+  /** Creates the topics to write, and records the IDs of those to read, which must exist. */
+  public static void prepareTopics(Session.Plan plan, Cluster cluster, JobState state)
+      throws IOException {
     Set<String> existing = checkTopics(plan, cluster);
     plan.writtenTopics().entrySet().stream()
         .filter(topic -> !existing.contains(topic.getKey()))
         .forEach(topic -> cluster.createTopic(topic.getKey(), topic.getValue()));
+    state.bindToTopics(plan, cluster);
   }
 
   public boolean isDone() {

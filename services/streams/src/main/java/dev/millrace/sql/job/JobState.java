@@ -145,7 +145,7 @@ public final class JobState {
   }
 
   /** Records the current ID of each topic that the job reads, and passes it to the sources. */
-  public void bindToTopics(Session.Plan plan, Cluster cluster) throws IOException {
+  void bindToTopics(Session.Plan plan, Cluster cluster) throws IOException {
     Map<String, String> ids = cluster.topicIds();
     ids.keySet().retainAll(plan.readTopics());
     for (var topic : ids.entrySet()) {

@@ -63,8 +63,7 @@ public final class KubernetesMain {
         Session.Plan plan = plan(cluster, options);
         state.bindTo(cluster);
         StreamGraph job = InsertJob.prepare(plan, cluster, state, state.latest(), options);
-        InsertJob.prepareTopics(plan, cluster);
-        state.bindToTopics(plan, cluster);
+        InsertJob.prepareTopics(plan, cluster, state);
         new ApplicationCluster(settings, state).runJobManager(job);
       }
       case "taskmanager" -> new ApplicationCluster(settings, state).runTaskManager();
