@@ -12,6 +12,7 @@ from harness.clients import TIMEOUT_S, create_topic, produce, read_from_start
 from harness.faults import BROKER_DOWN, DISK_REPLACED, MOVE_INTERRUPTED, TWO_REPLICAS
 from harness.metrics import metric
 from harness.wait import assert_stays
+from harness.wire_admin import WireAdmin
 
 from .test_catch_up import EAGER_COMPACTION, SETTINGS
 
@@ -135,6 +136,35 @@ def test_lost_replica_is_rebuilding_until_it_votes(start_cluster, replicas):
         wait_for_problems(cluster.nodes[3])
         replace_volume(cluster, cluster.nodes[node_id])
     assert read_from_start(cluster, "t", 1, len(RECORDS)) == RECORDS
+
+
+@pytest.mark.expect_warnings(*REBUILD)
+def test_lagging_replica_stays_out_of_the_isr_of_a_new_leader(start_cluster):
+    cluster, _ = start_throttled(start_cluster, [1, 2, 3])
+    admin, survivors = WireAdmin(cluster), [cluster.nodes[1], cluster.nodes[2]]
+    cluster.nodes[3].stop()
+    sealed = {node: metric(node, "millrace_sealed_bytes_total") for node in survivors}
+    produce(cluster, "t", RECORDS, {"linger.ms": 500})
+    wait_until(
+        "the records that broker 3 lacks are sealed",
+        lambda: all(metric(node, "millrace_sealed_bytes_total") > sealed[node] for node in sealed),
+    )
+    cluster.nodes[3].start()
+    assert admin.reassign({("t", 0): [2, 1, 3]}) == []
+
+    def current_leader():
+        state = admin.partitions(["t"])["t", 0]
+        assert 3 not in state.in_sync
+        return state.leader
+
+    def is_elected():
+        admin.elect_preferred()
+        return current_leader() == 2
+
+    wait_until("broker 2 leads", is_elected)
+    assert_stays("broker 2 leads without broker 3", lambda: current_leader() == 2, 2)
+    lift_throttle(cluster)
+    admin.wait_until_in_sync(["t"])
 
 
 @pytest.mark.expect_warnings(

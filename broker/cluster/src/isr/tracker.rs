@@ -33,7 +33,9 @@ struct IsrTracker {
     members: Arc<[(PeerId, BrokerId)]>,
     term: u64,
     /// The leader's last log index at the previous check.
-    last_index: u64,
+    last_index: Option<u64>,
+    /// Whether `adopt_first_isr` has been applied.
+    has_first_isr: bool,
     /// When each replica was last known to be caught up.
     caught_up: HashMap<PeerId, Instant>,
     /// The replicas that were offline, or whose brokers were down, at the previous check.
@@ -51,7 +53,8 @@ impl IsrTracker {
         IsrTracker {
             members,
             term,
-            last_index: 0,
+            last_index: None,
+            has_first_isr: false,
             caught_up: HashMap::new(),
             down: Vec::new(),
             checked_at: Instant::now(),
@@ -60,10 +63,18 @@ impl IsrTracker {
         }
     }
 
+    /// Starts from the ISR with which this leader has announced itself, because a new leader may
+    /// not have heard from its followers yet. Later calls do nothing.
+    fn adopt_first_isr(&mut self, in_sync: &[BrokerId], now: Instant) {
+        if !std::mem::replace(&mut self.has_first_isr, true) {
+            let members = self.members.iter();
+            let listed = members.filter(|(_, broker)| in_sync.contains(broker));
+            self.caught_up.extend(listed.map(|(peer, _)| (*peer, now)));
+        }
+    }
+
     /// Records the followers' progress. `is_up` tells whether a peer's broker is up.
     fn update(&mut self, status: &RaftStatus, is_up: impl Fn(PeerId) -> bool, now: Instant) {
-        // A new leader does not know its followers' progress yet.
-        let is_first = self.caught_up.is_empty();
         // A broker can return without its replica, so a replica stays down until it responds.
         let down = status.progress.iter().filter(|progress| {
             let is_absent = self.down.contains(&progress.peer) && !progress.is_active;
@@ -75,10 +86,9 @@ impl IsrTracker {
             // Entries appended since the previous check are not required, except of a replica that
             // has just returned. That check may be very old, because a group can wake up, append
             // and quiesce again between two checks.
-            let required_index = if was_down.contains(&progress.peer) {
-                status.last_index
-            } else {
-                self.last_index
+            let required_index = match self.last_index {
+                Some(index) if !was_down.contains(&progress.peer) => index,
+                _ => status.last_index,
             };
             if progress.peer == status.peer {
                 self.caught_up.insert(progress.peer, now);
@@ -86,11 +96,11 @@ impl IsrTracker {
                 // A learner cannot become the leader, and a replica that was down must catch up
                 // again first.
                 self.caught_up.remove(&progress.peer);
-            } else if is_first || progress.matched >= required_index {
+            } else if progress.matched >= required_index {
                 self.caught_up.insert(progress.peer, now);
             }
         }
-        (self.last_index, self.checked_at) = (status.last_index, now);
+        (self.last_index, self.checked_at) = (Some(status.last_index), now);
     }
 
     /// Marks the replicas whose brokers have gone down since the previous check, which misses a
@@ -264,6 +274,12 @@ impl IsrManager {
                 let broker = partition.broker_of(peer);
                 broker.is_some_and(|broker| self.leadership.may_be_in_sync(broker))
             };
+            // A new leader announces itself once it has committed an entry in its term.
+            let announced = self.leadership.leaders.get(group);
+            let announced = announced.filter(|leader| leader.term == status.term);
+            if let Some(leader) = &announced {
+                tracker.adopt_first_isr(&leader.in_sync, now);
+            }
             tracker.notice_restarts(&down_since);
             tracker.update(&status, is_up, now);
             if fresh_as_of >= Some(tracker.leader_since) {
@@ -283,13 +299,7 @@ impl IsrManager {
                 is_up(*peer) && tracker.is_in_sync(*peer, now, self.max_replica_lag)
             });
             let in_sync: Arc<[BrokerId]> = in_sync.map(|(_, broker)| *broker).collect();
-            // A new leader announces itself once it has committed an entry in its term.
-            if self
-                .leadership
-                .leaders
-                .get(group)
-                .is_some_and(|leader| leader.term == status.term)
-            {
+            if announced.is_some() {
                 let alive = members
                     .iter()
                     .filter(|(_, broker)| self.context.is_up(*broker));
@@ -344,17 +354,30 @@ mod tests {
     }
 
     #[test]
+    fn new_leader_does_not_add_a_lagging_follower_to_its_first_isr() {
+        let mut tracker = IsrTracker::new(Arc::new([(1, 11), (2, 12)]), 2);
+        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        tracker.adopt_first_isr(&[11], now);
+        for (matched, is_in_sync) in [(0, false), (4, false), (5, true)] {
+            tracker.update(&status(5, matched), |_| true, now);
+            assert_eq!(tracker.is_in_sync(2, now, lag), is_in_sync, "{matched}");
+        }
+    }
+
+    #[test]
     fn lagging_follower_leaves_the_isr_and_rejoins() {
-        let mut tracker = IsrTracker::new(Arc::new([]), 2);
+        let mut tracker = IsrTracker::new(Arc::new([(1, 11), (2, 12)]), 2);
         let lag = Duration::from_secs(10);
         let start = Instant::now();
         let at = |seconds: u64| start + Duration::from_secs(seconds);
         let all = |_| true;
+        tracker.adopt_first_isr(&[11, 12], at(0));
         tracker.update(&status(5, 0), all, at(0));
         assert!(
             tracker.is_in_sync(2, at(0), lag),
-            "a new leader assumes that followers are in sync"
+            "the follower is in the first ISR"
         );
+        tracker.adopt_first_isr(&[11, 12], at(8));
         tracker.update(&status(9, 4), all, at(8));
         assert!(tracker.is_in_sync(2, at(8), lag));
         tracker.update(&status(12, 8), all, at(12));

@@ -66,6 +66,11 @@ impl LeaderCache {
         Some(self.table.read().get(group)?.leader.term)
     }
 
+    /// Returns the last announced ISR, even if that leadership has ended.
+    pub(crate) fn last_isr(&self, group: GroupId) -> Option<Arc<[BrokerId]>> {
+        Some(self.table.read().get(group)?.leader.in_sync)
+    }
+
     /// Returns a number that increases whenever a leader or an ISR changes.
     pub(crate) fn version(&self) -> u64 {
         self.table.read().version

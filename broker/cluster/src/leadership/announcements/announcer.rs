@@ -5,8 +5,9 @@ use crate::leadership::leaders::SUCCESSOR_TIMEOUT;
 use crate::leadership::{LeaderAndIsr, Leadership};
 use crate::statuses::leader_statuses;
 use millrace_common::ports::{GroupId, PeerId};
-use millrace_metadata::MetadataImage;
+use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_partition::Role;
+use millrace_raft::RaftStatus;
 use millrace_replica::{Engine, PartitionHandle};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -39,12 +40,12 @@ impl Leadership {
                 }
                 tokio::time::sleep(ANNOUNCEMENT_LINGER).await;
                 let changed = Vec::from_iter(engine.role_changes().take());
-                let mut reconfigured = Vec::new();
+                let mut uncertain = Vec::new();
                 for groups in changed.chunks(ROLE_CHANGES_PER_TURN) {
-                    reconfigured.extend(this.record_roles(&engine, &metadata.image(), groups));
+                    uncertain.extend(this.record_roles(&engine, &metadata.image(), groups));
                     tokio::task::yield_now().await;
                 }
-                this.record_reconfigured(&engine, reconfigured).await;
+                this.record_from_progress(&engine, uncertain).await;
                 this.context.replica_changes.fetch_add(1, Ordering::Release);
                 this.leaders.prune_deleted(&metadata.image());
             }
@@ -52,14 +53,15 @@ impl Leadership {
     }
 
     /// Records the current roles of local replicas. Returns instead, with their terms, the leaders
-    /// whose replicas have been reassigned, because some of those may still be learners.
+    /// whose ISR depends on raft's progress: a replica on a live broker was not in the previous
+    /// leader's ISR, or the replicas have been reassigned and some may still be learners.
     fn record_roles(
         &self,
         engine: &Engine,
         image: &MetadataImage,
         groups: &[GroupId],
     ) -> Vec<(PartitionHandle, u64)> {
-        let (mut led, mut reconfigured) = (Vec::new(), Vec::new());
+        let (mut led, mut uncertain) = (Vec::new(), Vec::new());
         for handle in groups.iter().filter_map(|group| engine.partition(*group)) {
             let (group, positions) = (handle.group(), handle.positions());
             if positions.role != Role::Leader {
@@ -69,39 +71,51 @@ impl Leadership {
                 continue;
             }
             let partition = image.partition_of(group);
-            if partition.is_some_and(|partition| !partition.is_original) {
-                reconfigured.push((handle, positions.term));
+            let is_reassigned = partition.is_some_and(|partition| !partition.is_original);
+            if is_reassigned || self.had_lagging_replica(&handle) {
+                uncertain.push((handle, positions.term));
             } else {
-                led.extend(self.new_leadership(&handle, positions.term, |_| true));
+                led.extend(self.new_leadership(&handle, positions.term, |_, _| true));
             }
         }
         self.leaders.store_own(led);
-        reconfigured
+        uncertain
+    }
+
+    /// Returns true if the last announced ISR lacks a replica whose broker is now up.
+    fn had_lagging_replica(&self, handle: &PartitionHandle) -> bool {
+        self.leaders.last_isr(handle.group()).is_some_and(|isr| {
+            let is_lagging = |broker| !isr.contains(&broker) && self.may_be_in_sync(broker);
+            handle.members().iter().any(|(_, id)| is_lagging(*id))
+        })
     }
 
     /// Records the leaderships that `record_roles` has returned, after asking raft for their
-    /// voters.
-    async fn record_reconfigured(&self, engine: &Engine, replicas: Vec<(PartitionHandle, u64)>) {
+    /// voters and progress.
+    async fn record_from_progress(&self, engine: &Engine, replicas: Vec<(PartitionHandle, u64)>) {
         let groups = replicas.iter().map(|(handle, _)| handle.group()).collect();
         let statuses = leader_statuses(engine, groups).await;
         let led = replicas.iter().filter_map(|(handle, term)| {
             let status = statuses.get(&handle.group());
-            let is_voter = |peer| {
+            let last_isr = self.leaders.last_isr(handle.group());
+            self.new_leadership(handle, *term, |peer, broker| {
+                let was_in_sync = last_isr.as_ref().is_some_and(|isr| isr.contains(&broker));
                 peer == handle.peer()
-                    || status.is_some_and(|status| status.membership.voters.contains(&peer))
-            };
-            self.new_leadership(handle, *term, is_voter)
+                    || status.map_or(was_in_sync, |status| {
+                        starts_in_sync(status, peer, was_in_sync)
+                    })
+            })
         });
         self.leaders.store_own(led.collect());
     }
 
-    /// Returns the leadership of a local replica, unless it is already known. Until follower
-    /// progress is known, all voters on live brokers are assumed to be in sync.
+    /// Returns the leadership of a local replica, unless it is already known. Its ISR has the
+    /// replicas that are on live brokers and that `is_in_sync` accepts.
     fn new_leadership(
         &self,
         handle: &PartitionHandle,
         term: u64,
-        is_voter: impl Fn(PeerId) -> bool,
+        is_in_sync: impl Fn(PeerId, BrokerId) -> bool,
     ) -> Option<(GroupId, LeaderAndIsr)> {
         let (group, me) = (handle.group(), self.context.me);
         let known = self.leaders.get(group);
@@ -114,10 +128,10 @@ impl Leadership {
         let in_sync = if members.is_empty() {
             [me].into()
         } else {
-            let voters = members.iter().filter(|(peer, _)| is_voter(*peer));
-            let brokers = voters.map(|(_, broker)| *broker);
-            brokers
-                .filter(|broker| self.may_be_in_sync(*broker))
+            members
+                .iter()
+                .filter(|(peer, broker)| is_in_sync(*peer, *broker) && self.may_be_in_sync(*broker))
+                .map(|(_, broker)| *broker)
                 .collect()
         };
         Some((
@@ -134,4 +148,12 @@ impl Leadership {
     pub(crate) fn update_isr(&self, updates: Vec<(GroupId, LeaderAndIsr)>) {
         self.leaders.store_own(updates);
     }
+}
+
+/// Returns true if a follower belongs in a new leader's first ISR. The leader has committed an entry
+/// of its term, so this holds for a majority, however small the previous leader's ISR was.
+fn starts_in_sync(status: &RaftStatus, peer: PeerId, was_in_sync: bool) -> bool {
+    let mut voters = status.progress.iter().filter(|progress| progress.is_voter);
+    let voter = voters.find(|progress| progress.peer == peer);
+    voter.is_some_and(|voter| was_in_sync || voter.matched >= status.commit)
 }
