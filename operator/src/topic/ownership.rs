@@ -55,7 +55,7 @@ pub fn access(topic: &KafkaTopic, cluster: &KafkaCluster) -> Result<Access, Deni
     grant::access(&cluster.spec.topic_grants(), &namespace, topic.topic_name())
 }
 
-/// The IDs of the topics that this process created. An ID reaches the status only in a later
+/// The IDs of the topics that this process created. An ID may reach the status only in a later
 /// reconcile.
 #[derive(Debug, Default)]
 pub struct CreatedTopics(Mutex<HashMap<ObjectKey, (Creator, String)>>);

@@ -185,6 +185,11 @@ impl Reconciler<KafkaTopic> for TopicReconciler {
                         ?action,
                         "applied a topic change"
                     );
+                    if access != Access::Adopt
+                        && let Some((cluster, id)) = parsed.zip(self.created.unrecorded_id(topic))
+                    {
+                        return self.report_created(topic, cluster, &id).await;
+                    }
                     return Ok(Action::requeue(NEXT_STEP_DELAY));
                 }
                 // The topic was just created, and the broker that described it had stale metadata.
@@ -304,6 +309,23 @@ impl TopicReconciler {
         let status = status::build(topic, state, outcome, Timestamp::now());
         self.write_status(topic, &status).await?;
         Ok(outcome.requeue())
+    }
+
+    /// Stores the ID of a new topic that the object would not be allowed to adopt. The next
+    /// reconcile may wait behind thousands of others, and a restart until then would lose the ID.
+    async fn report_created(
+        &self,
+        topic: &KafkaTopic,
+        cluster: &KafkaCluster,
+        id: &str,
+    ) -> Result<Action, Error> {
+        if let Some(refusal) = self.ledger.record(cluster, topic, id).await? {
+            return self.report(topic, None, &refusal).await;
+        }
+        let status = status::created(topic, id, Timestamp::now());
+        self.write_status(topic, &status).await?;
+        // The write normally triggers the next reconcile much sooner.
+        Ok(Action::requeue(dependent::POLL_INTERVAL))
     }
 
     /// Reports why the existing topic with this ID is not adopted.

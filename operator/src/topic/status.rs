@@ -23,23 +23,12 @@ pub fn build(
     outcome: &Outcome,
     at: Timestamp,
 ) -> KafkaTopicStatus {
-    let mut status = topic.status.clone().unwrap_or_default();
+    let mut status = with_current_name(topic);
     let generation = topic.metadata.generation;
     status.observed_generation = generation;
-    let previous_name = status.topic_name.replace(topic.topic_name().to_owned());
-    if previous_name.is_some_and(|name| name != topic.topic_name()) && topic.claim().is_none() {
-        status.recreated = None;
-    }
     if let Some(state) = state {
         let replicas = state.partitions.iter().map(Vec::len).min();
-        if topic.previous_topic_id() == Some(&state.id) {
-            status.recreated = None;
-        } else if let Some(recreation) = replacement(topic, &state.id, at) {
-            // One write replaces the ID and records the loss, so a restart cannot hide the loss.
-            status.recreated = Some(recreation);
-        }
-        status.inherited_topic_id = None;
-        status.topic_id = Some(state.id.clone());
+        claim_topic(&mut status, topic, &state.id, at);
         status.partitions = i32::try_from(state.partitions.len()).ok();
         status.replicas = replicas.and_then(|replicas| replicas.try_into().ok());
     }
@@ -57,6 +46,35 @@ pub fn build(
     };
     outcome.set_conditions(&mut status.conditions, &ready_message, generation, at);
     status
+}
+
+/// Returns the previous status, with the topic name that the spec has now.
+fn with_current_name(topic: &KafkaTopic) -> KafkaTopicStatus {
+    let mut status = topic.status.clone().unwrap_or_default();
+    let previous_name = status.topic_name.replace(topic.topic_name().to_owned());
+    if previous_name.is_some_and(|name| name != topic.topic_name()) && topic.claim().is_none() {
+        status.recreated = None;
+    }
+    status
+}
+
+/// Builds the status of an object that has just created the topic with this ID. The conditions
+/// change only when the topic has been described.
+pub fn created(topic: &KafkaTopic, id: &str, at: Timestamp) -> KafkaTopicStatus {
+    let mut status = with_current_name(topic);
+    claim_topic(&mut status, topic, id, at);
+    status
+}
+
+fn claim_topic(status: &mut KafkaTopicStatus, topic: &KafkaTopic, id: &str, at: Timestamp) {
+    if topic.previous_topic_id() == Some(id) {
+        status.recreated = None;
+    } else if let Some(recreation) = replacement(topic, id, at) {
+        // One write replaces the ID and records the loss, so a restart cannot hide the loss.
+        status.recreated = Some(recreation);
+    }
+    status.inherited_topic_id = None;
+    status.topic_id = Some(id.to_owned());
 }
 
 /// Builds the status of an object that does not adopt the existing topic with this ID. If that

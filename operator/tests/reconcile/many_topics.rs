@@ -83,6 +83,23 @@ async fn new_topics_share_requests_and_each_gets_its_own_id() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn restart_during_a_backlog_leaves_a_tenant_all_topics_that_it_has_created() {
+    let mut harness = Harness::with_broker();
+    let cluster = json!({ "replicas": 1, "allowedNamespaces": ["shop"] });
+    harness.create_ready_cluster(cluster).await;
+    let paths = Vec::from_iter((0..TOPICS).map(|index| format!("shop:{}", path(index))));
+    for path in &paths {
+        harness.create_dependent(path, json!({ "partitions": 1 }));
+    }
+    let is_under_way = || harness.kafka_requests(ApiKey::CreateTopics) >= 3;
+    harness.wait_until("three batches", is_under_way).await;
+    harness.restart_operator().await;
+    for path in &paths {
+        harness.wait_for_reason(path, "Ready").await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
 async fn topic_with_too_many_partitions_does_not_fail_the_rest_of_its_batch() {
     let mut harness = Harness::with_broker();
     harness.restart_broker(vec!["num.partitions=10001".to_owned()]);
