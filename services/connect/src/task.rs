@@ -231,7 +231,8 @@ impl TaskContext {
                 () = async { self.stop.cancelled().await; tokio::time::sleep(STOP_TIMEOUT).await } => Ok(()),
             }
         });
-        // A read from standard input cannot be canceled.
+        // A read from standard input cannot be canceled. Nothing else may run after the timeout
+        // either: an AMQP source that was dropped without `close` would delete its subscription.
         runtime.shutdown_background();
         result
     }

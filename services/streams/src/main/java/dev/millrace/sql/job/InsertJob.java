@@ -140,14 +140,19 @@ public final class InsertJob {
     return existing;
   }
 
-  /** Creates the topics to write, and records the IDs of those to read, which must exist. */
+  /** Prepares the topics of a job that has state, and records the IDs of those to read. */
   public static void prepareTopics(Session.Plan plan, Cluster cluster, JobState state)
       throws IOException {
+    prepareTopics(plan, cluster);
+    state.bindToTopics(plan, cluster);
+  }
+
+  /** Checks that the topics to read exist, and creates those to write. */
+  public static void prepareTopics(Session.Plan plan, Cluster cluster) {
     Set<String> existing = checkTopics(plan, cluster);
     plan.writtenTopics().entrySet().stream()
         .filter(topic -> !existing.contains(topic.getKey()))
         .forEach(topic -> cluster.createTopic(topic.getKey(), topic.getValue()));
-    state.bindToTopics(plan, cluster);
   }
 
   public boolean isDone() {
