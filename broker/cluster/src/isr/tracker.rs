@@ -16,7 +16,7 @@ use millrace_balancer::ReassignmentWait;
 use millrace_common::ports::{GroupId, PeerId};
 use millrace_metadata::{BrokerId, MetadataImage};
 use millrace_partition::Role;
-use millrace_raft::RaftStatus;
+use millrace_raft::{PeerProgress, RaftStatus};
 use millrace_replica::Engine;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
@@ -32,12 +32,16 @@ struct IsrTracker {
     /// The replicas according to the metadata.
     members: Arc<[(PeerId, BrokerId)]>,
     term: u64,
+    max_lag: Duration,
     /// The leader's last log index at the previous check.
     last_index: Option<u64>,
     /// Whether `adopt_first_isr` has been applied.
     has_first_isr: bool,
     /// When each replica was last known to be caught up.
     caught_up: HashMap<PeerId, Instant>,
+    /// For each follower that trails by more than one check: a last log index of the leader that it
+    /// has yet to reach, and the time at which the log ended there.
+    targets: BTreeMap<PeerId, (u64, Instant)>,
     /// The replicas that were offline, or whose brokers were down, at the previous check.
     down: Vec<PeerId>,
     /// The time of the previous check.
@@ -49,13 +53,15 @@ struct IsrTracker {
 
 impl IsrTracker {
     /// Creates a tracker with no recorded progress.
-    fn new(members: Arc<[(PeerId, BrokerId)]>, term: u64) -> IsrTracker {
+    fn new(members: Arc<[(PeerId, BrokerId)]>, term: u64, max_lag: Duration) -> IsrTracker {
         IsrTracker {
             members,
             term,
+            max_lag,
             last_index: None,
             has_first_isr: false,
             caught_up: HashMap::new(),
+            targets: BTreeMap::new(),
             down: Vec::new(),
             checked_at: Instant::now(),
             leader_since: Instant::now(),
@@ -82,6 +88,9 @@ impl IsrTracker {
         });
         let down = down.map(|progress| progress.peer).collect();
         let was_down = std::mem::replace(&mut self.down, down);
+        let previous_targets = std::mem::take(&mut self.targets);
+        let is_member = |peer: PeerId| status.progress.iter().any(|member| member.peer == peer);
+        self.caught_up.retain(|peer, _| is_member(*peer));
         for progress in &status.progress {
             // Entries appended since the previous check are not required, except of a replica that
             // has just returned. That check may be very old, because a group can wake up, append
@@ -98,9 +107,35 @@ impl IsrTracker {
                 self.caught_up.remove(&progress.peer);
             } else if progress.matched >= required_index {
                 self.caught_up.insert(progress.peer, now);
+            } else {
+                let target = previous_targets.get(&progress.peer).copied();
+                self.follow_trailing(status, progress, target, now);
             }
         }
         (self.last_index, self.checked_at) = (Some(status.last_index), now);
+    }
+
+    /// Credits a follower that has reached its `target` with the time of that target. Under
+    /// continuous writes, a follower that is always a second behind thus stays in the ISR. As in
+    /// Kafka, a follower that has left the ISR must also have all committed entries to rejoin.
+    fn follow_trailing(
+        &mut self,
+        status: &RaftStatus,
+        follower: &PeerProgress,
+        target: Option<(u64, Instant)>,
+        now: Instant,
+    ) {
+        let mut next_target = (status.last_index, now);
+        match target {
+            Some((index, since)) if follower.matched < index => next_target = (index, since),
+            Some((_, since))
+                if self.is_in_sync(follower.peer, now) || follower.matched >= status.commit =>
+            {
+                self.caught_up.insert(follower.peer, since);
+            }
+            _ => {}
+        }
+        self.targets.insert(follower.peer, next_target);
     }
 
     /// Marks the replicas whose brokers have gone down since the previous check, which misses a
@@ -113,9 +148,9 @@ impl IsrTracker {
         }
     }
 
-    fn is_in_sync(&self, peer: PeerId, now: Instant, lag: Duration) -> bool {
+    fn is_in_sync(&self, peer: PeerId, now: Instant) -> bool {
         let since = self.caught_up.get(&peer);
-        since.is_some_and(|since| now.duration_since(*since) <= lag)
+        since.is_some_and(|since| now.duration_since(*since) <= self.max_lag)
     }
 }
 
@@ -257,11 +292,12 @@ impl IsrManager {
             let Some(members) = led.members.get(&group) else {
                 continue;
             };
-            let tracker = led.trackers.entry(group);
-            let tracker = tracker.or_insert_with(|| IsrTracker::new(members.clone(), status.term));
+            let new_tracker =
+                || IsrTracker::new(members.clone(), status.term, self.max_replica_lag);
+            let tracker = led.trackers.entry(group).or_insert_with(new_tracker);
             tracker.members = members.clone();
             if tracker.term != status.term {
-                *tracker = IsrTracker::new(members.clone(), status.term);
+                *tracker = new_tracker();
             }
             checked += 1;
             led.unsettled.insert(group);
@@ -295,9 +331,9 @@ impl IsrManager {
                 waits.push((group, self.with_transfer_state(partition, wait)));
             }
             self.take_step(&engine, &image, group, step, &mut led.metadata_refresh);
-            let in_sync = members.iter().filter(|(peer, _)| {
-                is_up(*peer) && tracker.is_in_sync(*peer, now, self.max_replica_lag)
-            });
+            let in_sync = members
+                .iter()
+                .filter(|(peer, _)| is_up(*peer) && tracker.is_in_sync(*peer, now));
             let in_sync: Arc<[BrokerId]> = in_sync.map(|(_, broker)| *broker).collect();
             if announced.is_some() {
                 let alive = members
@@ -326,8 +362,12 @@ impl IsrManager {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use millrace_raft::PeerProgress;
     use raft::eraftpb::ConfState;
+
+    /// Returns the tracker of peer 1 on broker 11, whose follower is peer 2 on broker 12.
+    fn new_tracker() -> IsrTracker {
+        IsrTracker::new(Arc::new([(1, 11), (2, 12)]), 2, Duration::from_secs(10))
+    }
 
     fn status(last_index: u64, matched: u64) -> RaftStatus {
         let progress = |peer: PeerId, matched: u64| PeerProgress {
@@ -355,59 +395,81 @@ mod tests {
 
     #[test]
     fn new_leader_does_not_add_a_lagging_follower_to_its_first_isr() {
-        let mut tracker = IsrTracker::new(Arc::new([(1, 11), (2, 12)]), 2);
-        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        let mut tracker = new_tracker();
+        let now = Instant::now();
         tracker.adopt_first_isr(&[11], now);
         for (matched, is_in_sync) in [(0, false), (4, false), (5, true)] {
             tracker.update(&status(5, matched), |_| true, now);
-            assert_eq!(tracker.is_in_sync(2, now, lag), is_in_sync, "{matched}");
+            assert_eq!(tracker.is_in_sync(2, now), is_in_sync, "{matched}");
         }
     }
 
     #[test]
     fn lagging_follower_leaves_the_isr_and_rejoins() {
-        let mut tracker = IsrTracker::new(Arc::new([(1, 11), (2, 12)]), 2);
-        let lag = Duration::from_secs(10);
+        let mut tracker = new_tracker();
         let start = Instant::now();
         let at = |seconds: u64| start + Duration::from_secs(seconds);
         let all = |_| true;
         tracker.adopt_first_isr(&[11, 12], at(0));
         tracker.update(&status(5, 0), all, at(0));
         assert!(
-            tracker.is_in_sync(2, at(0), lag),
+            tracker.is_in_sync(2, at(0)),
             "the follower is in the first ISR"
         );
         tracker.adopt_first_isr(&[11, 12], at(8));
         tracker.update(&status(9, 4), all, at(8));
-        assert!(tracker.is_in_sync(2, at(8), lag));
-        tracker.update(&status(12, 8), all, at(12));
+        assert!(tracker.is_in_sync(2, at(8)));
+        tracker.update(&status(12, 4), all, at(12));
         assert!(
-            !tracker.is_in_sync(2, at(12), lag),
+            !tracker.is_in_sync(2, at(12)),
             "the follower never caught up"
         );
-        assert!(tracker.is_in_sync(1, at(12), lag));
+        assert!(tracker.is_in_sync(1, at(12)));
         tracker.update(&status(20, 12), all, at(13));
         assert!(
-            tracker.is_in_sync(2, at(13), lag),
+            tracker.is_in_sync(2, at(13)),
             "the follower had the whole log as of the previous check"
         );
     }
 
     #[test]
+    fn follower_that_trails_steadily_is_in_sync_only_within_the_maximum_lag() {
+        for (delay_s, is_in_sync) in [(3, true), (11, false)] {
+            let (mut tracker, start) = (new_tracker(), Instant::now());
+            tracker.adopt_first_isr(&[11, 12], start);
+            for second in 0..60 {
+                let now = start + Duration::from_secs(second);
+                tracker.update(&status(100 + second, 100 + second - delay_s), |_| true, now);
+                assert_eq!(tracker.is_in_sync(2, now), is_in_sync || second <= 10);
+            }
+        }
+    }
+
+    #[test]
+    fn removed_voter_leaves_the_isr() {
+        let (mut tracker, now) = (new_tracker(), Instant::now());
+        let mut status = status(5, 5);
+        tracker.update(&status, |_| true, now);
+        status.progress.pop();
+        tracker.update(&status, |_| true, now);
+        assert!(!tracker.is_in_sync(2, now));
+    }
+
+    #[test]
     fn offline_follower_on_a_live_broker_is_not_in_sync() {
-        let mut tracker = IsrTracker::new(Arc::new([]), 2);
-        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        let mut tracker = new_tracker();
+        let now = Instant::now();
         let mut status = status(5, 5);
         tracker.update(&status, |_| true, now);
         status.progress[1].is_offline = true;
         tracker.update(&status, |_| true, now);
-        assert!(!tracker.is_in_sync(2, now, lag));
+        assert!(!tracker.is_in_sync(2, now));
     }
 
     #[test]
     fn silent_follower_leaves_the_isr_only_if_its_broker_has_restarted() {
-        let mut tracker = IsrTracker::new(Arc::new([(1, 11), (2, 12)]), 2);
-        let (lag, start) = (Duration::from_secs(10), Instant::now());
+        let mut tracker = new_tracker();
+        let start = Instant::now();
         let at = |seconds: u64| start + Duration::from_secs(seconds);
         let mut status = status(5, 5);
         tracker.update(&status, |_| true, at(1));
@@ -415,46 +477,46 @@ mod tests {
         for (down_at, now, is_in_sync) in [(0, 100, true), (0, 200, true), (201, 202, false)] {
             tracker.notice_restarts(&[(12, at(down_at))].into());
             tracker.update(&status, |_| true, at(now));
-            assert_eq!(tracker.is_in_sync(2, at(now), lag), is_in_sync, "{now} s");
+            assert_eq!(tracker.is_in_sync(2, at(now)), is_in_sync, "{now} s");
         }
     }
 
     #[test]
     fn returning_follower_rejoins_the_isr_only_after_responding() {
-        let mut tracker = IsrTracker::new(Arc::new([]), 2);
-        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        let mut tracker = new_tracker();
+        let now = Instant::now();
         let mut status = status(5, 5);
         tracker.update(&status, |peer| peer != 2, now);
         for is_active in [false, false, true] {
             status.progress[1].is_active = is_active;
             tracker.update(&status, |_| true, now);
-            assert_eq!(tracker.is_in_sync(2, now, lag), is_active);
+            assert_eq!(tracker.is_in_sync(2, now), is_active);
         }
     }
 
     #[test]
     fn returning_follower_needs_the_entries_that_no_check_has_seen() {
-        let mut tracker = IsrTracker::new(Arc::new([]), 2);
-        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        let mut tracker = new_tracker();
+        let now = Instant::now();
         tracker.update(&status(5, 5), |peer| peer != 2, now);
         tracker.update(&status(9, 5), |_| true, now);
-        assert!(!tracker.is_in_sync(2, now, lag));
+        assert!(!tracker.is_in_sync(2, now));
     }
 
     #[test]
     fn returning_follower_rejoins_the_isr_only_after_catching_up() {
-        let mut tracker = IsrTracker::new(Arc::new([]), 2);
-        let (lag, now) = (Duration::from_secs(10), Instant::now());
+        let mut tracker = new_tracker();
+        let now = Instant::now();
         tracker.update(&status(5, 5), |_| true, now);
-        assert!(tracker.is_in_sync(2, now, lag));
+        assert!(tracker.is_in_sync(2, now));
         tracker.update(&status(9, 5), |peer| peer != 2, now);
-        assert!(!tracker.is_in_sync(2, now, lag));
+        assert!(!tracker.is_in_sync(2, now));
         tracker.update(&status(9, 8), |_| true, now);
         assert!(
-            !tracker.is_in_sync(2, now, lag),
+            !tracker.is_in_sync(2, now),
             "the follower is back but still behind"
         );
         tracker.update(&status(9, 9), |_| true, now);
-        assert!(tracker.is_in_sync(2, now, lag));
+        assert!(tracker.is_in_sync(2, now));
     }
 }
