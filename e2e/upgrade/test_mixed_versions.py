@@ -10,6 +10,7 @@ from harness.clients import create_topic
 from harness.cluster import write_peer_secret
 from harness.faults import BROKER_DOWN
 from harness.metrics import metric
+from harness.wait import assert_stays
 from harness.wire_admin import WireAdmin
 
 from .test_upgrade import start_with
@@ -73,6 +74,32 @@ def test_idle_partitions_react_to_a_failed_log_directory(
 
     wait_until("the idle partitions react to the failure", has_failed_over, FAILOVER_TIMEOUT_S)
     assert producer.flush(FAILOVER_TIMEOUT_S) == 0
+
+
+@pytest.mark.expect_warnings(*BROKER_DOWN)
+def test_loss_of_an_unrelated_broker_deposes_no_old_leader(
+    system, old_version, start_cluster, tmp_path
+):
+    settings = old_version.peer_secret_settings(write_peer_secret(tmp_path))
+    cluster = start_cluster(system=old_version, nodes=4, settings=settings)
+    followers = [cluster.nodes[2], cluster.nodes[3]]
+    for node in followers:
+        upgrade(node, system)
+    create_topic(cluster, "idle", 20, replica_assignment=[[1, 2, 3]] * 20)
+    admin = WireAdmin(cluster)
+    admin.wait_until_in_sync(["idle"])
+
+    def is_led_by_old_broker():
+        return all(state.leader == 1 for state in admin.partitions(["idle"]).values())
+
+    def is_idle():
+        admin.elect_preferred()
+        awake = [metric(node, "millrace_raft_awake_groups") for node in followers]
+        return is_led_by_old_broker() and max(awake) <= 1
+
+    wait_until("all groups quiesce under broker 1", is_idle)
+    cluster.nodes[4].kill()
+    assert_stays("broker 1 leads all partitions", is_led_by_old_broker, 4)
 
 
 @pytest.mark.expect_warnings(*BROKER_DOWN)

@@ -109,6 +109,11 @@ pub trait Transport {
     fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
         self.is_up(group, peer)
     }
+    /// Returns whether the broker hosting `peer` is late or has a raft worker that hangs. A broker
+    /// that cannot report hung workers is neither stalled nor responsive.
+    fn is_stalled(&self, group: GroupId, peer: PeerId) -> bool {
+        !self.is_responsive(group, peer)
+    }
     /// Sends any buffered messages. Called when the worker has finished a round of work.
     fn flush(&mut self) {}
 }

@@ -89,7 +89,7 @@ pub(super) fn recheck(
         mark_down_peers_inactive(node, transport);
         can_quiesce(node, liveness, transport)
     } else {
-        transport.is_responsive(node.group(), node.raft.leader_id)
+        !transport.is_stalled(node.group(), node.raft.leader_id)
     };
     if !stays_quiesced {
         node.quiescence.wake();

@@ -60,6 +60,10 @@ impl Transport for WorkerTransport {
     fn is_responsive(&self, group: GroupId, peer: PeerId) -> bool {
         self.0.is_responsive(group, peer)
     }
+
+    fn is_stalled(&self, group: GroupId, peer: PeerId) -> bool {
+        self.0.is_stalled(group, peer)
+    }
 }
 
 /// Wraps a [`Network`] so that it can be a field of [`EngineOptions`].

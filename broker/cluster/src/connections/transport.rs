@@ -87,6 +87,11 @@ impl Transport for ClusterTransport {
         let broker = self.transport.broker_of(group, peer);
         broker.is_some_and(|broker| self.leadership.is_responsive(broker))
     }
+
+    fn is_stalled(&self, group: GroupId, peer: PeerId) -> bool {
+        let broker = self.transport.broker_of(group, peer);
+        broker.is_none_or(|broker| self.leadership.is_stalled(broker))
+    }
 }
 
 impl RaftTransport for ClusterTransport {

@@ -194,9 +194,14 @@ impl Leadership {
     /// Returns true if `broker` is known to be working, although it may be busy. A broker of an
     /// earlier release never is, because it reports neither hung threads nor offline replicas.
     pub(crate) fn is_responsive(&self, broker: BrokerId) -> bool {
-        self.context.reads_compact_messages(broker)
-            && !self.health.has_hung_threads(broker)
-            && self.context.peers().silence(broker) < MAX_RESPONSIVE_SILENCE
+        self.context.reads_compact_messages(broker) && !self.is_stalled(broker)
+    }
+
+    /// Returns true if `broker` is disconnected, is late with a keepalive, or reports a hung thread.
+    pub(crate) fn is_stalled(&self, broker: BrokerId) -> bool {
+        !self.context.is_up(broker)
+            || self.health.has_hung_threads(broker)
+            || self.context.peers().silence(broker) >= MAX_RESPONSIVE_SILENCE
     }
 
     pub(crate) fn spawn_disk_monitor(self: &Arc<Self>) {
