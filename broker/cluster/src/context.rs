@@ -34,6 +34,9 @@ pub(crate) struct Context {
     pub replica_changes: AtomicU64,
     /// The waiting reassignments of the partitions that this broker leads, as of the last check.
     pub reassignment_waits: Mutex<Vec<(GroupId, ReassignmentWait)>>,
+    /// For the partitions that this broker leads, the followers that were behind by more than one
+    /// ISR check at the last one. They may still be in the ISR.
+    pub trailing_followers: Mutex<BTreeMap<GroupId, Vec<PeerId>>>,
     /// The local replicas that this process has found lost or has discarded, each with the lowest
     /// peer id that its replacement can have. A report removes those whose replacement votes.
     pub rebuilding: Mutex<BTreeMap<GroupId, PeerId>>,

@@ -152,6 +152,7 @@ impl Cluster {
             connectivity_changes: Default::default(),
             replica_changes: Default::default(),
             reassignment_waits: Default::default(),
+            trailing_followers: Default::default(),
             rebuilding: Default::default(),
             has_strays: Default::default(),
             routes_lock: Default::default(),

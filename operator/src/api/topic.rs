@@ -97,8 +97,8 @@ pub enum TopicDeletionPolicy {
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct KafkaTopicStatus {
-    /// Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
-    /// while true.
+    /// Current conditions. `Ready` is present from the first check of the topic. `Reconciling` and
+    /// `Stalled` are present only while true.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub conditions: Vec<Condition>,
     /// The `metadata.generation` that this status describes.

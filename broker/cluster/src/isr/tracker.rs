@@ -107,7 +107,7 @@ impl IsrTracker {
                 self.caught_up.remove(&progress.peer);
             } else if progress.matched >= required_index {
                 self.caught_up.insert(progress.peer, now);
-            } else {
+            } else if self.last_index.is_some() {
                 let target = previous_targets.get(&progress.peer).copied();
                 self.follow_trailing(status, progress, target, now);
             }
@@ -116,8 +116,8 @@ impl IsrTracker {
     }
 
     /// Credits a follower that has reached its `target` with the time of that target. Under
-    /// continuous writes, a follower that is always a second behind thus stays in the ISR. As in
-    /// Kafka, a follower that has left the ISR must also have all committed entries to rejoin.
+    /// continuous writes, a follower that is always a second behind thus stays in the ISR. A
+    /// follower that has left the ISR must also have all committed entries to rejoin.
     fn follow_trailing(
         &mut self,
         status: &RaftStatus,
@@ -286,6 +286,7 @@ impl IsrManager {
         let down_since = self.context.down_since.lock().clone();
         let mut updates = Vec::new();
         let mut waits = Vec::new();
+        let mut trailing = Vec::new();
         let mut checked = 0;
         for (group, status) in response.statuses {
             // This replica became the leader after `members` was collected.
@@ -318,6 +319,7 @@ impl IsrManager {
             }
             tracker.notice_restarts(&down_since);
             tracker.update(&status, is_up, now);
+            trailing.push((group, Vec::from_iter(tracker.targets.keys().copied())));
             if fresh_as_of >= Some(tracker.leader_since) {
                 tracker.planner.metadata_refreshed();
             }
@@ -339,7 +341,8 @@ impl IsrManager {
                 let alive = members
                     .iter()
                     .filter(|(_, broker)| self.context.is_up(*broker));
-                if may_settle && is_converged && alive.count() == in_sync.len() {
+                let are_caught_up = alive.count() == in_sync.len() && tracker.targets.is_empty();
+                if may_settle && is_converged && are_caught_up {
                     led.unsettled.remove(&group);
                 }
                 let leader = LeaderAndIsr {
@@ -354,6 +357,10 @@ impl IsrManager {
         let waits = led.waits.values().flatten();
         let waits = waits.filter(|(group, _)| led.members.contains_key(group));
         *self.context.reassignment_waits.lock() = waits.cloned().collect();
+        let mut published = self.context.trailing_followers.lock();
+        published.extend(trailing);
+        published.retain(|group, peers| !peers.is_empty() && led.members.contains_key(group));
+        drop(published);
         self.leadership.update_isr(updates);
         checked
     }

@@ -193,8 +193,14 @@ impl Leadership {
         });
     }
 
+    /// Starts a transfer, unless its target trails. Raft rejects writes while it waits for the
+    /// target, so each attempt would stall the partition for an election timeout, and then fail.
     pub(crate) fn transfer(&self, transfer: &TransferRequest) {
-        if let Some(engine) = self.context.engine() {
+        let trailing = self.context.trailing_followers.lock();
+        let followers = trailing.get(&transfer.group);
+        let is_trailing = followers.is_some_and(|peers| peers.contains(&transfer.to));
+        drop(trailing);
+        if !is_trailing && let Some(engine) = self.context.engine() {
             engine.transfer_leadership(transfer.group, transfer.to);
         }
     }
