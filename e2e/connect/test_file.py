@@ -158,7 +158,8 @@ def test_source_waits_for_its_new_topic_without_a_restart(start_cluster, connect
     source = {"name": "source", "connector.class": "FileStreamSource", "topic": "lines"}
     with LaggingBrokerProxy() as proxy:
         cluster = start_cluster(node_settings=proxy.intercept)
-        worker = connect_worker(cluster, [source | {"file": path}])
+        bootstrap = {"bootstrap.servers": "%s:%d" % proxy.server_address}
+        worker = connect_worker(cluster, [source | {"file": path}], settings=bootstrap)
         worker.wait_until(
             "the line is written", lambda: worker.metric("records_written_total", "source")
         )

@@ -3,7 +3,8 @@
 import time
 
 import pytest
-from harness.clients import create_topic
+from confluent_kafka import Producer
+from harness.clients import TIMEOUT_S, create_topic
 from harness.opensearch import ElasticsearchServer
 
 from .outages import OUTAGE_WARNINGS, PARTITIONS
@@ -154,8 +155,11 @@ def test_newer_record_replaces_a_document_whose_record_was_compacted(
     cluster = start_cluster(settings={"log.cleaner.backoff.ms": 20})
     create_topic(cluster, "gap", 2, {"cleanup.policy": "compact", "max.compaction.lag.ms": "1"})
     now_ms = int(time.time() * 1000)
-    send(cluster, "gap", [{"v": 0}] * 2, ["first", "key"], partition=1, timestamp=now_ms - 60_000)
-    send(cluster, "gap", [{"v": 1}], ["other"], partition=1, timestamp=now_ms)
+    # The records share a batch, so that one fetch returns the record after the gap.
+    producer = Producer(cluster.client_config() | {"linger.ms": 1000})
+    for key, age_ms in [("first", 60_000), ("key", 60_000), ("other", 0)]:
+        producer.produce("gap", "{}", key, partition=1, timestamp=now_ms - age_ms)
+    assert producer.flush(TIMEOUT_S) == 0
     settings = {"behavior.on.null.values": "ignore"}
     worker = connect_worker(cluster, [sink(opensearch, "gap", settings)])
     wait_for_commit(worker, "sink", 3)

@@ -13,6 +13,7 @@ from .test_catch_up import sustained_load
 pytestmark = pytest.mark.millrace_only("Apache Kafka does not sync before it acknowledges")
 
 MAX_LAG_S = 8
+PREFERRED_LEADER_NOT_AVAILABLE = 80
 # While the file SLOW_FLAG exists, each sync takes a little less than the second after which the
 # broker would report its disk as stalled.
 SLOW_SYNC = r"""
@@ -56,6 +57,8 @@ def test_slow_follower_stays_in_the_isr_but_leads_only_after_catching_up(start_c
     with sustained_load(cluster, b"value"):
         flag.touch()
         assert_stays("the ISR is full", lambda: state().in_sync == [1, 2, 3], MAX_LAG_S + 3)
-        assert not elects(3)
+        # Broker 1 gets the request. An attempt would stall the writes, and then time out.
+        (refusal,) = admin.elect_preferred()
+        assert f"'ErrorCode': {PREFERRED_LEADER_NOT_AVAILABLE}" in refusal
     flag.unlink()
     wait_until("broker 3 leads", lambda: elects(3))

@@ -8,9 +8,9 @@ from contextlib import closing, contextmanager
 
 import pytest
 from harness import wait_until
+from harness.broker_proxy import END_TXN, FETCH, LIST_OFFSETS, PRODUCE, BrokerProxy
 from harness.gateway import gateway_replicas
 
-from harness.broker_proxy import END_TXN, FETCH, LIST_OFFSETS, PRODUCE, BrokerProxy
 from .subjects import numbered, register
 
 pytestmark = pytest.mark.quick

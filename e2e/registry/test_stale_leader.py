@@ -9,8 +9,8 @@ import threading
 from concurrent.futures import ThreadPoolExecutor, wait
 
 import pytest
-
 from harness.broker_proxy import FETCH, LIST_OFFSETS, BrokerProxy
+
 from .subjects import numbered, register
 
 pytestmark = pytest.mark.quick

@@ -125,7 +125,9 @@ impl Leadership {
             return Err(PreferredElectionError::NotNeeded);
         }
         let is_eligible = self.context.is_up(broker) && !self.health.is_slow(broker);
-        if !is_eligible || !leader.in_sync.contains(&broker) {
+        let is_caught_up =
+            leader.in_sync.contains(&broker) && !self.is_trailing(partition.group, to);
+        if !is_eligible || !is_caught_up {
             return Err(PreferredElectionError::NotAvailable);
         }
         Ok(((to, broker), leader.broker))
@@ -196,13 +198,19 @@ impl Leadership {
     /// Starts a transfer, unless its target trails. Raft rejects writes while it waits for the
     /// target, so each attempt would stall the partition for an election timeout, and then fail.
     pub(crate) fn transfer(&self, transfer: &TransferRequest) {
-        let trailing = self.context.trailing_followers.lock();
-        let followers = trailing.get(&transfer.group);
-        let is_trailing = followers.is_some_and(|peers| peers.contains(&transfer.to));
-        drop(trailing);
-        if !is_trailing && let Some(engine) = self.context.engine() {
+        if !self.is_trailing(transfer.group, transfer.to)
+            && let Some(engine) = self.context.engine()
+        {
             engine.transfer_leadership(transfer.group, transfer.to);
         }
+    }
+
+    /// Returns true if this broker leads the group, and `follower` is behind by more than one ISR
+    /// check. Other brokers do not know that.
+    fn is_trailing(&self, group: GroupId, follower: PeerId) -> bool {
+        let trailing = self.context.trailing_followers.lock();
+        let followers = trailing.get(&group);
+        followers.is_some_and(|followers| followers.contains(&follower))
     }
 
     /// Visits each local partition once, so a transfer that fails is not repeated in this round.
@@ -239,6 +247,7 @@ impl Leadership {
         let should_transfer = broker != self.context.me
             && handle.positions().role == Role::Leader
             && self.is_in_sync(group, broker)
+            && !self.is_trailing(group, to)
             && !self.health.is_slow(broker);
         if should_transfer {
             self.transfer(&TransferRequest { group, to });
