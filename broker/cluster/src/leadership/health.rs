@@ -197,7 +197,7 @@ impl Leadership {
         self.context.reads_compact_messages(broker) && !self.is_stalled(broker)
     }
 
-    /// Returns true if `broker` is disconnected, is late with a keepalive, or reports a hung thread.
+    /// Returns true if `broker` is down, is late with a keepalive, or reports a hung thread.
     pub(crate) fn is_stalled(&self, broker: BrokerId) -> bool {
         !self.context.is_up(broker)
             || self.health.has_hung_threads(broker)

@@ -150,8 +150,8 @@ impl Leadership {
     }
 }
 
-/// Returns true if a follower belongs in a new leader's first ISR. The leader has committed an entry
-/// of its term, so this holds for a majority, however small the previous leader's ISR was.
+/// Returns true if a follower belongs in a new leader's first ISR. The leader has committed an
+/// entry of its term, so this holds for a majority, however small the previous leader's ISR was.
 fn starts_in_sync(status: &RaftStatus, peer: PeerId, was_in_sync: bool) -> bool {
     let mut voters = status.progress.iter().filter(|progress| progress.is_voter);
     let voter = voters.find(|progress| progress.peer == peer);
