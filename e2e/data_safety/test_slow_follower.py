@@ -14,14 +14,14 @@ pytestmark = pytest.mark.millrace_only("Apache Kafka does not sync before it ack
 
 MAX_LAG_S = 8
 PREFERRED_LEADER_NOT_AVAILABLE = 80
-# While the file SLOW_FLAG exists, each sync takes a little less than the second after which the
-# broker would report its disk as stalled.
+# While the file SLOW_FLAG exists, each sync takes longer than the interval of the ISR check, but
+# less than the second after which the broker would report its disk as stalled.
 SLOW_SYNC = r"""
 #include <stdlib.h>
 #include <sys/syscall.h>
 #include <unistd.h>
 int fdatasync(int descriptor) {
-    if (access(getenv("SLOW_FLAG"), F_OK) == 0) usleep(850000);
+    if (access(getenv("SLOW_FLAG"), F_OK) == 0) usleep(750000);
     return syscall(SYS_fdatasync, descriptor);
 }
 """
