@@ -71,6 +71,7 @@ class Node:
 
     def start(self, wait=True):
         command = self.system.server_command(self._write_properties())
+        self.checked_log.drop_torn_line()
         self.process = self._spawn(self._network.command(self.id, command), self.log_path)
         if self.system.name == "millrace":
             self.checked_log.processes.append(self.process)

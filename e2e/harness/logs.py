@@ -14,6 +14,7 @@ lists those of the common faults. There are three ways to declare them:
 """
 
 import json
+import os
 import re
 import signal
 import threading
@@ -55,6 +56,16 @@ class FileLog(Log):
     def expect_exit(self, process):
         with _lock:
             self.processes = [other for other in self.processes if other is not process]
+
+    def drop_torn_line(self):
+        """Removes an incomplete JSON line from the end, before another process appends to the log.
+
+        SIGKILL can interrupt a write to a file at a page boundary.
+        """
+        content = self._path.read_bytes() if self._path.exists() else b""
+        start = content.rfind(b"\n") + 1
+        if content.startswith(b"{", start):
+            os.truncate(self._path, start)
 
     def read_new_lines(self):
         with self._path.open("rb") as file:

@@ -53,6 +53,7 @@ class Server:
         print(f"--- {self.log_path}\n{self.log()[-2000:]}")
 
     def start(self):
+        self.checked_log.drop_torn_line()
         with self.log_path.open("ab") as log:
             self.process = subprocess.Popen(
                 list(map(str, self.command)),

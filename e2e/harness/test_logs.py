@@ -5,6 +5,7 @@ import re
 import pytest
 
 from .installed import E2E
+from .logs import FileLog
 
 pytestmark = pytest.mark.quick
 
@@ -72,3 +73,11 @@ def test_log_check_fails_exactly_the_tests_with_unexpected_lines(pytester, monke
     passed = re.findall(r"^PASSED \S+::(\w+)", output, re.M)
     assert set(failed) == set(re.findall(r"test_fails_\w+", SAMPLES))
     assert set(passed) >= set(re.findall(r"test_passes_\w+", SAMPLES))
+
+
+@pytest.mark.parametrize(("end", "kept"), [('{"lev', ""), ("panicked", "panicked"), ("", "")])
+def test_restart_drops_only_a_torn_json_line(tmp_path, end, kept):
+    path = tmp_path / "server.log"
+    path.write_text("{}\n" + end)
+    FileLog(path).drop_torn_line()
+    assert path.read_text() == "{}\n" + kept
