@@ -5366,8 +5366,8 @@ spec:
             properties:
               conditions:
                 description: |-
-                  Current conditions. `Ready` is always present. `Reconciling` and `Stalled` are present only
-                  while true.
+                  Current conditions. `Ready` is present from the first check of the topic. `Reconciling` and
+                  `Stalled` are present only while true.
                 items:
                   description: Condition contains details for one aspect of the current
                     state of this API Resource.
