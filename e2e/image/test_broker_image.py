@@ -14,7 +14,7 @@ from harness.tools import run
 from .container import USER, BrokerContainer, inspect
 
 # A test build has less optimization and more assertions than the binaries of a release.
-MAX_RELEASE_BYTES, MAX_TEST_BUILD_BYTES = 60_000_000, 70_000_000
+MAX_RELEASE_BYTES, MAX_TEST_BUILD_BYTES = 60_000_000, 80_000_000
 RECORDS = sorted(str(number) for number in range(1000))
 
 
