@@ -20,7 +20,8 @@ pub const LEASE_DURATION: Duration = Duration::from_secs(5);
 /// How often the leader renews the lease.
 const RENEW_INTERVAL: Duration = Duration::from_millis(1500);
 
-/// How often a standby tries to acquire the lease.
+/// How often a standby tries to acquire the lease, and how soon the leader repeats a renewal that
+/// has failed. After a timeout, the next regular renewal would come too late.
 const ACQUIRE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// The timeout for one request to the API server.
@@ -157,8 +158,10 @@ impl LeaderElector {
     /// Keeps renewing the lease. Returns once another operator has acquired it.
     pub async fn keep_renewing(&mut self) {
         let mut was_open = true;
+        let mut pause = RENEW_INTERVAL;
         loop {
-            tokio::time::sleep(RENEW_INTERVAL).await;
+            tokio::time::sleep(pause).await;
+            pause = ACQUIRE_INTERVAL;
             match self.try_acquire_or_renew().await {
                 Ok(ElectionResult::Standby) => {
                     self.fence.close();
@@ -166,7 +169,8 @@ impl LeaderElector {
                     tracing::error!(lease, holder, "lost the lease to another operator");
                     return;
                 }
-                Ok(_) => {}
+                Ok(ElectionResult::Leader) => pause = RENEW_INTERVAL,
+                Ok(ElectionResult::Retry) => {}
                 Err(error) => tracing::debug!(%error, "cannot renew the lease"),
             }
             let is_open = self.fence.is_open();

@@ -4,7 +4,10 @@ use crate::harness::{CLUSTER, Fault, Harness, SERVER_ERROR, STATEFUL_SET};
 use crate::topic::{TOPIC, partitions};
 use axum::http::StatusCode;
 use millrace_operator::lease::LEASE_DURATION;
+use parking_lot::Mutex;
 use serde_json::json;
+use std::sync::Arc;
+use tokio::time::Instant;
 
 const LEASE: &str = "leases/millrace-operator";
 
@@ -43,6 +46,22 @@ async fn operator_exits_when_another_takes_the_lease() {
     harness.run_for_secs(2).await;
     assert!(harness.stop_operator().await.is_err());
     assert_eq!(harness.get(LEASE)["spec"]["holderIdentity"], "other");
+}
+
+#[tokio::test(start_paused = true)]
+async fn renewal_that_times_out_is_repeated_before_the_lease_expires() {
+    let harness = Harness::without_broker();
+    harness.wait_for_object(LEASE).await;
+    let renewals = Arc::new(Mutex::new(Vec::new()));
+    let recorded = renewals.clone();
+    harness.api.inject(move |request| {
+        let mut times = request.is_for_lease().then(|| recorded.lock())?;
+        times.push(Instant::now());
+        (times.len() == 2).then_some(Fault::Hang)
+    });
+    harness.run_for_secs(10).await;
+    let times = renewals.lock();
+    assert!(times[2] - times[0] < LEASE_DURATION, "{times:?}");
 }
 
 #[tokio::test(start_paused = true)]
