@@ -24,6 +24,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio_util::task::LocalPoolHandle;
 
 /// The time limit for one Kafka operation, including retries. The next reconcile retries an
@@ -155,7 +156,7 @@ impl KafkaClients {
     }
 
     /// Runs `operation` with the cluster's client. Fails without sending anything if this operator
-    /// may have lost the lease.
+    /// may have lost the lease, and pauses the operation if that happens later.
     pub async fn call<T: Send + 'static, Fut>(
         &self,
         cluster: &ClusterEndpoint,
@@ -176,10 +177,12 @@ impl KafkaClients {
             });
         }
         account.retain();
+        let (fence, lease_runtime) = (self.fence.clone(), Handle::current());
         // The task has its own timeout, because it continues if the reconcile is canceled.
         let task = self.transport.thread.spawn_pinned(move || {
             millrace_process::contain_panic(async move {
-                let result = tokio::time::timeout(CALL_TIMEOUT, operation(client)).await;
+                let operation = fence.run_while_open(&lease_runtime, operation(client));
+                let result = tokio::time::timeout(CALL_TIMEOUT, operation).await;
                 result.map_err(|_| Error::TimedOut {
                     operation: "the requests to the brokers".to_owned(),
                     after: CALL_TIMEOUT,

@@ -4,23 +4,28 @@
 //! **Invariant:** an operator that may have lost the lease writes nothing. Every write checks the
 //! [`Fence`], which stays open only as long as no other replica can have acquired the lease,
 //! measured on this process's own clock. A process that was paused finds the fence closed when it
-//! resumes.
+//! resumes. The fence cannot recall a request that has been sent.
 
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{MicroTime, ObjectMeta};
 use kube::api::{Api, PostParams};
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::task::Poll;
 use std::time::Duration;
+use tokio::runtime::Handle;
 use tokio::time::Instant;
 
 /// How long the lease stays valid without being renewed.
 pub const LEASE_DURATION: Duration = Duration::from_secs(5);
 
-/// How often the leader renews the lease.
+/// How often the leader renews the lease. The interval runs from the start of one attempt to the
+/// start of the next, because the fence also counts from the start.
 const RENEW_INTERVAL: Duration = Duration::from_millis(1500);
 
-/// How often a standby tries to acquire the lease, and how soon the leader repeats a renewal that
+/// How often a standby tries to acquire the lease, and how often the leader repeats a renewal that
 /// has failed. After a timeout, the next regular renewal would come too late.
 const ACQUIRE_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -55,6 +60,35 @@ impl Fence {
         self.is_open_at(Instant::now())
     }
 
+    /// Runs `operation`, and pauses it while the fence is closed, so that it starts no request
+    /// then. Canceling it would lose a response even if the lease is renewed only a moment late.
+    ///
+    /// `lease_runtime` is the runtime that renews the lease. In tests, it has its own clock.
+    pub async fn run_while_open<T>(
+        &self,
+        lease_runtime: &Handle,
+        operation: impl Future<Output = T>,
+    ) -> T {
+        let is_open = || {
+            let _clock = lease_runtime.enter();
+            self.is_open()
+        };
+        let mut operation = pin!(operation);
+        loop {
+            let until_closed = poll_fn(|context| {
+                if is_open() {
+                    operation.as_mut().poll(context).map(Some)
+                } else {
+                    Poll::Ready(None)
+                }
+            });
+            match until_closed.await {
+                Some(output) => return output,
+                None => tokio::time::sleep(ACQUIRE_INTERVAL).await,
+            }
+        }
+    }
+
     fn is_open_at(&self, now: Instant) -> bool {
         let now = now.duration_since(self.created_at).as_millis();
         now < u128::from(self.open_until_ms.load(Ordering::Acquire))
@@ -86,6 +120,9 @@ pub struct LeaderElector {
     candidate: Candidate,
     fence: Fence,
     observed: Option<ObservedLease>,
+    /// A former leader must not acquire the lease again after another operator has held it, because
+    /// its caches and paused operations do not reflect that operator's writes.
+    has_led: bool,
 }
 
 /// The Lease as last read or written, and when this version was first observed.
@@ -117,6 +154,7 @@ impl LeaderElector {
             candidate,
             fence,
             observed: None,
+            has_led: false,
         }
     }
 
@@ -158,10 +196,12 @@ impl LeaderElector {
     /// Keeps renewing the lease. Returns once another operator has acquired it.
     pub async fn keep_renewing(&mut self) {
         let mut was_open = true;
-        let mut pause = RENEW_INTERVAL;
+        let renewed_at = self.observed.as_ref().map(|observed| observed.since);
+        let mut next_attempt = renewed_at.unwrap_or_else(Instant::now) + RENEW_INTERVAL;
         loop {
-            tokio::time::sleep(pause).await;
-            pause = ACQUIRE_INTERVAL;
+            tokio::time::sleep_until(next_attempt).await;
+            let started_at = Instant::now();
+            next_attempt = started_at + ACQUIRE_INTERVAL;
             match self.try_acquire_or_renew().await {
                 Ok(ElectionResult::Standby) => {
                     self.fence.close();
@@ -169,7 +209,7 @@ impl LeaderElector {
                     tracing::error!(lease, holder, "lost the lease to another operator");
                     return;
                 }
-                Ok(ElectionResult::Leader) => pause = RENEW_INTERVAL,
+                Ok(ElectionResult::Leader) => next_attempt = started_at + RENEW_INTERVAL,
                 Ok(ElectionResult::Retry) => {}
                 Err(error) => tracing::debug!(%error, "cannot renew the lease"),
             }
@@ -193,6 +233,11 @@ impl LeaderElector {
     /// progress.
     pub async fn release(&mut self) {
         self.fence.close();
+        // A renewal may have taken effect without a response, so the version must be read again.
+        if let Err(error) = self.read().await {
+            tracing::debug!(%error, "cannot read the lease; it will expire");
+            return;
+        }
         let Some(ObservedLease { mut lease, .. }) = self.observed.take() else {
             return;
         };
@@ -216,7 +261,7 @@ impl LeaderElector {
         // The leader can skip the read: if another process has written the Lease since, the
         // resource version conflicts.
         if !self.fence.is_open() {
-            self.read(requested_at).await?;
+            self.read().await?;
         }
         let me = &self.candidate.identity;
         let next = match &self.observed {
@@ -229,10 +274,10 @@ impl LeaderElector {
             },
             Some(ObservedLease { lease, since }) => {
                 let spec = lease.spec.clone().unwrap_or_default();
-                if lease_state(&spec, me, requested_at.duration_since(*since))
-                    == LeaseState::HeldByOther
-                {
-                    return Ok(ElectionResult::Standby);
+                match lease_state(&spec, me, requested_at.duration_since(*since)) {
+                    LeaseState::HeldByOther => return Ok(ElectionResult::Standby),
+                    LeaseState::Free if self.has_led => return Ok(ElectionResult::Standby),
+                    LeaseState::Free | LeaseState::HeldBySelf => {}
                 }
                 Lease {
                     metadata: lease.metadata.clone(),
@@ -242,6 +287,7 @@ impl LeaderElector {
         };
         match self.write(&next).await {
             Ok(lease) => {
+                self.has_led = true;
                 self.fence.open(requested_at);
                 self.observed = Some(ObservedLease {
                     lease,
@@ -252,7 +298,7 @@ impl LeaderElector {
             Err(Error::Api(kube::Error::Api(status)))
                 if status.is_conflict() || status.is_already_exists() =>
             {
-                self.read(requested_at).await?;
+                self.read().await?;
                 if self.holder() == Some(&self.candidate.identity) {
                     Ok(ElectionResult::Retry)
                 } else {
@@ -264,9 +310,11 @@ impl LeaderElector {
     }
 
     /// Reads the Lease. Keeps the `since` time if its resource version is unchanged.
-    async fn read(&mut self, now: Instant) -> Result<(), Error> {
+    async fn read(&mut self) -> Result<(), Error> {
         let read = self.leases.get_opt(&self.candidate.name);
         let read = with_timeout(REQUEST_TIMEOUT, read).await?;
+        // The holder may have renewed the lease at any time before the response arrived.
+        let now = Instant::now();
         self.observed = read.map(|lease| {
             let before = self.observed.take();
             let same = before.filter(|before| {

@@ -126,3 +126,16 @@ async fn call_is_fenced_if_the_lease_ends_while_it_waits_for_a_client() {
     let error = call.await.expect_err("a closed fence");
     assert!(error.to_string().contains("lease"), "{error}");
 }
+
+#[tokio::test]
+async fn call_does_not_continue_after_the_lease_has_ended() {
+    let (clients, cluster) = clients_of(Address::new("127.0.0.1", 1));
+    let fence = clients.fence.clone();
+    let call = clients.call(&cluster, async move |_| {
+        fence.close();
+        tokio::task::yield_now().await;
+        Ok(())
+    });
+    let result = tokio::time::timeout(Duration::from_millis(300), call).await;
+    assert!(result.is_err(), "the operation continued: {result:?}");
+}
