@@ -40,6 +40,7 @@ BROKEN_INVARIANT = (
     '"target":"raft"',
     "taking (replica|raft worker) offline",
     "replica is corrupt; rebuilding it",
+    "cannot rebuild a corrupt replica",
     "deleted the data of a replica that was replaced",
     "broker has a stale disk",
     '"message":"stopping( this broker)?: ',
