@@ -45,7 +45,8 @@ def test_broker_is_killed(kafka):
     kafka.replace_pod(1, "--grace-period=0", "--force")
 
 
-@pytest.mark.expect_warnings(*BROKER_DOWN)
+# The token of a deleted pod is invalid at once, while its process may run for another moment.
+@pytest.mark.expect_warnings(*BROKER_DOWN, "ApiError: Unauthorized")
 def test_operator_is_killed_during_a_rolling_restart(operator, kafka):
     before = kafka.incarnations()
     kafka.change_static_setting()
